@@ -1,7 +1,9 @@
 """An acceptance covers the kinds of fault that the admin saw, also if an older version has stored or reported them."""
 
+import json
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -13,10 +15,14 @@ from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.model import Layer, fails
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.document import status_of
+from apply.cells.audit.facts import read_facts
 from apply.cells.audit.layers import Kind
+from scripts.golden.host.audit import LAYER_FACTS, LOST_ADDRESS, MOUNT_FACTS, PREFIX
+from store.health.cells import Cell
 from tests.agent.features.audit.evidence import evidence_of
 
 [CHECK] = CHECKS
+GOLDEN = Path(__file__).parents[3] / "data/golden/audit_faults-1"
 OTHER_PREFIX = fails("other-prefix", "netplan would give eth1 the address 10.0.1.11/25, but it has 10.0.1.11/24 now", "")
 NO_ADDRESS = fails("address-missing", "netplan would not give eth1 the address 10.0.1.11/24", "")
 
@@ -116,3 +122,15 @@ def test_the_released_messages_keep_their_kinds():
     lines = [line.split("\t") for line in Path(__file__).with_name("released_faults.txt").read_text().splitlines()]
     assert len(lines) > 100
     assert [message for faults, message in lines if set(released_faults(message).split()) != set(faults.split())] == []
+
+
+@pytest.mark.parametrize("facts", [LAYER_FACTS, MOUNT_FACTS], ids=lambda facts: facts.SUBJECT)
+def test_the_golden_cells_are_read(facts):
+    cell = msgspec.msgpack.decode((GOLDEN / f"{facts.SUBJECT}.cell").read_bytes(), type=Cell)
+    assert msgspec.json.encode(read_facts(cell, type(facts))) == msgspec.json.encode((facts, ""))
+
+
+def test_the_golden_acceptance_is_read():
+    stored = json.loads((GOLDEN / "accepted.json").read_text())
+    warnings = (PREFIX, LOST_ADDRESS, PREFIX._replace(faults="other-mtu"))
+    assert [status(warning, stored=stored) for warning in warnings] == ["accepted", "accepted", "warning"]
