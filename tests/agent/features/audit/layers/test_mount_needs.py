@@ -7,8 +7,10 @@ import pytest
 
 from apply.host.kernel.files import read_or_empty
 from apply.host.run_command import ProgramOutput
+from store.health.cells import MULTIPATH_MAP, Cell
+from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
-from tests.agent.features.audit.mount_host import DEAD
+from tests.agent.features.audit.mount_host import DEAD, WORKING
 
 pytestmark = pytest.mark.anyio
 
@@ -108,8 +110,13 @@ async def test_nonsense_from_blkid_is_no_other_uuid(host):
     assert "device-name? the answer of blkid is not understood" in await host.reasons()
 
 
-async def test_no_program_opens_a_lun_without_paths(host):
+BLOCKED_PATH = {"id": "fc:1>a", "class": "active", "dev_state": "blocked"}
+BLOCKED = Cell(MULTIPATH_MAP, WWID, "healthy", (), {**WORKING.detail, "path_list": [BLOCKED_PATH]})
+
+
+@pytest.mark.parametrize("cell", [DEAD, BLOCKED], ids=["no path", "a blocked path"])
+async def test_no_program_opens_a_lun_that_may_not_answer(host, cell):
     host.use("dm-0", FSTAB_LINE.replace("/dev/mapper/data", "UUID=u1"))
-    host.cells["n1"] = [DEAD]
+    host.cells["n1"] = [cell]
     assert "device-name? the device is not read" in await host.reasons()
     assert "blkid" not in host.started
