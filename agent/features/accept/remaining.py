@@ -19,15 +19,15 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import cell_with_paths
 from agent.features.accept.paths import PathChange
 from agent.features.accept.targets import Targets
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.checks.core.results import FoldedWarning, run_check
+from agent.features.audit.checks.san_report import current_audit
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.repairs.uncovered import SHARED_LINK_CODES
-from agent.features.audit.results import FoldedWarning, run_check
 from agent.features.audit.san.setups import cabling_weaknesses
 from agent.features.audit.san.weaknesses import Weakness, audit
-from agent.features.audit.san_report import current_audit
-from agent.features.audit.table import CHECKS
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts
@@ -60,7 +60,8 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
         if weakness.is_warning and not is_accepted and not weakness.remedy:
             remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
     if changes:
-        remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in targets.warnings)
+        accepted = {name for name, _ in targets.warnings}
+        remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in accepted)
     texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
 

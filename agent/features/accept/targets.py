@@ -21,15 +21,15 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.diagnosis.removed_paths import LOSS_CODES
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.check import Check
+from agent.features.audit.checks.core.results import FoldedWarning
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.checks.san_report import all_weaknesses
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import Check
 from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, is_unintended_error, needs_own_acceptance
-from agent.features.audit.results import FoldedWarning
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import Weakness
-from agent.features.audit.san_report import all_weaknesses
-from agent.features.audit.table import CHECKS
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (
@@ -63,7 +63,8 @@ class Targets:
     paths: list[PathTarget] = field(default_factory=list)
     namespaces: list[Finding] = field(default_factory=list)
     weaknesses: dict[str, Weakness] = field(default_factory=dict)
-    warnings: dict[str, tuple[Code, FoldedWarning]] = field(default_factory=dict)
+    warnings: dict[tuple[str, str | None], tuple[Code, FoldedWarning]] = field(default_factory=dict)
+    """By their ID and their kinds of fault."""
     problems: list[Problem] = field(default_factory=list)
 
 
@@ -151,7 +152,7 @@ class _Resolver:
             # The acceptance would also hide the warning's other problems.
             if check is DOCTOR_CHECK and any(map(needs_own_acceptance, links.problems_of(check, item))):
                 return False
-        self.targets.warnings |= {item.id: (check.code, item) for check, item in warnings if item.acceptance is None}
+        self.targets.warnings |= {(item.id, item.warning.faults): (check.code, item) for check, item in warnings if item.acceptance is None}
         if is_of_check and warnings:
             self.targets.problems.append(problem)
         return bool(warnings)
@@ -171,7 +172,7 @@ class _Resolver:
         problems = (await self._audit_links()).problems_of(check, item)
         needs_judgement = needs_own_acceptance if check is DOCTOR_CHECK else is_unintended_error
         if not any(map(needs_judgement, problems)):
-            self.targets.warnings[item.id] = (check.code, item)
+            self.targets.warnings[item.id, item.warning.faults] = (check.code, item)
             return
         for problem in problems:
             await self._add_problem(problem)

@@ -3,12 +3,13 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import ExclusiveMount, MountFacts
 from store.codes.audit.mounts import MOUNT_ON_SEVERAL_NODES
+from store.codes.entry import Effect
 from store.errors import abbreviate_list
 
 
@@ -20,6 +21,8 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
         for mount in (report.exclusive or ()) if report is not None else ():
             by_uuid[mount.uuid].append((node, mount))
     silent = [node for node, report in reports.items() if report is None or report.exclusive is None]
+    incomplete = [node for node, report in reports.items() if report is not None and report.unknown]
+    luns_of = {node: {*evidence.cells.maps(node).cells, *evidence.cells.namespaces(node)} for node in (*silent, *incomplete)}
     for node, facts in evidence.facts(MountFacts).items():
         if facts.exclusive is None:
             yield NotChecked(node, "the node runs an older version of Pathmesh", settle=steps.UPGRADE)
@@ -31,8 +34,11 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
                     f"the boot mounts {entry.target}, and the same file system is mounted now or at boot on {abbreviate_list(peers, 3)}"
                 )
                 yield Warn(node, problem, luns=entry.luns, key=f"{entry.target} {entry.uuid}")
-            elif peers := [peer for peer in silent if not evidence.cells.maps(peer).cells.keys().isdisjoint(entry.luns)]:
+            elif peers := [peer for peer in silent if not luns_of[peer].isdisjoint(entry.luns)]:
                 yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report its mounts", entry.luns, settle=steps.UPGRADE)
+            elif peers := [peer for peer in incomplete if peer != node and not luns_of[peer].isdisjoint(entry.luns)]:
+                reason = f"{peers[0]} has the LUN too, and does not report all of its mounts"
+                yield NotChecked(node, reason, entry.luns, settle=f"Check that {peers[0]} mounts none of this node's file systems")
         yield from totals(node, len(entries), facts.unknown)
 
 
@@ -47,6 +53,9 @@ CHECK = Check(
     "Kein Bootvorgang hängt ein Dateisystem ein, das auch ein anderer Knoten einhängt",
     "Two nodes write to the file system without knowing of each other, which destroys it",
     _shared_mounts,
+    objects=Objects("mount"),
+    failover=Effect.NONE,
+    reboot=Effect.REFUTES,
     needs=(MountFacts,),
     compares_nodes=True,
 )

@@ -1,16 +1,16 @@
 """The checks that file systems and volume groups return after a reboot, and that the needed LUNs have returned."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.features.audit.checks import exclusive_mounts, returned, volumes
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import NO_WORKING_PATH
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Note, Objects, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
     ABSENT_SOURCE,
     EARLY_SWAP,
@@ -35,6 +35,7 @@ from apply.cells.audit.mounts import (
 from apply.cells.audit.names import NameFacts
 from apply.options.wwid import is_namespace_wwid
 from store.codes.audit import mounts as codes
+from store.codes.entry import Effect
 from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
@@ -57,27 +58,33 @@ _SOURCE_FAULTS = {
     NOT_OPENED: "needs an encrypted volume that has no line in /etc/crypttab",
 }
 _SETTLED_BY_ADMIN = {
-    NATIVE_NVME: "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network",
-    ABSENT_SOURCE: "Restore the source or correct the entry, unless the source is no LUN",
-    ON_ACCESS: "Check that the first access sets the source up",
-    INITRAMFS: "Add `_netdev` to the entry, unless the initramfs logs in to its target",
-    OWN_ORDER: "Add `_netdev` to the entry, or check that it starts after the login",
-    UNKNOWN_SYSTEMD: "Check that the swap area is enabled after the login",
+    NATIVE_NVME: ("native-nvme", "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network"),
+    ABSENT_SOURCE: ("absent-source", "Restore the source or correct the entry, unless the source is no LUN"),
+    ON_ACCESS: ("on-access", "Check that the first access sets the source up"),
+    INITRAMFS: ("early-login", "Add `_netdev` to the entry, unless the initramfs logs in to its target"),
+    OWN_ORDER: ("own-order", "Add `_netdev` to the entry, or check that it starts after the login"),
+    UNKNOWN_SYSTEMD: ("unknown-systemd", "Check that the swap area is enabled after the login"),
 }
+"""The token and the step for each doubt that an admin can accept."""
 
 
 def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChecked:
-    settle = step or _SETTLED_BY_ADMIN.get(reason) or step_for_reported(reason)
+    fault, own_step = _SETTLED_BY_ADMIN.get(reason, ("", ""))
+    settle = step or own_step or step_for_reported(reason)
     return NotChecked(
-        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=reason in _SETTLED_BY_ADMIN
+        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(fault), faults=fault
     )
 
 
-def _lacks_paths(evidence: AuditEvidence, node: str, luns: Sequence[str]) -> bool:
-    if not evidence.namespaces[node].dead.isdisjoint(luns):
-        return True
-    cells = (evidence.cells.cell(node, MULTIPATH_MAP, wwid) for wwid in luns)
-    return any(cell is not None and not STOPS_IO.isdisjoint(cell.reasons) for cell in cells)
+def _path_gap(evidence: AuditEvidence, node: str, entry: MountEntry) -> NotChecked | None:
+    """Return the gap of an entry with a LUN that has no working path. The LUNs of an entry without a target are unrelated."""
+    dead = [wwid for wwid in entry.luns if _lacks_paths(evidence, node, wwid)]
+    return NotChecked(node, NO_WORKING_PATH, entry.luns if entry.target else dead, settle=steps.RESTORE_PATHS) if dead else None
+
+
+def _lacks_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:
+    cell = evidence.cells.cell(node, MULTIPATH_MAP, wwid)
+    return wwid in evidence.namespaces[node].dead or (cell is not None and not STOPS_IO.isdisjoint(cell.reasons))
 
 
 def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
@@ -92,21 +99,22 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.order_fault == EARLY_SWAP:
                 problem = f"{subject}, but this version of systemd enables swap before the network, even with the option _netdev"
                 cure = _edit("Move the swap area to a local disk, or add `noauto` to the entry's options")
-                yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE)
+                yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE, faults=EARLY_SWAP)
             elif entry.order_fault == NO_NETDEV:
-                yield Warn(node, problem, _edit("Add `_netdev` to the entry's options", add_netdev(entry)), entry.luns, entry.target)
+                cure = _edit("Add `_netdev` to the entry's options", add_netdev(entry))
+                yield _with_rivals(Warn(node, problem, cure, entry.luns, entry.target, faults=NO_NETDEV), entry)
             elif entry.order_doubt:
                 yield _doubt(node, entry, entry.order_doubt)
                 continue
             elif not entry.needs_network and not entry.depends_on:
                 continue
-            elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
+            elif gap := _path_gap(evidence, node, entry):
+                yield gap
                 continue
             elif entry.order_fault:
                 yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the login", entry.luns)
             examined += 1
-        yield from totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.entries_unknown)
 
 
 def _sources(evidence: AuditEvidence) -> Iterator[Result]:
@@ -122,15 +130,15 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.source_fault:
                 problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
                 cure = _CHOOSE_COPY if _may_be_on_copy(evidence, node, entry) else _source_cure(entry)
-                yield Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}")
+                yield _with_rivals(Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}"), entry)
                 examined += 1
             elif entry.source_doubt:
                 yield _doubt(node, entry, entry.source_doubt)
-            elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
+            elif gap := _path_gap(evidence, node, entry):
+                yield gap
             else:
                 examined += 1
-        yield from totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.entries_unknown)
 
 
 def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
@@ -139,12 +147,21 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
         for disk in facts.guest_disks:
             if disk.source_fault:
                 problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
-                yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}")
-            elif _lacks_paths(evidence, node, disk.luns):
-                yield NotChecked(node, NO_WORKING_PATH, disk.luns, settle=steps.RESTORE_PATHS)
+                yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}", faults=disk.source_fault)
+            elif gap := _path_gap(evidence, node, disk):
+                yield gap
                 continue
             examined += 1
         yield from totals(node, examined, facts.guests_unknown)
+
+
+def _with_rivals(warning: Warn, entry: MountEntry) -> Warn:
+    """Return the warning about an entry. If several lines have its mount point, no command can know which of them is meant."""
+    if not entry.rival_sources:
+        return warning
+    lines = f"{len(entry.rival_sources)} lines for {entry.target}, with the sources {' and '.join(entry.rival_sources)}"
+    cure = "Find out which source has the current data, and keep only its line. Then repeat the audit"
+    return warning._replace(evidence=f"{warning.evidence}; the file has {lines}, and the boot uses only the first", cure=cure)
 
 
 def _describe_fault(entry: MountEntry) -> str:
@@ -215,8 +232,10 @@ CHECKS: tuple[Check, ...] = (
         "Dateisysteme auf iSCSI oder NVMe über IP werden nach dem Start des Netzwerks eingehängt",
         "The boot waits for the device before it starts the network. The mount fails, and the host can end in emergency mode",
         _netdev,
+        objects=Objects("mount"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     Check(
         codes.MOUNT_SOURCE_WRONG,
@@ -224,8 +243,10 @@ CHECKS: tuple[Check, ...] = (
         "Die Quellen der Mounts auf LUNs bleiben nach einem Neustart gleich",
         "After a reboot, the file system is not mounted, or another one is mounted in its place",
         _sources,
+        objects=Objects("mount"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     Check(
         codes.GUEST_DISK_UNSTABLE,
@@ -233,8 +254,10 @@ CHECKS: tuple[Check, ...] = (
         "Die Gäste, die beim Booten starten, verwenden dauerhafte Namen für ihre LUNs",
         "After a reboot, the guest does not start, has no failover, or writes to another LUN",
         _guest_disks,
+        objects=Objects("guest disk"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     exclusive_mounts.CHECK,
     *volumes.CHECKS,
@@ -244,6 +267,9 @@ CHECKS: tuple[Check, ...] = (
         "Die LUNs, die der Host benötigt, sind nach dem letzten Booten zurückgekehrt",
         "The guest cannot start or the file system is not mounted, so programs may write into the empty mount point",
         _missing_luns,
+        objects=Objects("needed LUN"),
+        failover=Effect.NONE,
+        reboot=Effect.REFUTES,
         needs=(NeededLunFacts,),
         compares_nodes=True,
         in_status=True,

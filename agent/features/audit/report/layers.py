@@ -5,12 +5,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layer_results import NodeLayers, code_of, is_about
-from agent.features.audit.objects import objects_of
-from agent.features.audit.results import Objection, Outcome
+from agent.features.audit.checks.core.layer_results import NodeLayers, code_of, is_about
+from agent.features.audit.checks.core.results import Objection, Outcome
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditLayerJson, AuditStackJson
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
 from store.codes.audit import boot, mounts
@@ -71,7 +70,7 @@ def layers_json(outcomes: Iterable[Outcome], evidence: AuditEvidence) -> list[Au
         for objection in outcome.objections:
             node = objection.result.node
             # A multipathd that is not installed claims no disk, so such a gap does not block `--strict` either.
-            if isinstance(objection.result, Warn) or not (objects_of(outcome.check).are_maps and evidence.lacks_tools(node)):
+            if isinstance(objection.result, Warn) or not (outcome.check.objects.are_maps and evidence.lacks_tools(node)):
                 objections[node, outcome.check.code].append(objection)
     stacks: dict[tuple[_Judged, ...], list[_Members]] = {}
     luns: dict[tuple[_Judged, ...], set[str]] = defaultdict(set)

@@ -62,7 +62,7 @@ def lost_name(host: NetworkHost, link: Link) -> Obstacle | None:
     file = _link_file(host, link)
     if file is None or file.exists() or _has_standard_name(link):
         return None
-    return Obstacle(f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
+    return Obstacle("renamed", f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
 
 
 def naming_doubt(host: NetworkHost, link: Link) -> str:
@@ -76,6 +76,18 @@ def naming_doubt(host: NetworkHost, link: Link) -> str:
             return f"{changed} may rename {link.name} to {new_name}"
         return f"{changed} has changed since udev named {link.name}"
     return f"no file of udev gives {link.name} its name" if _has_own_name(link) and not mentioning(files, link.name) else ""
+
+
+def pending_name(host: NetworkHost, link: Link) -> str:
+    """Return the other name that a .link file, which udev has not applied yet, may give to hardware at the next boot, if any."""
+    if link.kind != HARDWARE or not link.udev.properties:
+        return ""
+    for file in naming_files(host.root):
+        name = last(_section(file, "Link"), "Name") if file.suffix == ".link" else ""
+        is_other_name = _INTERFACE_NAME.fullmatch(name) and name != link.name
+        if is_other_name and _may_apply(file, link) and host.changed_since([file], link.udev.appeared):
+            return name
+    return ""
 
 
 def _may_apply(file: Path, link: Link) -> bool:

@@ -8,12 +8,14 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.root import root
 from agent.cluster.problems.collector import OwnFindings
-from agent.features.audit.check import Check, Warn
+from agent.features.audit.checks.core.objects import MAPS
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import Check, Warn
 from agent.features.audit.report import local
 from agent.features.audit.report.cluster import audit_report_json
-from agent.features.audit.table import CHECKS
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from store.codes.cluster import CATCHING_UP
+from store.codes.entry import Effect
 from store.codes.finding import finding
 from tests.agent.cli.conftest import runner
 from tests.agent.conftest import LiveNode, make_settings
@@ -81,8 +83,9 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
 
 @pytest.mark.parametrize("luns", [[WWID], []])
 def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
-    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [Warn("n1", "it is broken", luns=luns, broken=True)], in_status=True)
-    for module in ("problems", "report.cluster"):
+    results = [Warn("n1", "it is broken", luns=luns, broken=True)]
+    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: results, MAPS, Effect.NONE, Effect.NONE, in_status=True)
+    for module in ("report.status_problems", "report.cluster"):
         monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", [broken if check.code == broken.code else check for check in CHECKS])
 
     def alerts():
@@ -225,3 +228,33 @@ def add_volume(host, uuid, below, user):
 def doubts_about_volume(settings, *options):
     report = checks(settings, *options)
     return sorted(code for code, check in report.items() if "removed a disk below vg-data" in str(check["not_checked"]))
+
+
+@pytest.mark.parametrize("command", [["accept"], ["audit", "accept"]], ids=" ".join)
+def test_accepting_further_kinds_of_fault_keeps_the_first(node, monkeypatch, command):
+    settings, present = node.settings, ["a"]
+    check = Check(
+        FOREIGN_DISK_CLAIMED,
+        "",
+        "",
+        "",
+        lambda _: [Warn("n1", kind, key="x", faults=kind) for kind in present],
+        MAPS,
+        Effect.NONE,
+        Effect.NONE,
+    )
+    monkeypatch.setattr("agent.features.audit.report.cluster.CHECKS", [check if item.code == check.code else item for item in CHECKS])
+
+    def warnings(status):
+        found = checks(settings, "--no-refresh", status=status)[check.code]["warnings"]
+        return {item["evidence"]: (item["id"], bool(item["accepted"])) for item in found}
+
+    name, _ = warnings(1)["a"]
+    run(settings, *command, name, "--reason", "first")
+    present[:] = "bc"
+    assert warnings(1) == {"b": (name, False), "c": (name, False)}
+    run(settings, *command, name, "--reason", "second")
+    present[:] = "abcd"
+    assert warnings(1) == {"a": (name, True), "b": (name, True), "c": (name, True), "d": (name, False)}
+    run(settings, *command, "--revoke", name)
+    assert set(warnings(1).values()) == {(name, False)}

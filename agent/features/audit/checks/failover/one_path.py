@@ -14,14 +14,14 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, Group, InUse, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.peers.presence import is_orchestrated
 from agent.features.audit.checks.removed_disks import removed_disk_gaps
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import NO_WORKING_PATH
-from agent.features.audit.san_report import audit_of
+from agent.features.audit.checks.san_report import audit_of
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import BootLunFacts
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail, MapMeasures
@@ -68,13 +68,17 @@ def one_path_luns(evidence: AuditEvidence) -> Iterator[Result]:
 def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Warn | NotChecked]:
     """Yield the results for LUNs with one listed path, which may be in use."""
     pattern = group.pattern
-    text = "the LUN is in use, and has only one path"
+    text, faults = "the LUN is in use, and has only one path", "one-path"
     if pattern.attachment is Attachment.DIRECT:
-        text += " and no map"
+        text, faults = f"{text} and no map", f"{faults} no-map"
     cure = _UNLESS_BY_DESIGN if pattern.attachment is Attachment.NVME else ""
     for lun in exemptions.remaining(node, group):
         doubt = exemptions.doubt(node, group, lun)
-        yield NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy) if doubt else Warn(node.name, text, cure, luns=[lun])
+        yield (
+            NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy)
+            if doubt
+            else Warn(node.name, text, cure, luns=[lun], faults=faults)
+        )
 
 
 def is_own_target(path: SanPath) -> bool:

@@ -6,14 +6,14 @@ import msgspec
 import pytest
 
 from agent.features.accept.plan import accept
-from agent.features.audit.acceptances import Acceptances, acceptance_value
+from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.layers import CHECKS
+from agent.features.audit.facts.layers import LayerReader
 from agent.features.audit.layers.folding import TOO_MANY, layer_facts
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
-from agent.features.audit.readers.layers import LayerReader
 from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.results import run_check
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
@@ -25,7 +25,7 @@ from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 
 [CHECK] = CHECKS
-SOUND, DOUBT = returns("it returns"), not_checked("a script may start it", "Check the script")
+SOUND, DOUBT = returns("it returns"), not_checked("script", "a script may start it", "Check the script")
 
 
 def outcome_of(stored=None, **nodes):
@@ -33,7 +33,7 @@ def outcome_of(stored=None, **nodes):
     return run_check(CHECK, evidence, Acceptances(stored or {})), evidence
 
 
-def large_host(verdict_of):
+def large_host(verdict_of, **options):
     """Return 3,000 guests on 500 LUNs, each of which has a target with two sessions."""
     guests = []
     for lun in range(500):
@@ -42,11 +42,11 @@ def large_host(verdict_of):
         for number in range(6 * lun, 6 * lun + 6):
             volume = Layer(Kind.VOLUME, f"vg{lun}/vm-{number}-disk-0", verdict_of(number), [mpath])
             guests.append(Layer(Kind.GUEST, f"VM {number}", SOUND, [volume]))
-    return layer_facts(guests)
+    return layer_facts(guests, **options)
 
 
 def test_equal_layers_are_folded_but_a_fault_keeps_its_name():
-    facts = large_host(lambda number: fails("it is inactive", "Activate it") if number == 2999 else SOUND)
+    facts = large_host(lambda number: fails("inactive", "it is inactive", "Activate it") if number == 2999 else SOUND)
     assert len(msgspec.msgpack.encode(facts)) < 2000 and not facts.unknown
     outcome, evidence = outcome_of(n1=facts, n2=facts)
     [warning] = outcome.warnings
@@ -63,6 +63,7 @@ def test_faults_that_do_not_fit_are_not_checked_and_cannot_be_accepted():
     assert len(msgspec.msgpack.encode(facts)) < limit("cell_bytes")
     outcome, _ = outcome_of(n1=facts)
     assert TOO_MANY in outcome.not_checked and len(outcome.doubts) == len(outcome.not_checked) - 1
+    assert not large_host(lambda number: DOUBT, is_local=True).unknown
 
 
 @pytest.mark.parametrize(
@@ -97,7 +98,7 @@ def test_an_acceptance_covers_one_layer_on_one_node_while_it_is_not_checked():
     assert status(n1=host(DOUBT, "a"), n2=host(DOUBT, "a")) == ("not-checked", False)
     assert status(n1=host(DOUBT, "a", "b")) == ("not-checked", True)
     assert status(n1=host(unreadable("permission denied"), "a")) == ("not-checked", True)
-    assert status(n1=host(fails("it is disabled", "Enable it"), "a")) == ("warning", False)
+    assert status(n1=host(fails("disabled", "it is disabled", "Enable it"), "a")) == ("warning", False)
 
 
 @pytest.mark.anyio

@@ -435,3 +435,89 @@ def test_the_cure_marks_the_interface_before_its_stanza(tmp_path):
     [command] = re.findall(r"`(.*)`", auto_cure("eth2.5", str(tmp_path / "link")))
     subprocess.run(["sh", "-c", command], check=True)
     assert (tmp_path / "san").read_text() == stanzas.replace("iface eth2.5\n", "auto eth2.5\niface eth2.5\n")
+
+
+async def test_an_interface_names_all_of_its_differences(tmp_path):
+    host = NetworkHost(tmp_path, "netplan")
+    host.details["bond0.5"] = InterfaceDetails("vlan", vlan_id=6)
+    host.set_mtu("bond0.5", 1400)
+    verdict = (await host.layers())["bond0.5"].verdict
+    assert verdict.faults == "other-vlan other-mtu" and "VLAN ID 5" in verdict.evidence and "MTU 1500" in verdict.evidence
+
+
+WICKED = {
+    f"{UNITS}/wicked.service": "[Unit]",
+    f"{WANTS}/wicked.service": "[Unit]",
+    "etc/sysconfig/network/ifcfg-eth1": "IPADDR=10.0.1.11/24",
+}
+INIT_SCRIPT, INIT_LINK = "etc/rc.d/init.d/network", "etc/rc.d/rc3.d/S10network"
+NETWORK_SCRIPTS = {INIT_SCRIPT: "#!", INIT_LINK: Path(INIT_SCRIPT), "etc/sysconfig/network-scripts/ifcfg-eth1": "IPADDR=10.0.1.11"}
+
+
+def host_with_own_subnet(root, files):
+    """Return a host without ifupdown, whose one portal is in the subnet of eth1."""
+    host = NetworkHost(root, "ifupdown")
+    host.peers, host.routes["10.0.1.11"] = {"10.0.1.11": "10.0.1.10"}, Route("eth1")
+    host.set_mtu("eth1", 1500)
+    host.change({f"{UNITS}/networking.service": None, **files})
+    return host
+
+
+@pytest.mark.parametrize("files", [WICKED, NETWORK_SCRIPTS], ids=["wicked", "network-scripts"])
+async def test_the_route_to_the_own_subnet_returns_with_an_address_from_the_last_boot(tmp_path, files):
+    host = host_with_own_subnet(tmp_path, files)
+    assert await host.verdict() == "10.0.1.11? eth1?"
+    host.reboot()
+    assert await host.verdict() == ""
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
+    assert await host.verdict() == "10.0.1.10?"
+
+
+@pytest.mark.parametrize("files", [{INIT_LINK: None}, {INIT_SCRIPT: None}, {"etc/systemd/system/network.service": Path("/dev/null")}])
+async def test_an_init_script_that_does_not_start_restores_nothing(tmp_path, files):
+    host = host_with_own_subnet(tmp_path, NETWORK_SCRIPTS | files)
+    host.reboot()
+    assert await host.verdict() == "eth1"
+
+
+def pin(number, name, mac=None):
+    """Return the file with which Proxmox VE's pinning tool renames a card."""
+    text = f"[Match]\nMACAddress={mac or f'02:00:00:00:00:0{number}'}\nType=ether\n[Link]\nName={name}"
+    return {f"usr/local/lib/systemd/network/50-pmx-{name}.link": text}
+
+
+@pytest.mark.parametrize(
+    ("files", "is_applied", "verdict"),
+    [
+        (pin(1, "nic1") | pin(2, "nic2"), False, "10.0.1.11? 10.9.0.10? br0? eth1?"),
+        (pin(1, "nic1"), False, "10.0.1.11? 10.9.0.10? br0 eth1?"),
+        ({}, False, "br0 eth1"),
+        (pin(1, "other1") | pin(2, "other2"), False, "br0 eth1"),
+        (pin(1, "nic1", mac="02:00:00:00:00:09"), False, "br0 eth1"),
+        (pin(1, "nic1") | pin(2, "nic2"), True, "br0 eth1"),
+    ],
+    ids=["pinned", "one card", "no files", "other names", "another card", "ignored by the last boot"],
+)
+async def test_files_with_the_next_names_of_the_cards_are_no_fault(tmp_path, files, is_applied, verdict):
+    host = NetworkHost(tmp_path, "netplan")
+    host.peers.pop("10.0.3.11")
+    for number in (1, 2):
+        host.edit_answers(f"eth{number}", f"nic{number}")
+        host.change({f"run/udev/data/n{number}": f"I:2000000\nE:ID_NET_NAME_SLOT=eth{number}"})
+        host.set_address(f"10.0.{number}.11", created=BOOT_SECONDS + 1)
+    for file in (tmp_path / "etc/netplan").iterdir():
+        file.write_text(file.read_text().replace("eth1", "nic1").replace("eth2", "nic2"))
+    host.change(files)
+    if is_applied:
+        host.reboot()
+    assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("manager", "tool", "answer"),
+    [("ifupdown", "if", [0, "nonsense", "nonsense"]), ("network-manager", "--offline", [1, "", "out of memory"])],
+)
+async def test_a_tool_that_fails_for_its_own_reasons_has_not_rejected_its_files(tmp_path, manager, tool, answer):
+    host = NetworkHost(tmp_path, manager)
+    host.answers |= {command: answer for command in host.answers if tool in command}
+    assert (await host.layers())["eth1"].verdict.is_unreadable

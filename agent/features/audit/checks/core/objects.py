@@ -1,0 +1,76 @@
+"""The kinds of object that involve LUNs or that several checks examine, and the LUNs for which a check must not pass.
+
+Each check counts its objects itself, with `Examined`. A check that has passed without any is shown as "not applicable".
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+
+from agent.cluster.san.checks.dependence import Doubt
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.situations import split_cell
+from apply.host.identity.transports import is_in_session
+from store.codes.maps import DETACHING
+from store.health.cells import NVME_SUBSYSTEM
+
+NO_WORKING_PATH = "the LUN has no working path"
+
+
+def _maps(evidence: AuditEvidence, node: str) -> Collection[str]:
+    return evidence.mapped[node]
+
+
+def _iscsi_maps(evidence: AuditEvidence, node: str) -> Collection[str]:
+    luns: set[str] = set()
+    for situation, wwids in evidence.cells.maps(node).groups.items():
+        if any(is_in_session(path.id) for path in situation.detail.path_list):
+            luns.update(wwids)
+    return luns
+
+
+def attached_luns(evidence: AuditEvidence, node: str) -> Collection[str]:
+    """Return a node's maps, its NVMe subsystems, and the disks that it uses without a map."""
+    direct = (disk.wwid or disk.dev for disk in evidence.cells.direct_disks(node).disks)
+    return {*evidence.mapped[node], *evidence.cells.cells_of(node, NVME_SUBSYSTEM), *direct}
+
+
+MAPS = Objects("map", _maps, are_maps=True)
+ATTACHMENTS = Objects("LUN attachment", attached_luns)
+ISCSI_MAPS = Objects("map", _iscsi_maps, are_maps=True)
+DISKS = Objects("disk", _maps, are_maps=True)
+MAPPED_LUNS = Objects("LUN attachment", _maps)
+HOSTS = Objects("host")
+SESSIONS = Objects("session")
+LINKS = Objects("link")
+
+
+def unchecked_luns(check: Check, evidence: AuditEvidence, results: Sequence[Result]) -> Iterator[NotChecked]:
+    """Yield the LUNs for which the check must not pass, although its `results` do not mention them."""
+    luns_of = check.objects.luns
+    if luns_of is None:
+        return
+    for node in evidence.nodes:
+        unusable = list(unusable_luns(evidence, node))
+        if not unusable:
+            continue
+        mentioned = {lun for result in results if isinstance(result, Warn | NotChecked) and result.node == node for lun in result.luns}
+        remaining = set(luns_of(evidence, node)) - mentioned
+        for doubt, luns in unusable:
+            if affected := remaining.intersection(luns):
+                yield NotChecked(node, doubt.why, affected, settle=doubt.remedy)
+
+
+def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Doubt, Sequence[str]]]:
+    """Yield the maps and NVMe subsystems of a node that no check can examine, each group with the reason."""
+    subsystems = [(split_cell(cell).situation, [nqn]) for nqn, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items()]
+    for situation, luns in (*evidence.cells.maps(node).groups.items(), *subsystems):
+        state, has_path = situation.fields.state, situation.detail.paths["usable"] > 0
+        if DETACHING in situation.fields.reasons or state == "missing":
+            continue
+        if state == "unknown" or (state == "pending" and not has_path):
+            yield Doubt(f"the state of the map is {state}", steps.WAIT_FOR_STATE), luns
+        elif not has_path:
+            yield Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS), luns
+        elif situation.detail.has_new_block:
+            yield Doubt("the kernel has just blocked a path", steps.WAIT), luns

@@ -1,0 +1,165 @@
+"""The run of one check: its results on all nodes, with equal ones folded into one."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple, TypeVar
+
+import structlog
+
+from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, warning_id
+from agent.features.audit.checks.core.layer_results import layer_results
+from agent.features.audit.checks.core.objects import unchecked_luns
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
+from store.codes.entry import Effect
+
+NEEDS_CLUSTER = "this check needs the agents of a cluster"
+_Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
+
+log = structlog.get_logger("host")
+
+
+class FoldedWarning(NamedTuple):
+    """A warning with all its places. `warning` has the texts, but no node or LUNs."""
+
+    id: str
+    warning: Warn
+    places: list[Place]
+    acceptance: Acceptance | None
+    is_doubt: bool = False
+    """Whether it stands for a layer that is not checked."""
+
+
+class Objection(NamedTuple):
+    """A result that is no pass, before it is folded."""
+
+    result: Warn | NotChecked
+    is_accepted: bool
+
+
+class Outcome(NamedTuple):
+    """The results of one check. The mappings have the places of each text."""
+
+    check: Check
+    warnings: list[FoldedWarning]
+    not_checked: dict[str, list[Place]]
+    notes: dict[str, list[Place]]
+    examined: int
+    """The number of objects that the check has examined."""
+    details: frozenset[str]
+    """The texts of the notes that are a `DetailNote`."""
+    doubts: Sequence[FoldedWarning] = ()
+    """The entries of `not_checked` that an admin can accept, each for one layer on one node. An accepted one is among the `warnings`."""
+    objections: Sequence[Objection] = ()
+    """They are kept only for the checks of the next boot."""
+    steps: Mapping[str, str] = {}
+    """The step that would settle each reason in `not_checked`."""
+
+    @property
+    def acceptable(self) -> list[FoldedWarning]:
+        """Everything that has an ID."""
+        return [*self.warnings, *self.doubts]
+
+    def with_gap(self, reason: str, step: str, *places: Place) -> "Outcome":
+        """Return the outcome with a further reason why something was not checked. Without `places`, it concerns all nodes."""
+        not_checked = {**self.not_checked, reason: [*self.not_checked.get(reason, ()), *places]}
+        return self._replace(not_checked=not_checked, steps={**self.steps, reason: step})
+
+
+def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
+    """Run a check and fold its results."""
+    unchecked = list(_unchecked_nodes(check, evidence))
+    unchecked_nodes = {gap.node for gap in unchecked}
+    results = [*own_results(check, evidence), *unchecked]
+    if _can_run(check, evidence):
+        results += [gap for gap in unchecked_luns(check, evidence, results) if gap.node not in unchecked_nodes]
+    parts = [part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result)]
+    folded = fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
+    warnings = [
+        FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
+        for (warning, acceptance), places in folded.items()
+    ]
+    objections = [Objection(part, acceptance is not None) for part, acceptance in parts]
+    gaps, doubts = list[NotChecked](), list[FoldedWarning]()
+    for gap in (_with_step(result) for result in results if isinstance(result, NotChecked)):
+        doubt = _as_doubt(check, gap, acceptances) if gap.can_accept else None
+        is_accepted = doubt is not None and doubt.acceptance is not None
+        objections.append(Objection(gap, is_accepted))
+        if doubt is not None:
+            (warnings if is_accepted else doubts).append(doubt)
+        if not is_accepted:
+            gaps.append(gap)
+    return Outcome(
+        check,
+        sorted(warnings, key=lambda item: item.acceptance is not None),
+        fold((gap.reason, gap.node, gap.luns) for gap in gaps),
+        fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
+        sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
+        frozenset(result.text for result in results if isinstance(result, DetailNote)),
+        doubts,
+        objections if check.reboot is Effect.NEEDED else (),
+        {gap.reason: gap.settle for gap in gaps},
+    )
+
+
+def _with_step(gap: NotChecked) -> NotChecked:
+    return gap if gap.settle else gap._replace(settle=step_for_reported(gap.reason))
+
+
+def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
+    """Return a layer that is not checked in the form of a warning. Its acceptance does not cover a real warning about the layer."""
+    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}", faults=gap.faults)
+    [(_, acceptance)] = acceptances.split(check.code, warning)
+    places = [Place((gap.node,), tuple(sorted(gap.luns)))]
+    name = acceptance.id if acceptance else warning_id(check.code, warning, places)
+    return FoldedWarning(name, warning._replace(node=""), places, acceptance, is_doubt=True)
+
+
+def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
+    """Return the results of the check's own rules, and of the layers that it reports."""
+    if not _can_run(check, evidence):
+        return [NotChecked(node, NEEDS_CLUSTER, settle=steps.USE_CLUSTER) for node in evidence.nodes]
+    try:
+        results = list(check.run(evidence))
+        return [*results, *layer_results(check.code, evidence, results)]
+    except Exception as error:  # the input comes from peers, and one check must not prevent the report or the status
+        log.error("failed to run a check of the audit", code=check.code, exc_info=True)
+        return [
+            NotChecked(node, f"internal error: {type(error).__name__}", settle="Report this bug with the traceback from the log")
+            for node in evidence.nodes
+        ]
+
+
+def _can_run(check: Check, evidence: AuditEvidence) -> bool:
+    return evidence.config is not None or not check.compares_nodes
+
+
+def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotChecked]:
+    if not _can_run(check, evidence):
+        return
+    for node, doubt in evidence.skipped.items():
+        yield NotChecked(node, doubt.why, settle=doubt.remedy)
+    for node in evidence.nodes:
+        if node in evidence.skipped:
+            continue
+        errors = (evidence.reading(node, facts).error for facts in check.needs)
+        if check.needs_maps and node in evidence.map_gaps:
+            yield NotChecked(node, evidence.map_gaps[node].why, settle=evidence.map_gaps[node].remedy)
+        elif error := next(filter(None, errors), ""):
+            yield NotChecked(node, error)
+
+
+def fold(results: Iterable[tuple[_Text, str, Collection[str]]]) -> dict[_Text, list[Place]]:
+    """Return the places of each text, given as (text, node, LUNs). Nodes that have the same LUNs share a place."""
+    luns_by_text: dict[_Text, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    for text, node, luns in results:
+        luns_by_text[text][node].update(luns)
+    folded = {}
+    for text, luns_by_node in luns_by_text.items():
+        nodes_by_luns = defaultdict(list)
+        for node in sorted(luns_by_node):
+            nodes_by_luns[frozenset(luns_by_node[node])].append(node)
+        folded[text] = [Place(tuple(nodes), tuple(sorted(luns))) for luns, nodes in nodes_by_luns.items()]
+    return folded

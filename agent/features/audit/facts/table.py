@@ -1,0 +1,36 @@
+"""The table of all sources of the audit's facts."""
+
+from agent.features.audit.facts import (
+    boot,
+    boot_disks,
+    failover,
+    files,
+    hidden_groups,
+    iscsid,
+    layers,
+    mounts,
+    names,
+    needed,
+    paths,
+    peers,
+    unmapped,
+    usable,
+)
+from agent.host.readers.source import Source
+
+SOURCES: tuple[Source, ...] = (
+    *peers.SOURCES,
+    *files.SOURCES,
+    *names.SOURCES,
+    *boot.SOURCES,
+    *mounts.SOURCES,
+    *hidden_groups.SOURCES,
+    *needed.SOURCES,
+    *boot_disks.SOURCES,
+    *layers.SOURCES,
+    *iscsid.SOURCES,
+    *failover.SOURCES,
+    *paths.SOURCES,
+    *usable.SOURCES,
+    *unmapped.SOURCES,
+)

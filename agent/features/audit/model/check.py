@@ -1,0 +1,118 @@
+"""The shape of a check of the audit, and of its results. A check that yields no `Warn` and no `NotChecked` has passed."""
+
+from collections.abc import Callable, Collection, Iterable
+from typing import NamedTuple
+
+from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.facts import Facts
+from apply.cells.audit.layers import Verdict
+from store.codes.entry import Code, Effect, MaybeCode
+
+
+class Warn(NamedTuple):
+    """A warning about one node. Warnings with equal texts are folded, so the texts should name neither the node nor the LUNs."""
+
+    node: str
+    evidence: str
+    cure: str = ""
+    """The default is the hint of the check's code."""
+    luns: Collection[str] = ()
+    key: str = ""
+    """The affected object other than a LUN, such as a portal. Acceptances are stored by code, node and key, so it must be stable."""
+    broken: bool = False
+    """Whether something is broken now. If the check is `in_status`, this is also a problem in the status, the check and alerts."""
+    consequence: str = ""
+    """The default is that of the check."""
+    cause: MaybeCode = ""
+    """The code that gives the warning its title and severity. The default is that of the check."""
+    verdict: Verdict | None = None
+    """The verdict of a layer, if the warning only reports it."""
+    failover: Effect | None = None
+    reboot: Effect | None = None
+    """The effects on the two answers, if they differ from those of the check."""
+    faults: str | None = ""
+    """The tokens for the kinds of fault, separated by spaces. An acceptance covers only its own tokens, so never rename one.
+
+    The default stands for the check's code, which is enough if one key can have only one fault. It is None if the kind is unknown.
+    """
+
+
+class NotChecked(NamedTuple):
+    """The reason why a node, or some of its LUNs, could not be checked."""
+
+    node: str
+    reason: str
+    luns: Collection[str] = ()
+    pending: bool = False
+    """Whether the answer follows within minutes, and may be `broken`. Until then, no alert reports the node's problems as resolved."""
+    layer: str = ""
+    """The name of the one layer that it is about, if any. It must be stable, like `Warn.key`."""
+    settle: str = ""
+    """The step that would settle it. For a reason that a node has reported, the default is `step_for_reported`."""
+    can_accept: bool = False
+    """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
+    verdict: Verdict | None = None
+    """The verdict of a layer, if this only reports it."""
+    faults: str | None = ""
+    """The kinds of doubt, if an admin can accept it. See `Warn.faults`."""
+
+
+class Note(NamedTuple):
+    """A statement that is no warning, such as how long a LUN survives an outage."""
+
+    node: str
+    text: str
+    luns: Collection[str] = ()
+
+
+class DetailNote(Note):
+    """A note that describes a sound setup, so that a terminal shows it only with `-v`."""
+
+
+class Examined(NamedTuple):
+    """The number of objects, such as maps, sessions or mounts, that a check has examined on one node, with or without a warning."""
+
+    node: str
+    objects: int
+
+
+Result = Warn | NotChecked | Note | Examined
+
+
+class Objects(NamedTuple):
+    """A kind of object. An object that several nodes have counts once for each node."""
+
+    noun: str
+    luns: Callable[[AuditEvidence, str], Collection[str]] | None = None
+    """Returns the LUNs of a node that the check is about. Those without a working path are reported as not checked."""
+    are_maps: bool = False
+    """Whether a host without multipath-tools cannot have any."""
+
+
+class Check(NamedTuple):
+    """One entry of the audit's table."""
+
+    code: Code
+    title: str
+    """The statement that is true if the check passes."""
+    german: str
+    """The title for the German web page."""
+    consequence: str
+    run: Callable[[AuditEvidence], Iterable[Result]]
+    objects: Objects
+    failover: Effect
+    """The effect on the answer whether failover works. The effects have no default, so that no check gives a yes by omission."""
+    reboot: Effect
+    """The effect on the answer whether the storage returns. `pathmesh audit --strict` fails if a `NEEDED` check was not made."""
+    needs: tuple[type[Facts], ...] = ()
+    """The facts without which a node counts as not checked."""
+    needs_maps: bool = False
+    """Whether a node counts as not checked while its multipathd does not answer."""
+    compares_nodes: bool = False
+    """Whether the check needs a cluster, so that `pathmesh audit --local` cannot run it."""
+    in_status: bool = False
+    """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""
+    is_beyond_host: bool = False
+    """Whether many sound hosts cannot make the check, such as those without labels. A yes for failover then says that it is missing."""
+    fault: tuple[str, str] | None = None
+    """The English and German title of its warnings. The default is the description of its code."""
