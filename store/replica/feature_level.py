@@ -42,7 +42,9 @@ MAP_PLACEHOLDERS_LEVEL = 9
 """From this level on, nodes also group the maps that they are not expected to have. See `agent.host.health.map_format`."""
 TRIALS_LEVEL = 9
 """From this level on, a change can be tried on some nodes while the others are held. See `store.replica.trials`."""
-MAX_LEVEL = 9
+STANDBY_PATHS_LEVEL = 10
+"""From this level on, admins can accept the inaccessible paths of an NVMe subsystem as standby paths."""
+MAX_LEVEL = 10
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LATE: FIRST_LEVEL}
