@@ -29,6 +29,7 @@ from agent.host.health.path_reasons import ReasonReader
 from agent.host.health.periodic_checks import PeriodicChecks, host_checks
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
+from agent.host.mount_watcher import MountWatcher
 from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import Job, ReaderRunner
@@ -127,6 +128,7 @@ class Host:
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
+        self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._readers.on_mounts_changed)
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
@@ -351,6 +353,7 @@ class Host:
             scans = (lambda _: self._storage_loop.refresh_users(), self._refresh_readers)
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._readers.run(self._state.polled), name="readers")
+                group.create_task(self._mounts.run(), name="mounts")
                 group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")

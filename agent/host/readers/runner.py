@@ -56,6 +56,8 @@ class Job(NamedTuple):
     after_first_poll: bool = False
     follows_maps: bool = False
     """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
+    follows_mounts: bool = False
+    """Whether to read again soon after a block device was mounted or unmounted (see `agent.host.mount_watcher`)."""
     retry_seconds: float = math.inf
     """The interval after a failure, if it is shorter than `interval`."""
     pause_factor: float = 0.0
@@ -82,6 +84,12 @@ class ReaderRunner:
         """Schedule the jobs that follow this node's maps."""
         for loop in self._loops:
             if loop.job.follows_maps:
+                loop.due.trigger()
+
+    def on_mounts_changed(self) -> None:
+        """Schedule the jobs that follow the mount table."""
+        for loop in self._loops:
+            if loop.job.follows_mounts:
                 loop.due.trigger()
 
     def wake(self, job: Job) -> None:

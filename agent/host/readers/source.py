@@ -71,5 +71,7 @@ class Source(NamedTuple):
     interval: float = READ_INTERVAL_SECONDS
     follows_maps: bool = False
     """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
+    follows_mounts: bool = False
+    """Whether to read again soon after a block device was mounted or unmounted (see `agent.host.mount_watcher`)."""
     former: Callable[[Reader], Facts] | None = None
     """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""

@@ -45,6 +45,7 @@ class SubjectReader:
             on_failure=self._fail,
             after_first_poll=True,
             follows_maps=source.follows_maps,
+            follows_mounts=source.follows_mounts,
             retry_seconds=RETRY_SECONDS,
             pause_factor=PAUSE_FACTOR,
         )

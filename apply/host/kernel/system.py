@@ -6,6 +6,8 @@ from pathlib import Path
 from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.mounts import Mount, parse_mounts
 
+MOUNT_TABLE = "proc/self/mountinfo"
+
 
 def shows_devices(root: Path) -> bool:
     """Return whether sysfs lists block devices. Some containers and simulated hosts have no such list."""
@@ -14,7 +16,7 @@ def shows_devices(root: Path) -> bool:
 
 def shows_mounts(root: Path) -> bool:
     """Return whether there is a mount table."""
-    return (root / "proc/self/mountinfo").exists()
+    return (root / MOUNT_TABLE).exists()
 
 
 def lacks_module(root: Path, name: str) -> bool:
@@ -24,7 +26,15 @@ def lacks_module(root: Path, name: str) -> bool:
 
 def topmost_mounts(root: Path) -> dict[str, Mount]:
     """Return the visible mount at each mount point."""
-    return {mount.where: mount for mount in parse_mounts(read_or_empty(root / "proc/self/mountinfo"))}
+    return {mount.where: mount for mount in parse_mounts(read_or_empty(root / MOUNT_TABLE))}
+
+
+def device_mounts(root: Path) -> frozenset[Mount]:
+    """Return the mounts of block devices and of ZFS. Btrfs and FUSE have anonymous device numbers, but name their device."""
+    mounts = parse_mounts(read_or_empty(root / MOUNT_TABLE))
+    return frozenset(
+        mount for mount in mounts if not mount.number.startswith("0:") or mount.source.startswith("/dev/") or mount.kind == "zfs"
+    )
 
 
 def booted_at(root: Path) -> int:

@@ -104,6 +104,16 @@ async def test_a_failed_reading_is_retried_and_logged_without_its_text(on_failur
     assert "hunter2" not in output
 
 
+async def test_only_the_jobs_that_follow_the_mounts_read_after_a_mount(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runner, "CHANGE_DELAY_SECONDS", 0)
+    follower, other = Reader(), Reader()
+    async with running(Job("a", other, NEVER, follows_maps=True), Job("b", follower, NEVER, follows_mounts=True)) as readers:
+        await eventually("the first reading", lambda: follower.ended)
+        readers.on_mounts_changed()
+        await eventually("the second reading", lambda: follower.ended == 2)
+    assert other.calls == [False]
+
+
 async def test_a_job_can_wait_for_the_first_poll_and_follow_the_maps(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "CHANGE_DELAY_SECONDS", 0)
     follower, other, polled = Reader(), Reader(), asyncio.Event()

@@ -1,0 +1,96 @@
+"""The one place where the agent learns that the host's mount table has changed.
+
+The kernel wakes those who poll mountinfo (proc_pid_mounts(5)), so an idle host pays nothing. That also holds in the mount namespace of
+the agent's unit, to which the host's mounts and unmounts propagate. A remount does not propagate, and neither does a mount in another
+private namespace, so readers keep their intervals. A simulated host's table is a plain file, whose status is checked instead.
+
+Containers mount overlays and temporary file systems all the time. The table is therefore read at a bounded rate, and only a change of
+the mounts of block devices is passed on. To run a slow reader after such a change, set `follows_mounts` on its `Job` or `Source`.
+"""
+
+import asyncio
+import select
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import structlog
+
+from agent.base.debounce import Debouncer
+from apply.host.kernel.mounts import Mount
+from apply.host.kernel.system import MOUNT_TABLE, device_mounts
+from gossip.runner import aligned_delay
+from store.threads import run_in_thread
+
+MIN_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 0.1, 5.0
+PAUSE_FACTOR = 50
+"""The pause after a reading of the table, as a multiple of its duration. The first change after a pause is read immediately."""
+FILE_CHECK_MS = 1000
+"""The interval at which a table that the kernel does not announce is checked."""
+
+log = structlog.get_logger("host")
+
+
+class MountWatcher:
+    """The watcher of the host whose /proc is below `root`. It calls `on_change()` when the mounts of block devices have changed."""
+
+    def __init__(self, root: Path, on_change: Callable[[], None]) -> None:
+        self._root = root
+        self._on_change = on_change
+        self._due = Debouncer(0.0)
+        self._mounts: frozenset[Mount] = frozenset()
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._listen(), name="mount-events")
+            await self._read()
+            while True:
+                await self._due.wait()
+                if await self._read():
+                    self._on_change()
+
+    async def _read(self) -> bool:
+        """Read the table, and return whether the mounts of block devices have changed."""
+        started, before = time.monotonic(), self._mounts
+        self._mounts = await run_in_thread(device_mounts, self._root)
+        self._due.pause(min(max(PAUSE_FACTOR * (time.monotonic() - started), MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS))
+        return self._mounts != before
+
+    async def _listen(self) -> None:
+        if self._root == Path("/"):
+            try:
+                await self._listen_to_kernel()
+            except OSError as error:
+                log.warning("cannot watch the mount table, so changes are found only by periodic readings", why=error.strerror)
+        else:
+            await self._check_file()
+
+    async def _listen_to_kernel(self) -> None:
+        loop = asyncio.get_running_loop()
+        with (self._root / MOUNT_TABLE).open("rb", buffering=0) as table, select.epoll() as events:
+            # The table is always readable, so each edge is a change. EPOLLPRI would be used up when the loop polls `events` itself.
+            events.register(table, select.EPOLLIN | select.EPOLLET)
+
+            def on_event() -> None:
+                events.poll(0)
+                self._due.trigger()
+
+            loop.add_reader(events.fileno(), on_event)
+            try:
+                await loop.create_future()
+            finally:
+                loop.remove_reader(events.fileno())
+
+    async def _check_file(self) -> None:
+        table, before = self._root / MOUNT_TABLE, None
+        while True:
+            try:
+                status = table.stat()
+                version = (status.st_ino, status.st_mtime_ns, status.st_size)
+            except OSError:
+                version = None
+            if version != before:
+                before = version
+                self._due.trigger()
+            await asyncio.sleep(aligned_delay(FILE_CHECK_MS, time.time()))
