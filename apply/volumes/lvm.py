@@ -12,6 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from apply.host.run_command import ProgramOutput, ProgramRunner
+from apply.volumes.inventory.reader import Inventory
 from apply.volumes.lvm_errors import lvm_error
 from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
@@ -81,7 +82,7 @@ class Lvm:
         except UnavailableError:
             self._version = ()  # the installed version may have changed
             raise
-        return await run_in_thread(parse_report, text, partial(classify_device, root=self._root))
+        return await run_in_thread(parse_report, text, partial(classify_device, root=self._root, inventory=Inventory(self._root)))
 
     async def supports_autoactivation_flag(self) -> bool:
         """Return whether this LVM version can disable autoactivation per volume group."""

@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
 
-from apply.host.kernel import disks, nvme
+from apply.host.kernel import disks
 from apply.multipathd.topology import namespace_wwid
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
@@ -131,10 +131,11 @@ def with_groups(
     return {wwid: bounded_uses({*other_uses, *lvm_uses[wwid]}) for wwid, other_uses in uses.items()}
 
 
-def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
+def classify_device(number: str, root: Path = Path("/"), inventory: Inventory | None = None) -> tuple[str, str]:
     """Return a block device's kind and its LUN's WWID, if any.
 
     The kind is `map`, `partition` (of a map), `namespace` (of native NVMe multipath, or a partition of it), `path` or `other`.
+    A caller that classifies many devices passes its `inventory` of that root.
     """
     device = disks.with_number(root / "sys", number)
     if device is None:
@@ -143,9 +144,9 @@ def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
         if match := MAP_UUID.fullmatch(device.dm_uuid):
             return "partition" if device.dm_uuid.startswith("part") else "map", match[1]
         return "other", ""
-    if device.wwid and nvme.is_native_over_fabric(root / "sys", device.name):
+    inventory = inventory or Inventory(root)
+    if device.wwid and inventory.subsystems.is_over_fabric(device.name):
         return "namespace", namespace_wwid(device.wwid)
-    inventory = Inventory(root)
     holders = inventory.holders(inventory.device(device.name))
     wwid = next((holder.wwid for holder in holders if holder.wwid), device.wwid)
     return ("path", wwid) if wwid else ("other", "")
@@ -165,7 +166,7 @@ def _disks_below(device: BlockDevice, inventory: Inventory, kinds: dict[str, tup
     names = [name for name in inventory.below(device.kernel) if not name.startswith("dm-")]
     for name in names:
         if name not in kinds and (number := disks.number_below(root / "sys", device.kernel, name)):
-            kinds[name] = classify_device(number, root)
+            kinds[name] = classify_device(number, root, inventory)
     return [(name, kinds[name][1]) for name in names if name in kinds and kinds[name][0] == "path"]
 
 

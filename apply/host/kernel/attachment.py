@@ -23,11 +23,11 @@ def attachment_of(sysfs: Path, dev: str) -> Attachment:
     return _attachment_at(location)
 
 
-def controllers_of_namespace(sysfs: Path, dev: str) -> set[str]:
+def controllers_of_namespace(subsystems: nvme.NativeSubsystems, dev: str) -> set[str]:
     """Return the NVMe controllers below a device: its own, or with native multipath those of its subsystem."""
     if not dev.startswith("nvme"):
         return set()
-    return {attachment_of(sysfs, dev).endpoint, *nvme.subsystem_controllers(sysfs, dev)} - {""}
+    return {attachment_of(subsystems.sysfs, dev).endpoint, *subsystems.controllers(dev)} - {""}
 
 
 def attachment_of_host(sysfs: Path, scsi_host: str) -> Attachment:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from apply.cells.audit.boot import UNLIMITED
 from apply.cells.audit.failover import NVME, NVME_FC, OTHER_TRANSPORT, PathTimeouts
-from apply.host.kernel.files import list_names, read_attribute, read_timeout
+from apply.host.kernel.files import link_name, list_names, read_attribute, read_timeout
 from apply.host.kernel.nvme_records import controller_works as controller_works
 from apply.host.path_facts import NvmeAddress, nvme_address
 
@@ -46,15 +46,33 @@ def is_native(sysfs: Path, dev: str) -> bool:
     return (sysfs / "block" / dev / "multipath").exists()
 
 
-def is_native_over_fabric(sysfs: Path, dev: str) -> bool:
-    """Return whether a device is a namespace of native multipath, in a subsystem with a controller that is not local."""
-    transports = sysfs.glob(f"block/{dev}/device/nvme*/transport") if dev.startswith("nvme") else ()
-    return any(read_attribute(file) != PCIE for file in transports)
+class NativeSubsystems:
+    """The controllers below the namespaces of native multipath. Create an instance per scan.
 
+    A subsystem's directory has an entry for each namespace, so listing it for each of them would grow with the square.
+    """
 
-def subsystem_controllers(sysfs: Path, dev: str) -> list[str]:
-    """Return the controllers of a namespace of native multipath."""
-    return list(filter(CONTROLLER_NAME.fullmatch, list_names(f"{sysfs}/block/{dev}/device")))
+    def __init__(self, sysfs: Path) -> None:
+        self.sysfs = sysfs
+        self._transports: dict[str, dict[str, str]] = {}
+
+    def controllers(self, dev: str) -> dict[str, str]:
+        """Return the transport of each controller of a namespace's subsystem. Any other device has none."""
+        if not dev.startswith("nvme"):
+            return {}
+        directory = f"{self.sysfs}/block/{dev}/device"
+        subsystem = link_name(Path(directory)) or dev
+        if subsystem not in self._transports:
+            names = filter(CONTROLLER_NAME.fullmatch, list_names(directory))
+            transports = {name: read_attribute(f"{directory}/{name}/transport") for name in names}
+            if not transports:  # the namespace may just have been removed, which says nothing about the others
+                return {}
+            self._transports[subsystem] = transports
+        return self._transports[subsystem]
+
+    def is_over_fabric(self, dev: str) -> bool:
+        """Return whether a device is a namespace of native multipath, in a subsystem with a controller that is not local."""
+        return any(transport != PCIE for transport in self.controllers(dev).values())
 
 
 def chosen_sources(sysfs: Path) -> Iterator[tuple[NvmeAddress, str]]:

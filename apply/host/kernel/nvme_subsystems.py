@@ -5,6 +5,8 @@ multipathd does not list these devices, because its JSON never contains foreign 
 
 import os
 import re
+from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,7 +22,7 @@ from store.limits import limit
 MAX_SUBSYSTEMS = limit("nvme_subsystems")
 _SUBSYSTEM = re.compile(r"nvme-subsys[0-9]+")
 _HEAD = re.compile(r"nvme[0-9]+n[0-9]+")
-_PATH = re.compile(r"nvme[0-9]+c([0-9]+)n([0-9]+)")
+_PATH = re.compile(r"nvme[0-9]+c[0-9]+n[0-9]+")
 
 
 @dataclass(frozen=True)
@@ -62,7 +64,10 @@ class NvmeSysfs:
         nqn = read_attribute(path / "subsysnqn")
         if not nqn:
             raise OSError(f"{path} has no readable NQN")
-        heads = [self._namespace(path, head, controllers) for head in _matching(path, _HEAD)]
+        # The heads are listed before their paths and read after them, so that one that comes or goes meanwhile is left out.
+        devices = _matching(path, _HEAD)
+        states = _ana_states(path, controllers)
+        heads = [_read_namespace(head, states[_instance(head)]) for head in devices]
         # A namespace that cannot have several paths has no head: its block device belongs to the controller.
         heads += [_read_namespace(device, {name: ""}) for name in controllers for device in _matching(path / name, _HEAD)]
         return Subsystem(
@@ -80,16 +85,21 @@ class NvmeSysfs:
         identity = nvme_identity(nvme_address(transport, read_attribute(path / "address")))
         return Controller(path.name, identity.text(), transport, read_attribute(path / "state"))
 
-    def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace | None:
-        """Read a namespace head and its paths. `nvme0c1n2` is head `nvme0n2` via controller `nvme1`. `ana_state` requires ANA."""
-        instance = head.name.rpartition("n")[2]
-        states: dict[str, str] = {}
-        for controller in controllers:
-            for device in _matching(path / controller, _PATH):
-                match = _PATH.fullmatch(device.name)
-                if match is not None and match[2] == instance:
-                    states[controller] = read_attribute(device / "ana_state")
-        return _read_namespace(head, states)
+
+def _ana_states(subsystem: Path, controllers: Iterable[str]) -> dict[str, dict[str, str]]:
+    """Return the ANA state on each controller, by the number at the end of a head's name. Without ANA, a state is empty.
+
+    `nvme0c1n2` is the path to the head `nvme0n2` through the controller `nvme1`. Raises OSError.
+    """
+    states: dict[str, dict[str, str]] = defaultdict(dict)
+    for controller in controllers:
+        for device in _matching(subsystem / controller, _PATH):
+            states[_instance(device)][controller] = read_attribute(f"{device}/ana_state")
+    return states
+
+
+def _instance(device: Path) -> str:
+    return device.name.rpartition("n")[2]
 
 
 def _read_namespace(device: Path, states: dict[str, str]) -> Namespace | None:

@@ -6,7 +6,6 @@ from functools import cached_property
 from typing import NamedTuple
 
 from apply.host.kernel import disks as kernel_disks
-from apply.host.kernel import nvme
 from apply.host.kernel.nvme_devices import namespace_names
 from apply.multipathd.topology import namespace_wwid, sanitize
 from apply.volumes.boot.entries import stable_name
@@ -25,7 +24,7 @@ PLUGIN_MOUNT = re.compile(
 def native_wwid(inventory: Inventory, kernel: str) -> str:
     """Return the WWID of a native NVMe namespace in a fabric, given its name or that of a partition. It is empty for other devices."""
     sysfs, disk = inventory.root / "sys", whole_disk(kernel)
-    return namespace_wwid(kernel_disks.wwid(sysfs, disk)) if nvme.is_native_over_fabric(sysfs, disk) else ""
+    return namespace_wwid(kernel_disks.wwid(sysfs, disk)) if inventory.subsystems.is_over_fabric(disk) else ""
 
 
 def lasting_name(inventory: Inventory, device: BlockDevice) -> str:

@@ -78,5 +78,5 @@ def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockD
             yield from {inventory.device_or_partition(name), inventory.device(whole_disk(name))}
             continue
         number = number_below(inventory.root / "sys", device.kernel, name)
-        if wwid := classify_device(number, inventory.root)[1]:
+        if wwid := classify_device(number, inventory.root, inventory)[1]:
             yield from (mpath for mpath in inventory.mapper_devices() if mpath.is_map and mpath.wwid == wwid)

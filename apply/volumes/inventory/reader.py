@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.host.kernel.mounts import Mount, parse_mounts, unescaped
+from apply.host.kernel.nvme import NativeSubsystems
 from apply.host.udev_database import record_properties
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
@@ -47,6 +48,7 @@ class Inventory:
         self._devices: dict[str, BlockDevice] = {}
         self.processes = Processes(self._files)
         self.ext4 = Ext4Mounts(self._files)
+        self.subsystems = NativeSubsystems(root / "sys")
 
     @property
     def unread(self) -> tuple[str, ...]:

@@ -1,12 +1,15 @@
 """Scan benchmark: the CPU time of each of an agent's readers, on a synthetic host and on one of ten times the size.
 
 The smaller host has the size of the `host` benchmark's guests. Its /sys and /proc are regular files, and it has no LVM.
+A second pair of hosts has the same numbers of NVMe namespaces in one subsystem, and one map.
 """
 
+from collections.abc import Callable
 from pathlib import Path
 
 from scripts.benchmarks.host.large_guest import FILES_PER_PROCESS, LUNS, OTHER_PROCESSES
 from scripts.benchmarks.load.fabric_cluster import Scenario, lun_file
+from scripts.benchmarks.load.namespaces import write_subsystem
 from scripts.benchmarks.support.steps import step, stepped_node, stop_audit
 from scripts.benchmarks.support.table import ResultRow
 from scripts.cluster.nodes import wait_for
@@ -28,19 +31,23 @@ def attempt() -> list[ResultRow]:
 
 
 def _rows(luns: int, rounds: int) -> list[ResultRow]:
-    small, large = _time_readers(luns, rounds), _time_readers(FACTOR * luns, rounds)
+    return [*_compare(_time_maps, "LUNs", luns, rounds), *_compare(_time_namespaces, "namespaces", luns, rounds)]
+
+
+def _compare(time_readers: Callable[[int, int], list[dict[str, float]]], disks: str, luns: int, rounds: int) -> list[ResultRow]:
+    small, large = time_readers(luns, rounds), time_readers(FACTOR * luns, rounds)
     slowest_first = sorted(large[0], key=lambda name: -min(times[name] for times in large))
     shown = [name for name in slowest_first if min(times[name] for times in large) >= SHOWN_MS]
     others = slowest_first[len(shown) :]
 
     def row(title: str, names: list[str]) -> ResultRow:
         values, limit = (tuple(sum(times[name] for name in names) for times in size) for size in (large, small))
-        return ResultRow(f"scans, {FACTOR * luns} against {luns} LUNs: {title}", "ms", values, limit=limit)
+        return ResultRow(f"scans, {FACTOR * luns} against {luns} {disks}: {title}", "ms", values, limit=limit)
 
     return [*(row(name, [name]) for name in shown), row(f"{len(others)} other readers", others)]
 
 
-def _time_readers(luns: int, rounds: int) -> list[dict[str, float]]:
+def _time_maps(luns: int, rounds: int) -> list[dict[str, float]]:
     """Return each round's milliseconds by reader."""
     with stepped_node(lun_file(Scenario(1, luns, guests_per_lun=2)), luns) as node:
         stop_audit(node)
@@ -51,6 +58,20 @@ def _time_readers(luns: int, rounds: int) -> list[dict[str, float]]:
             return len(node.get("/v1/guests")["guests"]) == 2 * luns
 
         wait_for("the agent sees all guests", sees_all_guests, 120)
+        return [step(node, "time_readers") for _ in range(rounds)]
+
+
+def _time_namespaces(count: int, rounds: int) -> list[dict[str, float]]:
+    """Return each round's milliseconds by reader, on a host whose namespaces are unused."""
+    with stepped_node(lun_file(Scenario(1, 1)), 1) as node:
+        stop_audit(node)
+        write_subsystem(node.host_root, count)
+
+        def sees_all_namespaces() -> bool:
+            step(node, "time_readers")
+            return [subsystem["nodes"][node.name]["namespace_count"] for subsystem in node.get("/v1/status")["subsystems"]] == [count]
+
+        wait_for("the agent sees all namespaces", sees_all_namespaces, 120)
         return [step(node, "time_readers") for _ in range(rounds)]
 
 

@@ -316,7 +316,7 @@ class _EntryScan:
         return has_system or is_in_boot_table(self._root / "sys", controller)
 
     def _controllers_of(self, backing: Backing) -> list[FabricController]:
-        names = {name for disk in backing.disks for name in controllers_of_namespace(self._root / "sys", disk)}
+        names = {name for disk in backing.disks for name in controllers_of_namespace(self._inventory.subsystems, disk)}
         return [controller for controller in self._controllers if controller.name in names]
 
     @cached_property

@@ -101,6 +101,11 @@ class Controllers:
         """Return the layers of a subsystem's controllers."""
         return [self.layers[controller.name] for controller in self._controllers if controller.nqn == nqn]
 
+    def of_disk(self, disk: str) -> list[Layer]:
+        """Return the layers of the controllers below a disk."""
+        own = controllers_of_namespace(self._backings.inventory.subsystems, disk)
+        return [layer for name, layer in self.layers.items() if name in own]
+
     def _layer(self, controller: FabricController) -> Layer:
         name, network = sanitize(f"{controller.nqn} at {controller.address.traddr}"), self._network.get(controller.name, ())
         if is_in_boot_table(self._boot.root / "sys", controller):
@@ -315,7 +320,7 @@ class Controllers:
         """The namespaces of each controller."""
         disks = defaultdict(list)
         for disk in self._backings.nvme_disks:
-            for controller in controllers_of_namespace(self._boot.root / "sys", disk):
+            for controller in controllers_of_namespace(self._backings.inventory.subsystems, disk):
                 disks[controller].append(disk)
         return disks
 

@@ -11,7 +11,7 @@ from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
 from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
 from apply.host.kernel import disks, scsi_hosts
-from apply.host.kernel.attachment import attachment_of, controllers_of_namespace
+from apply.host.kernel.attachment import attachment_of
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
@@ -70,8 +70,7 @@ class Wires:
         """Return the layers directly below a path device, or below a namespace of native NVMe multipath."""
         if disk in self._by_disk:
             return [self._by_disk[disk]]
-        own = controllers_of_namespace(self._sysfs, disk)
-        if controllers := [layer for name, layer in self.controllers.layers.items() if name in own]:
+        if controllers := self.controllers.of_disk(disk):
             return controllers
         attachment = attachment_of(self._sysfs, disk)
         driver = sanitize(scsi_hosts.driver_of(self._sysfs, attachment.scsi_host)) or attachment.bus.name.lower()

@@ -88,7 +88,7 @@ def test_nvme_controllers_keep_their_identities_and_namespaces(tmp_path: Path, p
     for namespace in subsystem.namespaces:
         assert namespace.ana == {controller.name: "optimized" for controller in subsystem.controllers}
     assert {source for _, source in nvme.chosen_sources(sysfs)} - {""} == {"127.0.0.1"}
-    assert nvme.is_native_over_fabric(sysfs, "nvme0n1")
+    assert nvme.NativeSubsystems(sysfs).is_over_fabric("nvme0n1")
     assert not HostDisks(tmp_path, identify_path).possible_paths(), "a native namespace is no path of a map"
 
 
