@@ -129,6 +129,7 @@ class PathJson(_PathClass):
     chk: NotRequired[str]
     dm: NotRequired[str]
     dev_state: NotRequired[str]
+    access_state: NotRequired[str]
     state: NotRequired[str]
     serial: NotRequired[str]
     product: NotRequired[str]

@@ -39,6 +39,8 @@ class DirectDisk(Detail, frozen=True):
     """True if the LUN has a map on this node."""
     blocked: bool | UnsetType = UNSET
     """True if the device's remote port, session or controller could not carry I/O at the last scan."""
+    access_state: str | UnsetType = UNSET
+    """The device's ALUA state, as in `ListedPath`."""
 
 
 class PathlessStorage(Detail, frozen=True):

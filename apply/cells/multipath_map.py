@@ -60,6 +60,8 @@ class ListedPath(Detail, frozen=True):
     product: str | UnsetType = UNSET
     size_bytes: int | UnsetType = UNSET
     lun_number: int | UnsetType = UNSET
+    access_state: str | UnsetType = UNSET
+    """The ALUA state of a path with a usable class, if it is known to allow no I/O (see `apply.host.kernel.access_states`)."""
 
 
 class ReportedAcceptance(Detail, frozen=True):

@@ -40,11 +40,12 @@ from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
+from apply.host.kernel.access_states import AccessStates
 from apply.host.kernel.nvme_records import NvmeScan, Subsystem
 from apply.host.path_facts import IscsiSession, NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache
-from apply.multipathd.topology import sanitize
+from apply.multipathd.topology import Topology, sanitize
 from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.document import keys_not_in
@@ -70,6 +71,8 @@ class DeviceFacts(PathFacts, ArrivalFacts, Protocol):
     def sessions(self) -> tuple[IscsiSession, ...]: ...
 
     def interrupted_disks(self) -> dict[str, bool]: ...
+
+    def access_state(self, dev: str) -> str: ...
 
 
 def parse_acceptance(options: Mapping[str, str], dot: str) -> Acceptance:
@@ -117,6 +120,7 @@ class HealthCollector:
         self._records = records
         self._context = context
         self._devices: DeviceFacts = devices or NoFacts()
+        self._access_states = AccessStates(lambda dev: self._devices.access_state(dev))
         self._nvme = nvme
         self._ports = ports
         self._wrong_disks = wrong_disks
@@ -178,7 +182,8 @@ class HealthCollector:
             return await self._poll(self._context())
 
     def expire_port_facts(self) -> None:
-        """Make the next poll read the ports and their routes again."""
+        """Make the next poll read the ports, their routes and their ALUA states again."""
+        self._access_states.request()
         if self._ports is not None:
             self._ports.expire()
 
@@ -359,7 +364,19 @@ class HealthCollector:
             attached=frozenset(disks.values()),
             sessions=endpoints,
             interrupted=self._devices.interrupted_disks(),
+            access_states=self._read_access_states(view.topology),
         )
+
+    def _read_access_states(self, topology: Topology | None) -> dict[str, dict[str, str]]:
+        """Return the ALUA states that allow no I/O, by WWID and device. A request stays open until multipathd lists the maps."""
+        if topology is None:
+            return {}
+        flagged = self._access_states.update(path.dev for mpath in topology.maps for _, path in mpath.paths())
+        by_wwid: dict[str, dict[str, str]] = {}
+        for mpath in topology.maps if flagged else ():
+            if states := {path.dev: flagged[path.dev] for _, path in mpath.paths() if path.dev in flagged}:
+                by_wwid[mpath.uuid] = states
+        return by_wwid
 
     def _facts_cells(self, view: PollInputs, truncated: int, error: str) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []

@@ -138,6 +138,9 @@ class NoFacts:
     def interrupted_disks(self) -> dict[str, bool]:
         return {}
 
+    def access_state(self, dev: str) -> str:
+        return ""
+
     def inodes(self) -> dict[str, int]:
         return {}
 

@@ -117,6 +117,10 @@ class Sysfs:
             return {}
         return {name: has_failed[endpoint] for name, device in devices.items() if (endpoint := device.attachment.endpoint) in has_failed}
 
+    def access_state(self, dev: str) -> str:
+        """Return the ALUA state that the kernel has last seen on a device, or "" if it is unknown."""
+        return disks.access_state(self.root, dev)
+
     def handled_at(self, dev: str) -> float | None:
         """Return when udev has handled a device (see `apply.host.udev_database.handled_at`), or None if it has not yet."""
         return udev_database.handled_at(self._udev_record(dev))

@@ -19,7 +19,7 @@ class PathState(StrEnum):
     """The state of one path. `CHECKING` is neither up nor down: the path's check or reconnection has not finished.
 
     A path is `BLOCKED` for the first seconds after its port has left. It still counts as up, so that a LIP blames no part, but it
-    carries no I/O.
+    carries no I/O. The same holds for `NO_ACCESS`, a path whose ALUA state allows no I/O, and that multipathd has not failed.
     """
 
     WORKING = "working"
@@ -28,6 +28,7 @@ class PathState(StrEnum):
     FLAPPING = "flapping"
     SICK = "sick"
     BLOCKED = "blocked"
+    NO_ACCESS = "no-access"
     CHECKING = "checking"
     FAILED = "failed"
     LOST = "lost"

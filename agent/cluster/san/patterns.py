@@ -105,6 +105,8 @@ def _map_paths(
     paths = [SanPath(*path_ends(identity), PathState.LOST) for identity in missing]
     for path in listed:
         state = _STATES.get(path.cls, PathState.CHECKING)
+        if path.access_state and state in (PathState.WORKING, PathState.STANDBY):
+            state = PathState.NO_ACCESS
         if state in UP_STATES:
             state = impaired.get(path.id, state)
         paths.append(SanPath(*path_ends(path.id), state, max(priorities.get(path.id, 0), 0) if state in UP_STATES else 0))
@@ -131,7 +133,7 @@ def _without_doubles(paths: list[SanPath]) -> list[SanPath]:
 def direct_pattern(disk: DirectDisk) -> Pattern:
     """Return the pattern of a disk that is in use without a map."""
     in_use = InUse.YES if disk.confirmed else InUse.UNKNOWN
-    state = PathState.BLOCKED if disk.blocked else PathState.WORKING
+    state = PathState.BLOCKED if disk.blocked else PathState.NO_ACCESS if disk.access_state else PathState.WORKING
     return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, Attachment.DIRECT, lacks_expected=disk.paths > 1)
 
 

@@ -169,10 +169,11 @@ class LinkAgeTracker:
 def _usable_paths(cell: Cell) -> dict[str, set[str]]:
     """Return the identities of the usable paths: those of the map or subsystem under the empty key, and those of each namespace.
 
-    A block counts as a change of its link. That also keeps an older agent, which knows no blocked paths, from saying yes.
+    A block and an ALUA state without access count as changes of their link. That also keeps an older agent, which does not know them,
+    from saying yes.
     """
     listed = cell.read(_PathList).path_list
-    paths = {"": {path.id for path in listed if path.cls in USABLE and path.dev_state != BLOCKED and path.id}}
+    paths = {"": {path.id for path in listed if path.cls in USABLE and path.dev_state != BLOCKED and not path.access_state and path.id}}
     if cell.kind == NVME_SUBSYSTEM:
         for namespace in cell.read(SubsystemDetail).namespaces or ():
             paths[f"{namespace.nsid}"] = {path for path, state in namespace.paths.items() if state in _USABLE_ANA_STATES}

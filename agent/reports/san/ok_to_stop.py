@@ -93,7 +93,9 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "would_lose": [],  # the caller lists them, which takes long in a large cluster
     }
     if confirmed_by is None:
-        body["not_checked"].append({"topic": "recent-changes", "message": "paths and users that changed since the nodes' last scans"})
+        body["not_checked"].append(
+            {"topic": "recent-changes", "message": "ALUA transitions, and paths and users that changed since the nodes' last scans"}
+        )
     if after is not None:
         links = restart_progress(san, after, question)
         names = {state: [f"{link.node}/{link.host_port}>{link.array_port}" for link in links[state]] for state in links}

@@ -148,4 +148,5 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
 
 
 def _listed_path(path: PathStatus) -> ListedPath:
-    return ListedPath(path.id, path.cls.value, path.group, sanitize(path.chk_st), sanitize(path.dm_st), sanitize(path.dev_st))
+    states = (sanitize(path.chk_st), sanitize(path.dm_st), sanitize(path.dev_st))
+    return ListedPath(path.id, path.cls.value, path.group, *states, access_state=path.access_state or UNSET)

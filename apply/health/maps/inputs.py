@@ -30,6 +30,7 @@ from store.document import changed_keys
 _NO_MAP = MapView(Map(), (), suspended=False)
 _NO_SIZES: Mapping[str, int] = {}
 _NO_IDENTITIES: Mapping[str, str] = {}
+_NO_STATES: Mapping[str, str] = {}
 _NO_DEVICES: frozenset[str] = frozenset()
 
 
@@ -114,6 +115,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     claimed: frozenset[str] = frozenset()
     used_directly: frozenset[str] = frozenset()
     arriving: int = 0
+    access_states: Mapping[str, str] = {}
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -180,7 +182,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
     them. `outside_map` has the sizes of the path devices that were left out of the LUN's map, and `arriving` counts the new ones.
     `outside_paths` has the identities of those that are running and that the map expects. `claimed` are those that belong in a map
-    which does not expect them by name.
+    which does not expect them by name. `access_states` are the ALUA states that allow no I/O, by device.
     """
 
     now: float
@@ -198,6 +200,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     attached: frozenset[str] = frozenset()
     sessions: frozenset[tuple[str, str]] = frozenset()
     interrupted: Mapping[str, bool] = {}
+    access_states: Mapping[str, Mapping[str, str]] = {}
     daemon_status: str = ""
     answered: float = 0.0
     sick: Mapping[str, SickPaths] = {}
@@ -246,6 +249,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.claimed.get(wwid, _NO_DEVICES),
             self.used_directly,
             self.arriving.get(wwid, 0),
+            self.access_states.get(wwid, _NO_STATES),
         )
 
 

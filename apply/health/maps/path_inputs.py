@@ -33,6 +33,7 @@ class PathStatus(Struct, frozen=True, gc=False, array_like=True):
     dm_st: str
     dev_st: str
     marginal_st: str
+    access_state: str = ""
 
 
 class MapStatus(Struct, frozen=True, gc=False, array_like=True):
@@ -124,7 +125,7 @@ class PathInputsBuilder:
         portals = self._portals.of(inputs.wwid, (*present, *baseline.identities))
         left_out = left_out_devices(inputs, path_missing=True)
         return PathInputs(
-            mpath=_map_status(inputs.mpath),
+            mpath=_map_status(inputs.mpath, inputs.access_states),
             lun=_lun_policy(inputs),
             disk=_with_wrong_paths(disk, inputs),
             settings=rules.settings,
@@ -192,12 +193,14 @@ def _with_wrong_paths(disk: DiskFaults, inputs: MapInputs) -> DiskFaults:
     return disk._replace(flags=(*disk.flags, PATHS_UNVERIFIED)) if inputs.wrong.unverified else disk
 
 
-def _map_status(mpath: MapView) -> MapStatus:
+def _map_status(mpath: MapView, access_states: Mapping[str, str]) -> MapStatus:
     paths = []
     for view in mpath.paths:
         raw = view.path
         dev_st = BLOCKED if view.blocked else raw.dev_st
-        paths.append(PathStatus(view.id, view.cls, view.reason, view.group, raw.pri, raw.chk_st, raw.dm_st, dev_st, raw.marginal_st))
+        access_state = access_states.get(raw.dev, "") if view.cls in USABLE else ""
+        states = (raw.chk_st, raw.dm_st, dev_st, raw.marginal_st, access_state)
+        paths.append(PathStatus(view.id, view.cls, view.reason, view.group, raw.pri, *states))
     listed = mpath.map
     groups = [(group.group, group.dm_st) for group in listed.path_groups]
     awaits_failback = "/" in listed.failback  # multipathd shows a deferred failback as a countdown such as `XX........ 2/10`

@@ -13,7 +13,9 @@ from msgspec.structs import replace
 
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from apply.cells.guests import Guest, Guests
+from apply.host.kernel.access_states import AccessStates
 from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.disks import access_state
 from apply.host.kernel.endpoints import is_interrupted
 from apply.host.path_facts import Bus
 from apply.multipathd.topology import sanitize
@@ -62,6 +64,7 @@ class DirectDiskScanner:
         self._devices = devices
         self._sleep = sleep
         self._disks = HostDisks(root, identify)
+        self._access_states = AccessStates(lambda dev: access_state(root / "sys", dev))
         self._processes = OpenFiles()
         """The part of the last scan of all processes that concerns the paths."""
         self._scanned_numbers: frozenset[str] = frozenset()
@@ -82,6 +85,10 @@ class DirectDiskScanner:
         # Only a result that was seen twice is reused, so reusing it never prolongs a short use.
         self._update_processes(numbers, own_pids, fresh=full or numbers != self._scanned_numbers or not self._was_seen_twice)
         disks = [disk for paths in luns for disk in self._used_disks(inventory, paths)]
+        if full:
+            self._access_states.request()
+        if flagged := self._access_states.update(disk.dev for disk in disks):
+            disks = [replace(disk, access_state=flagged.get(disk.dev, UNSET)) for disk in disks]
         unread = sorted({*inventory.unread, *self._processes.unread})
         return DirectDiskReport(disks, not unread, unread=unread)
 

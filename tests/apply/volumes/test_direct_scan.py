@@ -280,6 +280,19 @@ def test_a_disk_behind_a_blocked_port_is_no_working_path(host: Host, port_state:
     assert [path.state for path in direct_pattern(disk).paths] == [path_state]
 
 
+def test_a_full_scan_finds_a_disk_in_an_alua_transition_and_other_scans_follow_it(host: Host) -> None:
+    def path_state(*, full: bool = False) -> str:
+        [disk] = host.scanner.scan({}, full=full).disks
+        return direct_pattern(disk).paths[0].state
+
+    host.disks("sdb")
+    host.mount("8:17")
+    host.write("sys/block/sdb/device/access_state", "transitioning")
+    assert [path_state(), path_state(full=True), path_state()] == ["working", "no-access", "no-access"]
+    host.write("sys/block/sdb/device/access_state", "active/optimized")
+    assert path_state() == "working"
+
+
 def test_the_released_cell_of_a_blocked_disk_is_readable() -> None:
     cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/blocked-1/disks.cell").read_bytes(), type=Cell)
     assert [disk.blocked for disk in cell.read(DirectDisks).disks] == [True]

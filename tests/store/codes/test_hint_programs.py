@@ -25,6 +25,8 @@ HARMLESS = {
     "zpool": "set cachefile=",
     "ip": "link set dev",
     "kpartx": "-u",
+    "for": r"d in /sys/block/sd\*; do grep ",
+    "sg_readcap": "",
     "cryptsetup": "open --test-passphrase",
     "mdadm": "--detail",
     "ifquery": "",

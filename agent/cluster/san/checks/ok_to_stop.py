@@ -209,7 +209,7 @@ class _Check:
             self._objections.add(f"{{luns}} would keep fewer than {needed} paths", node, group)
         elif any(not path.host_port and not path.array_port for path in pattern.paths):
             self._doubt_lun("a path of {luns} is of unknown origin", "Check its paths with `pathmesh lun show`", node, group)
-        elif pattern.in_use is not InUse.NO and all(path.state is PathState.STANDBY for _, path in alive):
+        elif pattern.in_use is not InUse.NO and _has_only_standby_paths(alive):
             self._doubt_lun("only standby paths lead to {luns} already, and they serve no I/O", "Restore the others", node, group)
         else:
             self._check_remaining(node, group, remaining, is_affected=len(remaining) < len(alive))
@@ -241,6 +241,11 @@ def _unreachable(node: SanNode) -> Doubt:
     why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
     remedy = f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
     return Doubt(f"{node.name} is unreachable, {why}", remedy)
+
+
+def _has_only_standby_paths(alive: Collection[tuple[Link, SanPath]]) -> bool:
+    """Return whether the only paths with access are on standby."""
+    return {path.state for _, path in alive} - {PathState.NO_ACCESS} == {PathState.STANDBY}
 
 
 def _count_links(paths: Collection[tuple[Link, SanPath]]) -> int:

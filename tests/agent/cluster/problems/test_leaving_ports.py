@@ -90,6 +90,27 @@ def test_a_short_block_is_no_problem_but_no_yes_relies_on_it(iscsi):
         assert (site.may_stop("CT1"), site.alerts, site.incidents()) == ("yes", [], [])
 
 
+@pytest.mark.parametrize("iscsi", [False, pytest.param(True, marks=pytest.mark.nightly)], ids=["fc", "iscsi"])
+def test_no_yes_relies_on_a_path_in_an_alua_transition(iscsi):
+    def set_state(state):
+        for link in site.san.links("n2"):
+            if link.array.owner == "CT0":
+                device = site.cluster.directory / "n2/multipathd.sock.host/sys/block" / site.san.device(0, link) / "device"
+                (device / "access_state").write_text(f"{state}\n")
+
+    with running(iscsi, poll_seconds=10) as site:
+        set_state("transitioning")
+        assert site.may_stop("CT1", "--settle", "0") == "unknown"
+        site.cluster.wait(130)
+        assert site.n1.get("/v1/san/ok-to-stop?parts=CT1")["answer"] == "unknown", "time alone must not make the path count"
+        assert site.may_stop("CT1", "--ignore-lun", "vm-01") == site.may_stop("CT0") == "yes"
+        set_state("active/non-optimized")
+        site.cluster.wait(20)
+        assert site.n1.get("/v1/san/ok-to-stop?parts=CT1&settle=0")["answer"] == "yes", "an ordinary poll reads the path again"
+        assert site.may_stop("CT1") == "unknown", "the links have not settled"
+        assert (site.problems(), site.alerts, site.incidents()) == ([], [], [])
+
+
 @pytest.mark.parametrize(("iscsi", "blocked_seconds"), [(False, 10), (False, 150), (True, 150)])
 def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(iscsi, blocked_seconds):
     with running(iscsi) as site:

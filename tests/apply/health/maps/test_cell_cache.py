@@ -165,6 +165,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "claimed": {"claimed": {W: frozenset({"sdc"})}},
     "used_directly": {"used_directly": frozenset({"sdc"})},
     "arriving": {"arriving": {W: 1}},
+    "access_states": {"access_states": {W: {"sda": "transitioning"}}},
     "settings": {"model": model(min_paths=3)},
     "storages": {"model": MODELS[-1]},
     "planned_paths": {"planned_paths": CHANGES["planned_paths"][0]},

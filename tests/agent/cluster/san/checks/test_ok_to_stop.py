@@ -236,6 +236,12 @@ def test_a_lun_that_has_only_standby_paths_already_prevents_a_yes() -> None:
     assert_unknown(ask(site, "C0"), "only standby paths lead to 20 LUNs")
 
 
+def test_a_path_in_an_alua_transition_is_unknown_and_does_not_make_up_for_standby_paths() -> None:
+    site = scenario().set(PathState.NO_ACCESS, target=C0)
+    assert answers(site, "C0", "C1") == ["yes", "unknown"]
+    assert_unknown(ask(site.set(PathState.STANDBY, target=C1), "C0"), "only standby paths")
+
+
 def test_adapters() -> None:
     def with_adapters(second: str) -> StopVerdict:
         return ask(scenario().report("n1", "h1", adapter="0000:03:00").report("n1", "h2", adapter=second), "n1/0000:03:00")
