@@ -108,6 +108,7 @@ class Host:
         self.root = self._access.guarded_root
         """The host's root directory, which is not / in the demo."""
         self.ports = self._access.ports
+        self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._on_mounts_changed)
         self._reply_cache = ReplyCache()
         self._removal_gate = RemovalGate(engine, applied_clock)
 
@@ -128,7 +129,6 @@ class Host:
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
-        self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._readers.on_mounts_changed)
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
@@ -186,6 +186,7 @@ class Host:
             devices=self._storage_loop.users.devices,
             san_entries=lambda: view.config.san,
             retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
+            unmounts=self._mounts.unmounts,
         )
 
     def _create_poll_loop(
@@ -261,6 +262,9 @@ class Host:
         """Run the slow readers for a request. They must not see a fact that was read before it."""
         self._storage_loop.users.devices.expire()
         await self._readers.refresh(for_trial=for_trial)
+
+    def _on_mounts_changed(self) -> None:
+        self._readers.on_mounts_changed()
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information and the reasons of down paths."""

@@ -19,6 +19,7 @@ import structlog
 from agent.base.debounce import Debouncer
 from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
+from apply.volumes.inventory.unmounts import Unmounts
 from gossip.runner import aligned_delay
 from store.threads import run_in_thread
 
@@ -35,6 +36,7 @@ class MountWatcher:
     """The watcher of the host whose /proc is below `root`. It calls `on_change()` when the mounts of block devices have changed."""
 
     def __init__(self, root: Path, on_change: Callable[[], None]) -> None:
+        self.unmounts = Unmounts()
         self._root = root
         self._on_change = on_change
         self._due = Debouncer(0.0)
@@ -53,9 +55,16 @@ class MountWatcher:
     async def _read(self) -> bool:
         """Read the table, and return whether the mounts of block devices have changed."""
         started, before = time.monotonic(), self._mounts
-        self._mounts = await run_in_thread(device_mounts, self._root)
+        self._mounts = await run_in_thread(self._examine, before)
         self._due.pause(min(max(PAUSE_FACTOR * (time.monotonic() - started), MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS))
         return self._mounts != before
+
+    def _examine(self, before: frozenset[Mount]) -> frozenset[Mount]:
+        """Return the current mounts, after recording those that have ended. This call blocks."""
+        mounts = device_mounts(self._root)
+        if mounts != before:
+            self.unmounts.update(self._root, before, mounts, time.monotonic())
+        return mounts
 
     async def _listen(self) -> None:
         if self._root == Path("/"):

@@ -61,7 +61,7 @@ from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
 from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
 from scripts.golden.health_rows import health_row_files
-from scripts.golden.host.after_boot import after_boot_files
+from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
 from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.audit import audit_files, fault_files
 from scripts.golden.host.audit_boot import boot_fact_files
@@ -180,7 +180,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(
                 directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files, "after_boot-1": after_boot_files}
             )
-            create_files(directory, {"audit_layers-1": layer_fact_files})
+            create_files(directory, {"outage_mounts-1": outage_mount_files, "audit_layers-1": layer_fact_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

@@ -16,6 +16,7 @@ from scripts.hostlab.node import begin
 from scripts.hostlab.nvme.array import KEY
 from scripts.hostlab.nvme.lab import NvmeLab
 from scripts.hostlab.nvme.target import PORTS
+from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
 from store.codes.hints import commands_in
 from tests.host.conftest import skip_or_fail
 from tests.host.path_reasons import problems_with_paths, repairs_in, wait_step
@@ -123,6 +124,38 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
     guest.run(write)
     wait_for("no problem is left", lambda: "namespace-replaced" not in json.dumps(host.get("/v1/status")["problems"]), SECONDS, 1)
     wait_state(bench, "replaced", "healthy")
+
+
+def test_a_file_system_that_an_outage_has_unmounted_is_reported(bench):
+    host, guest = bench.host, bench.host.guest
+
+    def is_reported():
+        return MOUNT_MISSING_AFTER_BOOT in json.dumps(host.get("/v1/status")["problems"])
+
+    bench.make(Setup("unmounted", f"connect {SHORT_TIMEOUT}; use; systemctl daemon-reload; umount $MOUNT; systemctl start $MOUNT; sync"))
+    wait_state(bench, "unmounted", "healthy", paths=2)
+    host.run("audit", "--refresh", check=False)  # The agent must have seen the mount.
+    bench.set_ports("unmounted", *PORTS, up=False)
+    wait_for("systemd has unmounted it", lambda: guest.run("mountpoint -q /srv/unmounted", check=False).code, SECONDS, 1)
+    bench.set_ports("unmounted", *PORTS, up=True)
+    bench.run("unmounted", "connect")
+    wait_state(bench, "unmounted", "healthy", paths=2)
+    wait_for("the mount is missing", is_reported, SECONDS, 1)
+    guest.run("systemctl restart pathmesh", seconds=300)
+    host.hang_up()
+    host.wait_ready()
+    wait_step(host, "`mount /srv/unmounted`")
+    assert host.run("check", check=False).code == 2
+    guest.run("mount /srv/unmounted")
+    wait_for("the problem has ended", lambda: not is_reported(), SECONDS, 1)
+
+    # An orderly detach leaves nothing behind. That needs the watcher of the mount table, under the agent's unit.
+    nqn = bench.subsystems["unmounted"].nqn
+    host.run("audit", "--refresh", check=False)
+    guest.run(f"umount /srv/unmounted && nvme disconnect -n {nqn}")
+    wait_for("the subsystem is no longer expected", lambda: nqn not in json.dumps(host.get("/v1/status")), SECONDS, 1)
+    host.run("audit", "--refresh", check=False)
+    assert not is_reported()
 
 
 def test_an_inaccessible_port_is_one_problem_that_points_to_the_array(bench):

@@ -10,6 +10,7 @@ from agent.host.readers.access import AuditAccess
 from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.unmounts import Unmounts
 from store.document import Options
 from store.kv import Records
 
@@ -47,6 +48,8 @@ class AuditHost(NamedTuple):
     """Returns the WWIDs of the LUNs that were retired on this host, or are being retired."""
     facts_of: OtherFacts | None = None
     """Set by `subject_readers`."""
+    unmounts: Unmounts | None = None
+    """The evidence of the watcher of the mount table, if an agent runs."""
 
 
 def root_of(host: AuditHost) -> Path:

@@ -133,8 +133,14 @@ class AbsentLun(Detail, frozen=True):
     """Why the LUN may still appear, or may no longer be needed."""
 
 
+OUTAGE_MARK = "@"
+
+
 class MissingMount(Detail, frozen=True):
-    """A mount that the boot starts, and that the host has not had since the earlier boot `last_boot`."""
+    """A mount that the boot starts, and that the host has not had since `last_boot`.
+
+    That is the ID of an earlier boot. If an outage has ended the mount, `OUTAGE_MARK` and the uptime in seconds follow the ID.
+    """
 
     target: str = ""
     luns: Sequence[str] = ()

@@ -63,6 +63,11 @@ class Backings:
                 luns.add(sanitize(wwid))
         return Backing(frozenset(luns), frozenset(disks))
 
+    def inodes_below(self, kernel: str) -> tuple[int, ...]:
+        """Return the inodes in /sys/block of the maps and the disks that carry a device."""
+        inodes = (kernel_disks.inode(self.inventory.root / "sys", device.kernel) for device in self._lowest(kernel))
+        return tuple(sorted(inode for inode in inodes if inode is not None))
+
     def map_of_path(self, kernel: str) -> BlockDevice | None:
         """Return the map that holds a disk, given the name of the disk or of one of its partitions."""
         holders = self.inventory.holders(self.inventory.device(whole_disk(kernel)))

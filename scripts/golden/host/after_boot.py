@@ -23,6 +23,7 @@ FACTS = NeededLunFacts(
 )
 ORIGINS = [Origin(_CONTENT, (_LUN,), _NEXT_BOOT, "/srv", (_COPY,)), Origin("LVM2_member abc-def", (_LUN, _COPY), _BOOT)]
 MOUNTS = [BootMount("/data", (_COPY,), _BOOT), BootMount("/srv", (_LUN,), _BOOT, True, _NEXT_BOOT)]
+OUTAGE_MOUNTS = [BootMount("/data", (_COPY,), _BOOT, disks=(40123, 40377)), BootMount("/srv", (_LUN,), f"{_BOOT}@8600", True, _BOOT)]
 TARGETS = {"san": ("iqn.2001-05.com.example:a", _BOOT)}
 
 
@@ -32,3 +33,8 @@ def after_boot_files() -> Iterator[tuple[str, bytes]]:
     yield "origins.record", msgspec.json.encode(ORIGINS)
     yield "mounts.record", msgspec.json.encode(MOUNTS)
     yield "targets.record", msgspec.json.encode(TARGETS)
+
+
+def outage_mount_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record of a mount with its disks, and of one that an outage has ended."""
+    yield "mounts.record", msgspec.json.encode(OUTAGE_MOUNTS)

@@ -50,8 +50,8 @@ LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
 )
 MOUNT_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "mount-missing-after-boot",
-    "a file system on a LUN was not mounted after the boot",
-    "ein Dateisystem auf einer LUN wurde nach dem Booten nicht eingehängt",
+    "a file system on a LUN was not mounted after the boot or an outage",
+    "ein Dateisystem auf einer LUN wurde nach dem Booten oder einem Ausfall nicht eingehängt",
     "Check whether programs have written into the empty directory. Mount the file system only if it has no copy, and no other node uses it",
 )
 RUNNING_ON_COPY = AUDIT_MOUNTS_CODES.error(

@@ -8,7 +8,7 @@ CAUSES: dict[str, str] = {
     "vg-hidden": "A filter was added to hide the disks of guests, or the devices file was enabled or copied from another host.",
     "volume-not-activated": "The volume is a thin snapshot, was created by Proxmox VE 9, or is newer than a volume list in lvm.conf.",
     "lun-missing-after-boot": "The iSCSI login is manual or was refused, the array no longer exports the LUN, or multipathd ignores it.",
-    "mount-missing-after-boot": "The LUN arrived after systemd had stopped waiting for it, or the entry's source is wrong or inactive.",
+    "mount-missing-after-boot": "The LUN arrived late or vanished for a while, or the entry's source is wrong or inactive.",
     "running-on-copy": "An array snapshot is mapped to the host, and arrived before its original during the boot.",
     "data-on-other-lun": "The data was migrated to another array or restored from a snapshot, or only a snapshot came back after the boot.",
     "file-system-copied": "An array snapshot or clone is mapped to the same host as its original.",

@@ -7,7 +7,7 @@ from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.copy_warning import copy_warning
 from agent.features.audit.model.evidence import AuditEvidence
-from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, MissingMount, NeededLunFacts, ReturnFacts
+from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, OUTAGE_MARK, STARTING, MissingMount, NeededLunFacts, ReturnFacts
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code, Effect
 from store.shell import shell_command
@@ -37,7 +37,9 @@ def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NeededLunFacts).items():
         absent = {lun.wwid for lun in facts.absent if not _has_paths(evidence, node, lun.wwid)}
         for mount in facts.returned.missing if facts.returned else ():
-            if not absent.isdisjoint(mount.luns):
+            is_after_outage = OUTAGE_MARK in mount.last_boot
+            is_in_outage = is_after_outage and any(_is_reported_down(evidence, node, wwid) for wwid in mount.luns)
+            if is_in_outage or not absent.isdisjoint(mount.luns):
                 yield NotChecked(node, f"{mount.target}: its LUN has not come back", mount.luns, settle=steps.RESTORE_PATHS)
             elif mount.doubt:
                 yield NotChecked(node, mount.doubt, mount.luns, pending=True)
@@ -45,7 +47,14 @@ def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
                 cure = f"{_EMPTY_DIRECTORY}. {_mount_step(evidence, node, mount)}"
                 # An acceptance is stored with the last boot that had the mount, so it does not cover a later loss.
                 key = f"{mount.target} {mount.last_boot}"
-                yield Warn(node, f"{mount.target} has not been mounted since the boot", cure, mount.luns, key, broken=True)
+                since = "its device vanished" if is_after_outage else "the boot"
+                yield Warn(node, f"{mount.target} has not been mounted since {since}", cure, mount.luns, key, broken=True)
+
+
+def _is_reported_down(evidence: AuditEvidence, node: str, wwid: str) -> bool:
+    """Return whether the status already has an error, because a node cannot reach a LUN."""
+    cell = evidence.cells.maps(node).cells.get(wwid) or evidence.namespaces[node].cells.get(wwid)
+    return cell is not None and cell.state in ("failed", "missing")
 
 
 def _has_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:
@@ -117,7 +126,7 @@ CHECKS: tuple[Check, ...] = (
         codes.MOUNT_MISSING_AFTER_BOOT,
         "The file systems on LUNs were mounted after the last boot",
         "Die Dateisysteme auf LUNs wurden nach dem letzten Booten eingehängt",
-        "systemd does not try again, so programs miss their data and may write into the empty mount point",
+        "systemd does not try again after a boot or an outage, so programs miss their data and may write into the empty mount point",
         _missing_mounts,
         objects=Objects("mount"),
         failover=Effect.NONE,

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, OTHER_SOURCE, MissingMount
 from apply.multipathd.topology import sanitize
@@ -23,15 +23,24 @@ class BootMounts:
         self._entries = {sanitize(entry.target): entry for entry in mounts}
         self._sources = {target: present_device(entry.device, self._inventory.root) for target, entry in self._entries.items()}
 
-    def states(self, *, was_unwatched: bool) -> dict[str, MountState]:
-        """Return the state of each mount. `was_unwatched` means that the agent has started only after the boot had ended."""
+    def states(self, *, was_unwatched: bool, kept_source: Mapping[str, bool]) -> dict[str, MountState]:
+        """Return the state of each mount. `was_unwatched` means that the agent has started only after the boot had ended.
+
+        `kept_source` is that of `Unmounts`.
+        """
         states = {}
         for target, source in self._sources.items():
             mounted = self._mounted_device(target)
             luns = self._backings.of(mounted or source).luns if mounted or source else None
             was_written = bool(was_unwatched and source and self._inventory.writes_and_reads(self._inventory.device(source))[0])
-            states[target] = MountState(bool(mounted), luns, was_written)
+            where, disks = self._place(target), self._backings.inodes_below(mounted)
+            is_occupied = self._backings.mounts.get(where) == ""
+            states[target] = MountState(bool(mounted), luns, was_written, disks, is_occupied, kept_source.get(where))
         return states
+
+    def sources_by_place(self) -> dict[str, str]:
+        """Return the path in /dev that each entry names, by its mount point in the mount table."""
+        return {self._place(target): entry.device for target, entry in self._entries.items()}
 
     def has_source(self, target: str) -> bool:
         """Return whether the source of a mount exists."""
@@ -62,13 +71,18 @@ class BootMounts:
         is_same_disk = self._backings.of(source).luns == set(luns) and not is_unstable_name(entry.device)
         return "" if is_same_disk and not self._backings.map_of_path(source) else OTHER_SOURCE
 
-    def _mounted_device(self, target: str) -> str:
-        """Return the kernel name of the device that is mounted at an entry's target, or an empty string."""
+    def _place(self, target: str) -> str:
+        """Return an entry's target as the mount table has it."""
         mounts, source, where = self._backings.mounts, self._sources[target], self._entries[target].target
         if where not in mounts and source and self._inventory.mount_points(self._inventory.device(source)):
             # The mount table has the path without symbolic links.
             root = os.path.realpath(self._inventory.root).rstrip("/")
             where = os.path.realpath(root + where).removeprefix(root)
+        return where
+
+    def _mounted_device(self, target: str) -> str:
+        """Return the kernel name of the device that is mounted at an entry's target, or an empty string."""
+        mounts, source, where = self._backings.mounts, self._sources[target], self._place(target)
         mounted = mounts.get(where, "")
         # The agent's sandbox binds directories of the root file system, such as /home, onto themselves.
         is_sandbox = where != "/" and mounted == mounts.get("/") and mounted != source

@@ -1,6 +1,6 @@
 """The reader of the LUNs and mounts that this host needs after a boot, and of those that did not come back, or came back as a copy.
 
-Only a LUN or a mount that an agent has seen in an earlier boot can be missing, so an upgrade alone raises no problem.
+Only a LUN or a mount that an agent has seen before a boot or an outage can be missing, so an upgrade alone raises no problem.
 """
 
 import math
@@ -26,22 +26,24 @@ from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.mounts import STARTING, AbsentLun, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.health.identify_paths import identify_path
+from apply.host.kernel import disks
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
-from apply.volumes.boot.boot_mounts import BOOT_MOUNTS_RECORD, BootMount, decode_mounts, updated_mounts
+from apply.volumes.boot.boot_mounts import BOOT_MOUNTS_RECORD, BootMount, BootState, decode_mounts, updated_mounts
 from apply.volumes.boot.contents import find_contents
 from apply.volumes.boot.entries import present_device
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
 from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, decode_origins, updated_origins
 from apply.volumes.inventory.reader import Inventory, describe_unread
+from apply.volumes.inventory.unmounts import Unmounts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import AUDIT_FACTS
 from store.threads import run_in_thread
 
 TICK_SECONDS = 10.0
-"""How often the host is scanned while a LUN is late. Otherwise it is scanned when its maps change, and after `SCAN_SECONDS`."""
+"""How often the host is scanned while a LUN is late. Otherwise it is scanned when its maps or mounts change, and after `SCAN_SECONDS`."""
 SCAN_SECONDS = 120.0
 BOOT_SECONDS = 150.0
 """The uptime before which a LUN is only late. One unreachable portal delays open-iscsi by 120 s."""
@@ -85,6 +87,7 @@ class NeededLunReader:
         self._host = host
         self._root = root_of(host)
         self._programs = host.access.programs.sibling()
+        self._unmounts = host.unmounts or Unmounts()
         self._is_loaded = self._store_failed = False
         self._memory = self._stored = _Memory([], [], [])
         self._facts = NeededLunFacts(returned=ReturnFacts())
@@ -102,7 +105,7 @@ class NeededLunReader:
         if self._first_read_at is None:
             self._first_read_at = now
         maps, san_entries = host.cells.maps(host.node), host.san_entries()
-        other_inputs = (san_entries, NodeNamespaces(host.cells, host.node).working)
+        other_inputs = (san_entries, NodeNamespaces(host.cells, host.node).working, self._unmounts.changes)
         has_changed = maps is not self._scanned_inputs[0] or other_inputs != self._scanned_inputs[1]
         is_due = requested or _is_waiting(self._facts) or has_changed or now - self._scanned_at >= SCAN_SECONDS
         if host.is_local or not is_due or not shows_mounts(host):
@@ -163,9 +166,15 @@ class NeededLunReader:
     ) -> tuple[list[BootMount], list[MissingMount]]:
         """Return the mounts to remember, and the facts of the missing ones. This call blocks."""
         scan, now = state.scan, time.monotonic()
-        states = state.mounts.states(was_unwatched=self._scanned_at == -math.inf and uptime >= BOOT_SECONDS)
+        was_unwatched = self._scanned_at == -math.inf and uptime >= BOOT_SECONDS
+        states = state.mounts.states(was_unwatched=was_unwatched, kept_source=self._unmounts.kept_source)
+        self._unmounts.sources = state.mounts.sources_by_place()
+        has_ended_mount = any(
+            mount.disks and not states[mount.target].is_mounted for mount in self._memory.mounts if mount.target in states
+        )
+        boot = BootState(scan.boot, uptime, set(disks.inodes(self._root / "sys").values()) if has_ended_mount else ())
         needed = {need.wwid for need in needs}
-        mounts = updated_mounts(self._memory.mounts, states, scan.boot, is_complete=NeedKind.ENTRY not in scan.unread, needed_luns=needed)
+        mounts = updated_mounts(self._memory.mounts, states, boot, is_complete=NeedKind.ENTRY not in scan.unread, needed_luns=needed)
         # systemd removes this file after the remote file systems. Each unreachable portal can hold them back for 120 s.
         is_held_back = uptime < BUSY_BOOT_SECONDS and (self._root / "run/nologin").exists()
         luns_with_copies = {wwid for content in copies for wwid in (*content.luns, content.original)}
@@ -325,4 +334,4 @@ def _facts(needs: Sequence[Need], scan: Scan, unknown: str, returned: ReturnFact
     )
 
 
-SOURCES: tuple[Source, ...] = (Source(NeededLunFacts, NeededLunReader, interval=TICK_SECONDS, follows_maps=True),)
+SOURCES: tuple[Source, ...] = (Source(NeededLunFacts, NeededLunReader, interval=TICK_SECONDS, follows_maps=True, follows_mounts=True),)

@@ -9,6 +9,7 @@ from agent.features.audit.checks.mounts import CHECKS
 from agent.features.audit.model.check import Examined
 from apply.cells.multipath_map import no_paths
 from apply.host.run_command import HostProgramRunner, ProgramOutput
+from apply.volumes.inventory.unmounts import Unmounts
 from store.codes.maps import NO_PATHS
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.kv import MemoryRecords
@@ -30,7 +31,7 @@ class MountHost(BootHost):
         self.change({"dev/sda": "", "dev/sdz1": "", "dev/disk/by-uuid/u1": Path("dev/dm-0")})
         self.records, self.cells, self.groups, self.ran_lvm = MemoryRecords(), {"n1": [WORKING]}, [], False
         self.volumes, self.lvm_conf, self.lvm_version = [], {}, "2.03.31"
-        self.san_entries = {}
+        self.san_entries, self.unmounts = {}, Unmounts()
         self.access = SimpleNamespace(is_real=False, has_tools=True, is_proxmox_host=False, programs=self)
 
     def add_volume(self):
@@ -71,6 +72,7 @@ class MountHost(BootHost):
             cells=cells,
             is_local=False,
             devices=None,
+            unmounts=self.unmounts,
             san_entries=lambda: dict(self.san_entries),
         )
 

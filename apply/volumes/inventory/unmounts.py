@@ -1,0 +1,55 @@
+"""The evidence whether a file system was unmounted before or after its device vanished.
+
+systemd unmounts a file system when its device goes, and a plugin removes a device right after it has unmounted it. Soon afterwards, both
+look the same. The watcher of the mount table therefore examines the device as soon as a mount has ended.
+"""
+
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from apply.host.kernel.files import kernel_name
+from apply.host.kernel.mounts import Mount
+from apply.host.udev_database import udev_properties
+from apply.volumes.boot.entries import present_device
+
+
+class Unmounts:
+    """The ended mounts of one host. A mapping is replaced rather than modified, so any thread may read it."""
+
+    def __init__(self) -> None:
+        self.changes = 0
+        """The number of changes of the mount table."""
+        self.sources: Mapping[str, str] = {}
+        """The path in /dev that the entry of each mount point names. The reader of the entries sets it."""
+        self.kept_source: Mapping[str, bool] = {}
+        """For those mount points: whether the source was still usable when the mount ended. It is unknown if the device was gone."""
+        self.unmounted_at: Mapping[str, float] = {}
+        """By kernel name: when a device lost its last mount while it still existed, in monotonic seconds."""
+
+    def update(self, root: Path, before: Collection[Mount], after: Collection[Mount], now: float) -> None:
+        """Record a change of the mount table. Call it right after reading `after`. This call blocks."""
+        places_before, places_after = ({(mount.number, mount.where) for mount in mounts} for mounts in (before, after))
+        mounted = {number for number, _ in places_after}
+        kept_source = {where: kept for where, kept in self.kept_source.items() if where in self.sources}
+        unmounted_at = dict(self.unmounted_at)
+        for mount in before:
+            if (mount.number, mount.where) in places_after or not (kernel := _device_of(mount, root)):
+                continue
+            if mount.number not in mounted:
+                unmounted_at[kernel] = now
+            if source := self.sources.get(mount.where):
+                # A map outlasts its paths, but udev may then withdraw it from systemd.
+                is_ready = udev_properties(mount.number, root).get("SYSTEMD_READY") != "0"
+                kept_source[mount.where] = is_ready and bool(present_device(source, root))
+        for mount in after:
+            if (mount.number, mount.where) not in places_before:
+                kept_source.pop(mount.where, None)
+                unmounted_at.pop(_device_of(mount, root), None)
+        self.kept_source, self.unmounted_at = kept_source, unmounted_at
+        self.changes += 1
+
+
+def _device_of(mount: Mount, root: Path) -> str:
+    """Return the kernel name of a mount's device, or an empty string if it no longer exists. Btrfs has no device's number."""
+    link = root / "sys/dev/block" / mount.number
+    return link.resolve().name if link.exists() else kernel_name(mount.source, root)
