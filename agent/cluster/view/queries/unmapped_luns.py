@@ -1,4 +1,14 @@
-"""The LUNs that nodes have without a map, joined from the polls, the slower examination of each node and the configuration."""
+"""The LUNs that nodes have without a map.
+
+Four reports of a node describe such LUNs. They are read in this order, and a later one replaces what an earlier one says of a LUN:
+
+1. The health poll lists the visible LUNs with their devices, and the configured LUNs whose map is missing with their number of paths.
+2. The audit's facts on failover list the unmapped LUNs that have several paths. Older versions report nothing more.
+3. The examination, which runs less often than the poll, says what prevents each map and who uses the paths.
+4. The scan for users runs more often than the examination, and adds the users that the examination has not seen yet.
+
+Only the poll is always current, so it alone decides whether a LUN has a map by now.
+"""
 
 from collections.abc import Collection
 from functools import cached_property
@@ -15,6 +25,8 @@ from apply.cells.audit.failover import FailoverFacts
 from apply.cells.unmapped import UnmappedDisk, UnmappedFacts, UnmappedGroup
 from store.health.cells import AUDIT_FACTS
 
+_SEVERAL_PATHS = 2
+
 
 class Sighting(NamedTuple):
     """A LUN without a map on one node. `group` has no `luns`, and is None if the node has not examined the LUN."""
@@ -26,29 +38,68 @@ class Sighting(NamedTuple):
 
 def sightings_on(cells: ReportedCells, node: str) -> dict[str, Sighting]:
     """Return the SAN LUNs to which a node has paths and no map, by WWID."""
-    maps, sightings = cells.maps(node), {}
+    sightings = _polled_sightings(cells, node)
+    examination, error = read_facts(cells.cell(node, AUDIT_FACTS, UnmappedFacts.SUBJECT), UnmappedFacts)
+    if examination is None or examination.omitted:
+        _add_luns_with_several_paths(sightings, cells, node)
+    if examination is not None:
+        _add_examined_luns(sightings, examination, error)
+    if sightings:
+        _add_recent_users(sightings, cells, node)
+
+    map_cells = cells.maps(node).cells
+    unmapped = {}
+    for wwid, sighting in sightings.items():
+        has_map = wwid in map_cells and map_cells[wwid].state != "missing"
+        if not has_map:
+            unmapped[wwid] = sighting
+    return unmapped
+
+
+def _polled_sightings(cells: ReportedCells, node: str) -> dict[str, Sighting]:
+    sightings = {}
     for lun in cells.visible_luns(node):
-        if not lun.local:
-            sightings[lun.wwid] = Sighting(UnmappedDisk(lun.wwid, tuple((lun.devs or "").split()), lun.size_bytes or 0), lun.paths)
-    for situation, wwids in maps.groups.items():
-        if situation.fields.state == "missing" and (paths := situation.detail.paths["visible"]):
-            sightings |= {wwid: Sighting(UnmappedDisk(wwid), paths) for wwid in wwids}
-    facts, error = read_facts(cells.cell(node, AUDIT_FACTS, UnmappedFacts.SUBJECT), UnmappedFacts)
-    if facts is None or facts.omitted:  # older versions report only which LUNs have several paths
-        older = read_facts(cells.cell(node, AUDIT_FACTS, FailoverFacts.SUBJECT), FailoverFacts).facts or FailoverFacts()
-        for wwid in older.unmapped:
-            if wwid not in sightings or sightings[wwid].paths < 2:
-                sightings[wwid] = Sighting(UnmappedDisk(wwid), 2)
-    for group in facts.groups if facts is not None else ():
-        shared = replace(group, luns=(), unknown=group.unknown or error)
-        sightings |= {disk.wwid: Sighting(disk, len(disk.devs), shared) for disk in group.luns}
-    # The scan for users runs more often than the examination.
-    for used in cells.direct_disks(node).disks if sightings else ():
-        sighting = sightings.get(used.wwid)
-        if sighting is not None and sighting.group is not None and not sighting.group.users:
-            users = (f"{used.dev}: {', '.join(used.used_by)}",)
-            sightings[used.wwid] = sighting._replace(group=replace(sighting.group, users=users))
-    return {wwid: sighting for wwid, sighting in sightings.items() if wwid not in maps.cells or maps.cells[wwid].state == "missing"}
+        if lun.local:
+            continue
+        devs = tuple((lun.devs or "").split())
+        sightings[lun.wwid] = Sighting(UnmappedDisk(lun.wwid, devs, lun.size_bytes or 0), lun.paths)
+    for situation, wwids in cells.maps(node).groups.items():
+        if situation.fields.state != "missing":
+            continue
+        visible_paths = situation.detail.paths["visible"]
+        if not visible_paths:
+            continue
+        for wwid in wwids:
+            sightings[wwid] = Sighting(UnmappedDisk(wwid), visible_paths)
+    return sightings
+
+
+def _add_luns_with_several_paths(sightings: dict[str, Sighting], cells: ReportedCells, node: str) -> None:
+    """Add the LUNs from the facts on failover. These do not give the number of paths, so assume the lowest."""
+    failover = read_facts(cells.cell(node, AUDIT_FACTS, FailoverFacts.SUBJECT), FailoverFacts).facts
+    if failover is None:
+        return
+    for wwid in failover.unmapped:
+        if wwid not in sightings or sightings[wwid].paths < _SEVERAL_PATHS:
+            sightings[wwid] = Sighting(UnmappedDisk(wwid), _SEVERAL_PATHS)
+
+
+def _add_examined_luns(sightings: dict[str, Sighting], examination: UnmappedFacts, error: str) -> None:
+    """Add the examined LUNs. If the examination has reported an `error`, each of them may have further users."""
+    for group in examination.groups:
+        without_luns = replace(group, luns=(), unknown=group.unknown or error)
+        for disk in group.luns:
+            sightings[disk.wwid] = Sighting(disk, len(disk.devs), without_luns)
+
+
+def _add_recent_users(sightings: dict[str, Sighting], cells: ReportedCells, node: str) -> None:
+    """Add the users of the LUNs that the examination has found unused."""
+    for disk in cells.direct_disks(node).disks:
+        sighting = sightings.get(disk.wwid)
+        if sighting is None or sighting.group is None or sighting.group.users:
+            continue
+        user = f"{disk.dev}: {', '.join(disk.used_by)}"
+        sightings[disk.wwid] = sighting._replace(group=replace(sighting.group, users=(user,)))
 
 
 class UnmappedLuns:
@@ -63,10 +114,16 @@ class UnmappedLuns:
 
     @cached_property
     def _retired(self) -> set[str]:
-        retired = {wwid for node in self.by_node for wwid in retired_luns_on(self._cells, node)}
-        for sightings in self.by_node.values():
-            retired.update(wwid for wwid, seen in sightings.items() if seen.group is not None and seen.group.is_retired)
-        return retired.union(_retired_by_tasks(self._config) if self._config is not None else ())
+        """The WWIDs that any node or any task calls retired."""
+        retired: set[str] = set()
+        for node, sightings in self.by_node.items():
+            retired.update(retired_luns_on(self._cells, node))
+            for wwid, sighting in sightings.items():
+                if sighting.group is not None and sighting.group.is_retired:
+                    retired.add(wwid)
+        if self._config is not None:
+            retired.update(_retired_by_tasks(self._config))
+        return retired
 
     def sightings(self, wwid: str) -> list[Sighting]:
         """Return what the nodes that lack a LUN's map see of it."""
@@ -75,22 +132,39 @@ class UnmappedLuns:
     def path_counts(self, node: str) -> dict[str, int]:
         """Return the number of paths of each LUN without a map on a node, except for the retired LUNs."""
         retired_here = retired_luns_on(self._cells, node)
-        sightings = self.by_node.get(node, {}).items()
-        return {wwid: seen.paths for wwid, seen in sightings if wwid not in retired_here and self.entry(wwid) is not Entry.RETIRED}
+        counts = {}
+        for wwid, sighting in self.by_node.get(node, {}).items():
+            is_retired = wwid in retired_here or self.entry(wwid) is Entry.RETIRED
+            if not is_retired:
+                counts[wwid] = sighting.paths
+        return counts
 
     def with_device(self, node: str, dev: str) -> str:
         """Return the WWID of the LUN that had this path device on a node, or an empty string. That may be too old for a write."""
-        return next((wwid for wwid, sighting in self.by_node.get(node, {}).items() if dev in sighting.disk.devs), "")
+        for wwid, sighting in self.by_node.get(node, {}).items():
+            if dev in sighting.disk.devs:
+                return wwid
+        return ""
 
     def lun(self, wwid: str, node: str) -> UnmappedLun:
         """Return the inputs of the explanation for a LUN on a node."""
         own = self.by_node[node].get(wwid, Sighting(UnmappedDisk(wwid), 0))
-        managed: dict[str, UnmappedGroup | None] = {}
-        for name in self._managed if node in self._managed else ():
-            if (sighting := self.by_node[name].get(wwid)) is not None:
-                group = sighting.group
-                managed[name] = replace(group, unknown="its report is not current") if group and name in self._stale else group
+        # On a managed node the step changes the configuration, which acts on every other managed node too.
+        managed = self._groups_on_managed_nodes(wwid) if node in self._managed else {}
         return UnmappedLun(wwid, own.group, own.disk.devs, self.entry(wwid), managed)
+
+    def _groups_on_managed_nodes(self, wwid: str) -> dict[str, UnmappedGroup | None]:
+        """Return what each managed node that lacks a LUN's map has found, or None for a node that has not examined the LUN."""
+        groups: dict[str, UnmappedGroup | None] = {}
+        for node in self._managed:
+            sighting = self.by_node[node].get(wwid)
+            if sighting is None:
+                continue
+            group = sighting.group
+            if group is not None and node in self._stale:
+                group = replace(group, unknown="its report is not current")
+            groups[node] = group
+        return groups
 
     def entry(self, wwid: str) -> Entry:
         """Return what the configuration says about a LUN. Adding a retired LUN again ends its retirement."""
@@ -104,6 +178,7 @@ class UnmappedLuns:
 
 
 def _is_managed(cells: ReportedCells, config: ConfigView | None, node: str) -> bool:
+    """Return whether Pathmesh writes a node's files. Without a cluster, only the files themselves show that."""
     if config is not None:
         return not cells.node_facts(node).monitor_only
     facts = read_facts(cells.cell(node, AUDIT_FACTS, UnmappedFacts.SUBJECT), UnmappedFacts).facts
@@ -111,5 +186,9 @@ def _is_managed(cells: ReportedCells, config: ConfigView | None, node: str) -> b
 
 
 def _retired_by_tasks(config: ConfigView) -> set[str]:
-    tasks = (entry.task for entry in config.tasks.values() if entry.task is not None)
-    return {task.wwid for task in tasks if task.operation.retires and not task.cancelled}
+    retired = set()
+    for entry in config.tasks.values():
+        task = entry.task
+        if task is not None and task.operation.retires and not task.cancelled:
+            retired.add(task.wwid)
+    return retired
