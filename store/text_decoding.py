@@ -197,4 +197,11 @@ def strip_punctuation(word: str) -> str:
 
 def blank_unprintable(text: str) -> str:
     """Replace unprintable characters with spaces, so that untrusted text cannot add a line or a mail header, or control a terminal."""
-    return "".join(character if character.isprintable() else " " for character in text)
+    return replace_unprintable(text, " ")
+
+
+def replace_unprintable(text: str, replacement: str = "?") -> str:
+    """Replace each unprintable character. Use this for names, in which a space would hide the change."""
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else replacement for character in text)

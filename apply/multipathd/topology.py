@@ -21,6 +21,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 import msgspec
 
 from apply.syntax.reader import Statement
+from store.text_decoding import replace_unprintable
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'
 """Lists the WWID and size of each map. The size is rounded for display (`64M`, `1.5T`)."""
@@ -194,8 +195,7 @@ def namespace_wwid(attribute: str) -> str:
 
 def sanitize(text: str) -> str:
     """Make a string from the daemon safe to display and to use as a name: truncated, on one line, without control characters."""
-    text = text[:MAX_DAEMON_TEXT]
-    return text if text.isprintable() else "".join(char if char.isprintable() else "\ufffd" for char in text)
+    return replace_unprintable(text[:MAX_DAEMON_TEXT], "\ufffd")
 
 
 def parse_topology(text: str | bytes) -> Topology:

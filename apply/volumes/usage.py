@@ -28,6 +28,7 @@ from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.namespaces import former_devices, present_devices
 from apply.volumes.inventory.reader import Inventory
+from store.text_decoding import replace_unprintable
 
 _LV_UUID = re.compile(r"LVM-(?P<group>[A-Za-z0-9]{32})[A-Za-z0-9]{32}(?P<layer>-.*)?")
 _VOLUME_SUFFIXES = frozenset({None, "-pool"})
@@ -178,14 +179,8 @@ def parse_open_counts(text: str) -> dict[str, int]:
 
 def bounded_uses(uses: Collection[str]) -> tuple[str, ...]:
     """Return the uses sorted, truncated to fit into a cell, and with unprintable characters replaced."""
-    clean = sorted({_printable(use[:_MAX_USE_LENGTH]) for use in uses})
+    clean = sorted({replace_unprintable(use[:_MAX_USE_LENGTH]) for use in uses})
     return tuple(clean[:MAX_USES])
-
-
-def _printable(text: str) -> str:
-    if text.isprintable():
-        return text
-    return "".join(char if char.isprintable() else "?" for char in text)
 
 
 def can_run_guests(root: Path) -> bool:

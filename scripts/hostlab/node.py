@@ -173,7 +173,7 @@ class Node:
 
     def maps(self) -> dict[str, str]:
         """Return the names of multipathd's maps, keyed by WWID."""
-        reply = json.loads(self.guest.run("multipathd show maps json").out)
+        reply = self.guest.run("multipathd show maps json").json()
         return {lun_map["uuid"]: lun_map["name"] for lun_map in reply["maps"]}
 
     def disk(self, wwid: str, alias: str = "") -> str:
@@ -199,7 +199,7 @@ def make_cluster(nodes: "list[Node]", **multipath: Any) -> None:
     first.start_agent()
     if len(nodes) > 1:
         result = first.run("token", "create", "--uses", str(len(nodes) - 1), "--role", "admin", "--json")
-        token = json.loads(result.out)["token"]
+        token = result.json()["token"]
 
         def join(node: Node) -> None:
             node.run("join", token)

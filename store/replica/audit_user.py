@@ -8,6 +8,7 @@ import msgspec
 
 from store.limits import limit
 from store.replica.edits import Edit, SignedEdit, encode_body
+from store.text_decoding import replace_unprintable
 
 
 class _EditWithUser(Edit, frozen=True):
@@ -38,4 +39,4 @@ def audit_user_of(signed: SignedEdit | None) -> str | None:
 
 def sanitize_user_name(name: str) -> str:
     """Truncate a name to its limit and replace unprintable characters with `?`."""
-    return "".join(c if c.isprintable() else "?" for c in name[: limit("person_chars")])
+    return replace_unprintable(name[: limit("person_chars")])

@@ -37,7 +37,7 @@ from agent.features.alerts.short_message import short_document
 from apply.host.run_command import HostProgramRunner
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import PathmeshError
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import InvalidText, blank_unprintable, read_text
 from store.threads import start_daemon
 
 DNS_TIMEOUT_SECONDS = 3.0
@@ -177,7 +177,7 @@ def _explanation(response: str, url: str) -> str:
     parts |= {login.partition(":")[2], unquote(login.partition(":")[2]), base64.b64encode(unquote_to_bytes(login)).decode()}
     secrets = sorted(filter(None, parts | {quote(part, safe="") for part in parts}), key=len, reverse=True)
     hidden = re.sub("|".join(map(re.escape, secrets)), "***", response, flags=re.IGNORECASE) if secrets else response
-    return _response_text(" ".join("".join(char if char.isprintable() else " " for char in hidden).split()))
+    return _response_text(" ".join(blank_unprintable(hidden).split()))
 
 
 def _is_refusal(status: int) -> bool:

@@ -13,6 +13,7 @@ from agent.features.alerts.remarks import remarks
 from store.codes.hints import commands_in
 from store.errors import abbreviate_list, amount
 from store.shell import shell_command
+from store.text_decoding import blank_unprintable
 
 MAX_BODY_BYTES = 880
 """With the title, this fits the 1,000 characters that Apprise allows for Teams and the 1,024 of PagerDuty."""
@@ -34,7 +35,7 @@ _IN_CONTEXT = (
 
 def neutralize(text: str) -> str:
     """Return the text as one line without mentions, links or markup."""
-    text = "".join(char if char.isprintable() else " " for char in text).translate(_LOOKALIKES)
+    text = blank_unprintable(text).translate(_LOOKALIKES)
     for pattern, replacement in _IN_CONTEXT:
         text = pattern.sub(replacement, text)
     return text

@@ -19,7 +19,7 @@ from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
 from store.limits import limit
 from store.text_bounds import check_json_nesting, check_length
-from store.text_decoding import InvalidText
+from store.text_decoding import InvalidText, replace_unprintable
 from store.threads import run_in_thread
 
 READ_TIMEOUT_SECONDS = 5.0
@@ -113,5 +113,5 @@ def named_guests(guests: Collection[Guest], names: GuestNames | None, max_listed
 
 
 def _with_short_name(guest: Guest) -> Guest:
-    name = "".join(char if char.isprintable() else "?" for char in (guest.name or "")[: limit("guest_name_chars")])
+    name = replace_unprintable((guest.name or "")[: limit("guest_name_chars")])
     return msgspec.structs.replace(guest, name=name or None)
