@@ -14,6 +14,7 @@ from scripts.debian.root import DebianRoot
 from scripts.hostlab.cache import TREE
 from scripts.hostlab.errors import LabError
 from scripts.manual.pages import PageError
+from scripts.manual.real_hosts import ANSIBLE
 from scripts.manual.runner import run_page
 
 _CLONE = "srv/clone"
@@ -67,7 +68,7 @@ class RoleTest:
             _require(before is None or before == self._snapshot(), "check mode changed a bare host")
             return result
 
-        run_page(TREE / "docs/how-to/ansible.md", run_command)
+        run_page(ANSIBLE, run_command)
         self._require_members("n2", {"n1": "admin", "n2": "admin"})
         for name in ("n1", "n2"):
             self._hosts[name].sh("systemctl is-enabled pathmesh; grep vmpool-a /etc/multipath/conf.d/*")

@@ -4,39 +4,17 @@ import shlex
 import shutil
 import sys
 import tempfile
-from dataclasses import dataclass
 from pathlib import Path
 
 from scripts.debian.root import DebianRoot
 from scripts.hostlab.cache import TREE, run
 from scripts.hostlab.errors import LabError
-from scripts.manual.pages import LOCAL, PageError
+from scripts.manual.pages import LOCAL, Excerpt, PageError
+from scripts.manual.real_hosts import INSTALL_PACKAGE, INSTALL_PIP, REMOVE_PACKAGE, REMOVE_PIP
 from scripts.manual.runner import run_page
 from scripts.manual.tour import toured_demo
 
-_INSTALL, _UNINSTALL = "docs/getting-started/install.md", "docs/how-to/uninstall.md"
 CLONE = "srv/clone"
-
-
-@dataclass(frozen=True)
-class Excerpt:
-    """The part of a page from the heading `start` to the heading `end`, or to the end of the page."""
-
-    page: str
-    start: str
-    end: str = ""
-
-    def text(self) -> str:
-        """Return the excerpt, preceded by blank lines so that errors show the page's line numbers."""
-        text = (TREE / self.page).read_text()
-        begin = text.index(self.start)
-        return "\n" * text.count("\n", 0, begin) + text[begin : text.index(self.end, begin) if self.end else None]
-
-
-INSTALL_PACKAGE = Excerpt(_INSTALL, "# Install Pathmesh", "## Install with pip")
-INSTALL_PIP = Excerpt(_INSTALL, "## Install with pip")
-REMOVE_PACKAGE = Excerpt(_UNINSTALL, "### Step 2: Remove the package", "#### If you installed with pip")
-REMOVE_PIP = Excerpt(_UNINSTALL, "#### If you installed with pip", "### Step 3: Check the maps")
 
 
 def follow_apt_instructions(root: DebianRoot) -> None:
@@ -84,13 +62,10 @@ def follow(root: DebianRoot, excerpt: Excerpt) -> None:
             root.sh(f"cd /{CLONE}; {command} --yes --download-only", online=True)
         return 0, root.sh(f"cd /{CLONE}; {{ {command}\n}} <<< y", online="/pip install " in command)
 
-    with tempfile.TemporaryDirectory() as directory:
-        page = Path(directory) / Path(excerpt.page).name
-        page.write_text(excerpt.text())
-        try:
-            run_page(page, run_command)
-        except PageError as error:
-            raise LabError(str(error)) from error
+    try:
+        run_page(excerpt, run_command)
+    except PageError as error:
+        raise LabError(str(error)) from error
 
 
 def _copy_sources(target: Path) -> None:

@@ -23,17 +23,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-GUEST_PAGES = (
-    "docs/getting-started/install.md",
-    "docs/how-to/ansible.md",
-    "docs/how-to/boot-from-san.md",
-    "docs/how-to/iscsi.md",
-    "docs/how-to/proxmox.md",
-    "docs/how-to/shared-lvm.md",
-    "docs/how-to/standalone.md",
-    "docs/how-to/uninstall.md",
-)
-"""The pages that need a real host, and therefore run in guests."""
 LOCAL = "$"
 """The node of a command with the prompt `$ `."""
 
@@ -76,6 +65,39 @@ class Step:
     """The reason why the command is not run."""
     placeholder: str = ""
     """The text that this command's output replaces in later commands."""
+
+
+@dataclass(frozen=True)
+class Excerpt:
+    """A page, or its part from the heading `start` to the heading `end`. The parts of one page can need different hosts.
+
+    `page` is relative to the repository. Without `start` the excerpt begins at the top, and without `end` it runs to the bottom.
+    """
+
+    page: str | Path
+    start: str = ""
+    end: str = ""
+
+    @property
+    def path(self) -> Path:
+        return ROOT / self.page
+
+    @property
+    def name(self) -> str:
+        """A short name for the ID of a test."""
+        return "-".join([self.path.stem, *re.findall(r"\w+", self.start.lower())])
+
+    def steps(self) -> list[Step]:
+        """Return the excerpt's steps, with the page's line numbers. Raises PageError if a heading is missing or a block is malformed."""
+        lines = self.path.read_text().split("\n")
+        begin = self._find(lines, self.start, 0) if self.start else 0
+        end = self._find(lines, self.end, begin) if self.end else None
+        return parse("\n" * begin + "\n".join(lines[begin:end]))
+
+    def _find(self, lines: list[str], heading: str, first: int) -> int:
+        if heading not in lines[first:]:
+            raise PageError(f"{self.page} has no heading {heading!r} from line {first + 1} on")
+        return lines.index(heading, first)
 
 
 def pages_with_commands() -> list[str]:

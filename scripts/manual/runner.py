@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from scripts.manual.output import matches, matches_in_any_order, refreshed
-from scripts.manual.pages import PageError, Step, parse
+from scripts.manual.pages import Excerpt, PageError, Step
 
 Run = Callable[[str, str], tuple[int, str]]
 """Runs a shell command on a node, and returns its exit status and its output, including standard error."""
@@ -15,17 +15,17 @@ REFRESH_VARIABLE = "PATHMESH_REFRESH_MANUAL"
 RETRY_INTERVAL_SECONDS = 1.0
 
 
-def run_page(page: Path, run: Run, *, retry_seconds: float = 30.0) -> None:
-    """Run all steps of a page. Raises PageError at the first step with the wrong exit status or output.
+def run_page(excerpt: Excerpt, run: Run, *, retry_seconds: float = 30.0) -> None:
+    """Run all steps of a page or of a part of it. Raises PageError at the first step with the wrong exit status or output.
 
     A command that only reads is repeated for up to `retry_seconds`, because the reader also waits for the cluster.
     """
-    text = page.read_text()
+    page = excerpt.path
     refresh = bool(os.environ.get(REFRESH_VARIABLE))
     placeholders: dict[str, str] = {}
     outdated: list[tuple[Step, str]] = []
     try:
-        for step in parse(text):
+        for step in excerpt.steps():
             if step.skip:
                 continue
             status, output = _run_step(step, run, placeholders, retry_seconds)
@@ -39,7 +39,7 @@ def run_page(page: Path, run: Run, *, retry_seconds: float = 30.0) -> None:
                 outdated.append((step, output))
     finally:
         if outdated:
-            page.write_text(_with_real_output(text, outdated, placeholders))
+            page.write_text(_with_real_output(page.read_text(), outdated, placeholders))
 
 
 def _run_step(step: Step, run: Run, placeholders: dict[str, str], retry_seconds: float) -> tuple[int, str]:

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from scripts.cluster.nodes import START_SECONDS
-from scripts.manual.pages import LOCAL, ROOT, PageError
+from scripts.manual.pages import LOCAL, Excerpt, PageError
 from scripts.manual.runner import Run, run_page
 from scripts.manual.terminal import DEMO_COMMAND, DEMO_READY
 
-TOUR = "docs/getting-started/demo.md"
+TOUR = Excerpt("docs/getting-started/demo.md")
 _START = f"""
 ({DEMO_COMMAND} & echo $! > demo.pid; wait $!; echo $? > demo.status) < /dev/null > demo.screen 2>&1 &
 until grep -qs {DEMO_READY} demo.screen || [ -s demo.status ]; do sleep 0.2; done
@@ -38,7 +38,7 @@ def toured_demo(run: Run) -> Iterator[None]:
     `run` must use one writable working directory. No command is repeated, because the tour must work when it is pasted.
     """
     try:
-        run_page(ROOT / TOUR, lambda node, command: run(node, _START if command == DEMO_COMMAND else command), retry_seconds=0)
+        run_page(TOUR, lambda node, command: run(node, _START if command == DEMO_COMMAND else command), retry_seconds=0)
         yield
     finally:
         status, output = run(LOCAL, _INTERRUPT)

@@ -12,16 +12,15 @@ from pathlib import Path
 from scripts.cluster.nodes import wait_for
 from scripts.debian.build import CONFFILE, TRIXIE
 from scripts.debian.cluster import PEERS, PackagedCluster
-from scripts.debian.manual_steps import CLONE, Excerpt, follow
+from scripts.debian.manual_steps import CLONE, follow
 from scripts.debian.root import DebianRoot, booted, bootstrap_root
 from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.packages import Archive
+from scripts.manual.real_hosts import INSTALL_ARCHIVE, REMOVE_ARCHIVE, UPGRADE_ARCHIVE
 from scripts.standalone import receivers
 from scripts.standalone.outputs import Outputs
 from scripts.standalone.steps import expect, expect_in, run_steps
 
-PAGE = "docs/how-to/standalone.md"
-INSTALL, UPGRADE, REMOVE = Excerpt(PAGE, "## Install", "## Upgrade"), Excerpt(PAGE, "## Upgrade", "## Remove"), Excerpt(PAGE, "## Remove")
 _OLDER = "pathmesh-0.0-older"
 _ALERTS = f"""
 [alerts]
@@ -64,7 +63,7 @@ class ServiceTest:
         self._sh(f"mkdir /{CLONE}; ! command -v python3")
         run("tar", "-xzf", self._outputs.archive, "--one-top-level=" + _OLDER, "--strip-components=1", cwd=self._work)
         run("tar", "-c", "--use-compress-program=gzip -1", "-f", self._copy, _OLDER, cwd=self._work)
-        follow(self._root, INSTALL)
+        follow(self._root, INSTALL_ARCHIVE)
         self._sh("systemd-analyze verify --man=no pathmesh.service")
 
     def _cluster_of_three(self) -> None:
@@ -118,13 +117,13 @@ class ServiceTest:
     def _upgrade(self) -> None:
         files = f"find /opt/{_OLDER} -type f -printf '%p %i %C@\\n' | sort | sha256sum"
         before, state = self._sh(files), self._cluster.state()
-        unpack = next(line.removeprefix("n1# ") for line in INSTALL.text().splitlines() if line.startswith("n1# tar -x"))
+        unpack = next(step.command for step in INSTALL_ARCHIVE.steps() if step.command.startswith("tar -x"))
         self._sh(f"cd /{CLONE}; ! {unpack} 2> /dev/null")
         shutil.copy(self._outputs.archive, self._copy)
-        follow(self._root, INSTALL)
+        follow(self._root, INSTALL_ARCHIVE)
         expect("the files of the running agent", self._sh(files), before)
         expect_in(self._program(), _OLDER)
-        follow(self._root, UPGRADE)
+        follow(self._root, UPGRADE_ARCHIVE)
         expect("the older build still runs", _OLDER in self._program(), False)
         self._sh(f"systemctl restart {PEERS}")
         self._cluster.wait_in_sync()
@@ -138,7 +137,7 @@ class ServiceTest:
         files = "find /etc/multipath -type f -exec sha256sum {} + | sort"
         self._sh(f"systemctl stop {PEERS}")
         before = self._sh(files)
-        follow(self._root, REMOVE)
+        follow(self._root, REMOVE_ARCHIVE)
         expect("/etc/multipath", self._sh(files), before)
         left = self._sh("find /etc /opt /usr /var -name '*pathmesh*' ! -path '/etc/multipath/*' ! -path '/etc/may-run/*'")
         expect("what is left", left, "")

@@ -10,7 +10,7 @@ from scripts.hostlab.image import RELEASES, image
 from scripts.hostlab.manual_hosts import install_stand_ins, run_as_typed
 from scripts.hostlab.node import WWIDS, Node, begin, wait_in_sync
 from scripts.hostlab.san import lun
-from scripts.manual import pages
+from scripts.manual.real_hosts import BOOT_FROM_SAN
 from scripts.manual.runner import run_page
 from tests.host.releases import on_both_releases
 from tests.host.writing_tool import audit_with_writing_tool
@@ -65,7 +65,7 @@ def follow_the_manual(node: Node) -> None:
         return result
 
     install_stand_ins(node.guest)
-    run_page(pages.ROOT / "docs/how-to/boot-from-san.md", run)
+    run_page(BOOT_FROM_SAN, run)
     problems = node.run("doctor", "--json").out
     assert "boot-name" not in problems and "initramfs-stale" not in problems
 

@@ -9,13 +9,11 @@ from typing import Any
 import pytest
 
 from scripts.cluster.sample import LUN_A
-from scripts.debian.manual_steps import REMOVE_PACKAGE, REMOVE_PIP
 from scripts.hostlab.manual_hosts import ManualHosts
 from scripts.hostlab.node import WWIDS, Node, each
-from scripts.manual.pages import ROOT, parse
+from scripts.manual.real_hosts import ISCSI, PROXMOX, REMOVE_PACKAGE, REMOVE_PIP, SHARED_LVM, UNINSTALL
 from scripts.manual.runner import run_page
 
-HOW_TO = ROOT / "docs/how-to"
 RETRY_SECONDS = 90
 MULTIPATH_CONF = f"""\
 defaults {{
@@ -52,13 +50,13 @@ def test_the_pages_that_need_a_real_host(guests: Any) -> None:
         hosts.prepare()
         n1.run("init", "--cluster", "san", "--address", "192.0.2.11", "--start", seconds=180)
         n1.guest.run("pathmesh token create --role admin | ssh n2 pathmesh join - --address 192.0.2.12 --start", seconds=180)
-        run_page(HOW_TO / "iscsi.md", hosts.run, retry_seconds=RETRY_SECONDS)
-        run_page(HOW_TO / "shared-lvm.md", hosts.run, retry_seconds=RETRY_SECONDS)
+        run_page(ISCSI, hosts.run, retry_seconds=RETRY_SECONDS)
+        run_page(SHARED_LVM, hosts.run, retry_seconds=RETRY_SECONDS)
 
         # The guests have no package. `scripts/package --check` runs these steps.
-        elsewhere = {step.command for step in parse(REMOVE_PACKAGE.text() + REMOVE_PIP.text())}
+        elsewhere = {step.command for step in REMOVE_PACKAGE.steps() + REMOVE_PIP.steps()}
         run_page(
-            HOW_TO / "uninstall.md",
+            UNINSTALL,
             lambda prompt, command: (0, "") if command in elsewhere else hosts.run(prompt, command),
             retry_seconds=RETRY_SECONDS,
         )
@@ -67,4 +65,4 @@ def test_the_pages_that_need_a_real_host(guests: Any) -> None:
         each(nodes, configure_like_proxmox)
         n2.guest.run("vgcreate vmstore /dev/mapper/mpatha && PVE_VERSION=8 pvesm alloc vmstore 100 vm-100-disk-0 8M")
         n2.guest.run("pvesm alloc vmstore 101 vm-101-disk-0 8M")
-        run_page(HOW_TO / "proxmox.md", hosts.run, retry_seconds=RETRY_SECONDS)
+        run_page(PROXMOX, hosts.run, retry_seconds=RETRY_SECONDS)

@@ -11,9 +11,8 @@ from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.cache import TREE
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import begin, each, wait_cells, wait_in_sync, wait_online
-from scripts.manual.pages import parse
+from scripts.manual.real_hosts import INSTALL_ARCHIVE
 from scripts.standalone.outputs import Outputs
-from scripts.standalone.service import INSTALL
 from tests.host.conftest import skip_or_fail
 from tests.host.test_booting_guest import log_in
 
@@ -47,7 +46,7 @@ def test_the_archive_joins_applies_alerts_and_survives_a_reboot(booting):
         n1, n2 = hosts = lab.hosts
         shutil.copy(ARCHIVE, lab.share)
         n2.guest.run("dpkg --purge pathmesh", seconds=300)
-        for step in parse(INSTALL.text()):
+        for step in INSTALL_ARCHIVE.steps():
             n2.guest.run(f"cd /lab && {step.command}", seconds=600)
         assert "standalone archive" in n2.run("--version").out and "standalone" not in n1.run("--version").out
         n2.guest.write("/usr/local/bin/save-alert", f"#!/bin/sh\ncat >> {ALERTS}\n")

@@ -10,23 +10,25 @@ from pathlib import Path
 import pytest
 
 from scripts.cluster.namespaces import why_not
-from scripts.manual.pages import GUEST_PAGES, LOCAL, ROOT, commands_in_sentences, pages_with_commands, parse
+from scripts.manual.pages import LOCAL, ROOT, Excerpt, commands_in_sentences, pages_with_commands
+from scripts.manual.real_hosts import ON_REAL_HOSTS
 from scripts.manual.runner import run_page
 from scripts.manual.site import Site
 from scripts.manual.terminal import DEMO_COMMAND_IN_A_CLONE, Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
+README = Excerpt("README.md")
 ON_THE_SAN_DEMO = (
-    "docs/how-to/san-maintenance.md",
-    "docs/how-to/find-out-what-happened.md",
-    "docs/troubleshooting/README.md",
+    Excerpt("docs/how-to/san-maintenance.md"),
+    Excerpt("docs/how-to/find-out-what-happened.md"),
+    Excerpt("docs/troubleshooting/README.md"),
 )
 """Each page leaves the demo healthy."""
 SPOILING_THE_DEMO = (
-    "docs/how-to/accept.md",
-    "docs/troubleshooting/node-offline.md",
-    "docs/troubleshooting/compromised-node.md",
-    "docs/troubleshooting/disaster-recovery.md",
+    Excerpt("docs/how-to/accept.md"),
+    Excerpt("docs/troubleshooting/node-offline.md"),
+    Excerpt("docs/troubleshooting/compromised-node.md"),
+    Excerpt("docs/troubleshooting/disaster-recovery.md"),
 )
 """Each page continues from the state that the previous one leaves."""
 EXAMPLES = {
@@ -50,26 +52,26 @@ NOT_RUN_FROM_SENTENCES = {
     "pathmesh lun show": "only names the command",
     "pathmesh san ok-to-stop": "only names the command",
 }
-FIRST_DAY = ("docs/getting-started/quick-start.md", "docs/getting-started/take-over.md")
+FIRST_DAY = (Excerpt("docs/getting-started/quick-start.md"), Excerpt("docs/getting-started/take-over.md"))
 SHARING_A_CLUSTER = (
-    "docs/how-to/alerts.md",
-    "docs/how-to/audit.md",
-    "docs/how-to/find-new-luns.md",
-    "docs/how-to/grow-a-lun.md",
-    "docs/how-to/keys.md",
-    "docs/how-to/luns.md",
-    "docs/how-to/monitoring.md",
-    "docs/how-to/reboot-a-host.md",
-    "docs/how-to/replace-an-adapter.md",
-    "docs/how-to/retire-a-lun.md",
-    "docs/how-to/scripting.md",
-    "docs/how-to/try-a-change.md",
-    "docs/how-to/undo-and-conflicts.md",
-    "docs/how-to/upgrade.md",
-    "docs/how-to/vendor-settings.md",
-    "docs/how-to/web-page.md",
+    Excerpt("docs/how-to/alerts.md"),
+    Excerpt("docs/how-to/audit.md"),
+    Excerpt("docs/how-to/find-new-luns.md"),
+    Excerpt("docs/how-to/grow-a-lun.md"),
+    Excerpt("docs/how-to/keys.md"),
+    Excerpt("docs/how-to/luns.md"),
+    Excerpt("docs/how-to/monitoring.md"),
+    Excerpt("docs/how-to/reboot-a-host.md"),
+    Excerpt("docs/how-to/replace-an-adapter.md"),
+    Excerpt("docs/how-to/retire-a-lun.md"),
+    Excerpt("docs/how-to/scripting.md"),
+    Excerpt("docs/how-to/try-a-change.md"),
+    Excerpt("docs/how-to/undo-and-conflicts.md"),
+    Excerpt("docs/how-to/upgrade.md"),
+    Excerpt("docs/how-to/vendor-settings.md"),
+    Excerpt("docs/how-to/web-page.md"),
 )
-SPOILING_THE_CLUSTER = ("docs/how-to/backup.md", "docs/how-to/nodes.md")
+SPOILING_THE_CLUSTER = (Excerpt("docs/how-to/backup.md"), Excerpt("docs/how-to/nodes.md"))
 """The pages after which `Site.reset` cannot return the cluster to its first state."""
 
 
@@ -108,20 +110,24 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]
     shared.discard()
 
 
-def test_every_page_with_commands_is_run() -> None:
-    simulated = ["README.md", TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
-    assert sorted([*simulated, *GUEST_PAGES]) == pages_with_commands()
+def test_every_command_is_run_once() -> None:
+    simulated = [README, TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
+
+    def places(excerpts):
+        return sorted((excerpt.page, step.line) for excerpt in excerpts for step in excerpt.steps() if not step.skip)
+
+    assert places([*simulated, *ON_REAL_HOSTS]) == places(map(Excerpt, pages_with_commands()))
 
 
 @pytest.mark.slow
 @pytest.mark.netns
-@pytest.mark.parametrize("page", [*SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER], ids=lambda page: Path(page).stem)
-def test_a_page_works_on_the_sample_cluster(cluster: SharedCluster, page: str) -> None:
-    if page.endswith("monitoring.md"):
+@pytest.mark.parametrize("page", [*SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER], ids=lambda page: page.name)
+def test_a_page_works_on_the_sample_cluster(cluster: SharedCluster, page: Excerpt) -> None:
+    if page.path.name == "monitoring.md":
         require("" if shutil.which("nrpe") else "nagios-nrpe-server is not installed", "PATHMESH_REQUIRE_TOOLS")
     reusable = False
     try:
-        run_page(ROOT / page, cluster.acquire().run)
+        run_page(page, cluster.acquire().run)
         reusable = page in SHARING_A_CLUSTER
     finally:
         if not reusable:
@@ -134,7 +140,7 @@ def test_the_first_day_works_on_new_hosts(tmp_path: Path) -> None:
     require(why_not(), "PATHMESH_REQUIRE_NETNS")
     with contextlib.closing(Site(tmp_path)) as site:
         for page in FIRST_DAY:
-            run_page(ROOT / page, site.run)
+            run_page(page, site.run)
 
 
 @pytest.mark.slow
@@ -190,10 +196,10 @@ def test_the_pages_on_the_demo_work() -> None:
         assert terminals.run(LOCAL, DEMO_COMMAND_IN_A_CLONE)[0] == 0
         terminals.play_hosts()
         for page in ON_THE_SAN_DEMO:
-            run_page(ROOT / page, terminals.run)
+            run_page(page, terminals.run)
         run_commands_in_sentences(terminals)
         for page in SPOILING_THE_DEMO:
-            run_page(ROOT / page, terminals.run)
+            run_page(page, terminals.run)
         assert terminals.interrupt_demo() == 0
 
 
@@ -207,9 +213,9 @@ def test_the_readme_begins_with_the_demo_and_the_tests() -> None:
     assert first_commands_of_the_readme() == [DEMO_COMMAND_IN_A_CLONE, "./scripts/test"]
 
 
-@pytest.mark.parametrize("page", ["README.md", TOUR])
-def test_a_newcomer_sees_every_step_and_can_type_it(page: str) -> None:
-    steps = parse((ROOT / page).read_text())
+@pytest.mark.parametrize("page", [README, TOUR], ids=lambda page: page.name)
+def test_a_newcomer_sees_every_step_and_can_type_it(page: Excerpt) -> None:
+    steps = page.steps()
     assert steps and [step.command for step in steps if step.hidden or step.skip or step.node != LOCAL] == []
 
 
@@ -219,7 +225,7 @@ def test_the_readme_and_then_the_tour_work_as_printed() -> None:
     with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
         status, screen = terminals.run(LOCAL, first_commands_of_the_readme()[0])
         assert status == 0, screen
-        for page in ("README.md", TOUR):
-            run_page(ROOT / page, terminals.run, retry_seconds=0)
+        for page in (README, TOUR):
+            run_page(page, terminals.run, retry_seconds=0)
         assert terminals.interrupt_demo() == 0
         assert not Path(directory, "demo").exists()

@@ -6,7 +6,7 @@ import pytest
 
 from scripts.manual import runner
 from scripts.manual.output import matches, matches_in_any_order, refreshed
-from scripts.manual.pages import PageError, commands_in_sentences, parse
+from scripts.manual.pages import Excerpt, PageError, commands_in_sentences, parse
 
 
 class FakeShell:
@@ -82,7 +82,7 @@ def test_a_read_is_repeated_but_a_write_is_not(page: Path) -> None:
     page.write_text(console("n1# pathmesh status", "healthy", "n1# pathmesh lun rm a", "removed"))
     shell = FakeShell((0, "unknown"), (0, "healthy"), (0, "rejected"))
     with pytest.raises(PageError, match=r"page\.md:4: the output differs"):
-        runner.run_page(page, shell)
+        runner.run_page(Excerpt(page), shell)
     assert len(shell.commands) == 3
 
 
@@ -90,14 +90,14 @@ def test_a_wrong_exit_status_fails_even_during_a_refresh(page: Path, monkeypatch
     monkeypatch.setenv(runner.REFRESH_VARIABLE, "1")
     page.write_text("<!-- test: exit 4 -->\n" + console("n1# first", "n1# second"))
     with pytest.raises(PageError, match=r"page\.md:4: exit status 0 instead of 4"):
-        runner.run_page(page, FakeShell((0, ""), (0, "")))
+        runner.run_page(Excerpt(page), FakeShell((0, ""), (0, "")))
 
 
 def test_comments_write_files_replace_placeholders_and_skip_blocks(page: Path) -> None:
     comment = "<!-- test:\nreplace ID with n2# find-id\nwrite n1 a.conf\n-->\n```text\nx\n```\n"
     page.write_text(comment + console("n1# revert ID") + "<!-- test: skip needs an array -->\n" + console("n1# never"))
     shell = FakeShell((0, "42\n"), (0, ""), (0, ""))
-    runner.run_page(page, shell)
+    runner.run_page(Excerpt(page), shell)
     assert shell.commands == [("n2", "find-id"), ("n1", "printf %s 'x\n' > a.conf"), ("n1", "revert 42")]
 
 
@@ -105,5 +105,13 @@ def test_a_refresh_rewrites_only_the_output_that_differs(page: Path, monkeypatch
     monkeypatch.setenv(runner.REFRESH_VARIABLE, "1")
     template = console("n1# a", "took 1 s", "n1# b", "{}") + "<!-- test: output of n1# c -->\n```text\n{}\n```\n"
     page.write_text(template.format("old", "old"))
-    runner.run_page(page, FakeShell((0, "took 2 s"), (0, "new\nlines"), (0, "shown")), retry_seconds=0)
+    runner.run_page(Excerpt(page), FakeShell((0, "took 2 s"), (0, "new\nlines"), (0, "shown")), retry_seconds=0)
     assert page.read_text() == template.format("new\nlines", "shown")
+
+
+def test_an_excerpt_has_the_steps_between_its_headings_with_the_line_numbers_of_the_page(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text("".join(f"## {name}\n```console\n$ echo {name}\n```\n" for name in ("a", "b", "c")))
+    assert [(step.command, step.line) for step in Excerpt(page, "## b", "## c").steps()] == [("echo b", 7)]
+    with pytest.raises(PageError, match="no heading '## a' from line 5 on"):
+        Excerpt(page, "## b", "## a").steps()

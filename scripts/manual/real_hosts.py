@@ -1,0 +1,43 @@
+"""The parts of the manual that need a real host, and therefore run in guests or in a Debian root."""
+
+from scripts.manual.pages import Excerpt
+
+_INSTALL = "docs/getting-started/install.md"
+_STANDALONE = "docs/how-to/standalone.md"
+_UNINSTALL = "docs/how-to/uninstall.md"
+
+# `./scripts/package --check` runs these.
+INSTALL_PACKAGE = Excerpt(_INSTALL, end="## Install with pip")
+INSTALL_PIP = Excerpt(_INSTALL, "## Install with pip")
+REMOVE_PACKAGE = Excerpt(_UNINSTALL, "### Step 2: Remove the package", "#### If you installed with pip")
+REMOVE_PIP = Excerpt(_UNINSTALL, "#### If you installed with pip", "### Step 3: Check the maps")
+ANSIBLE = Excerpt("docs/how-to/ansible.md")
+
+# `./scripts/package --standalone --check` runs these.
+INSTALL_ARCHIVE = Excerpt(_STANDALONE, "## Install the agent", "## Upgrade")
+UPGRADE_ARCHIVE = Excerpt(_STANDALONE, "## Upgrade", "## Remove")
+REMOVE_ARCHIVE = Excerpt(_STANDALONE, "## Remove")
+
+# tests/host/test_boot.py runs this.
+BOOT_FROM_SAN = Excerpt("docs/how-to/boot-from-san.md")
+
+# tests/host/test_manual.py runs these.
+ISCSI = Excerpt("docs/how-to/iscsi.md")
+SHARED_LVM = Excerpt("docs/how-to/shared-lvm.md")
+UNINSTALL = Excerpt(_UNINSTALL)
+PROXMOX = Excerpt("docs/how-to/proxmox.md")
+
+ON_REAL_HOSTS = (
+    INSTALL_PACKAGE,
+    INSTALL_PIP,
+    ANSIBLE,
+    INSTALL_ARCHIVE,
+    UPGRADE_ARCHIVE,
+    REMOVE_ARCHIVE,
+    BOOT_FROM_SAN,
+    ISCSI,
+    SHARED_LVM,
+    UNINSTALL,
+    PROXMOX,
+)
+"""`UNINSTALL` contains `REMOVE_PACKAGE` and `REMOVE_PIP`."""
