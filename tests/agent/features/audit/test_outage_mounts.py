@@ -1,11 +1,13 @@
 """The problem of a mount that ended because its source vanished, for a map and for a namespace."""
 
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from apply.cells.audit.mounts import OUTAGE_MARK
 from apply.host.kernel.system import device_mounts
+from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.boot_mounts import decode_mounts
 from apply.volumes.inventory.unmounts import Unmounts
 from scripts.golden.host import after_boot
@@ -37,9 +39,6 @@ class Volume:
     def remove(self):
         self._removals += 1
         self._removed = self.entry.rename(self.host.root / f"removed{self._removals}")
-        self.remove_node()
-
-    def remove_node(self):
         self.host.change({f"dev/{self.kernel}": None})
 
     def restore(self):
@@ -123,10 +122,9 @@ async def test_the_mount_is_missing_only_after_it_has_ended_and_the_luns_own_err
 
 
 async def test_a_scan_during_the_removal_does_not_forget_the_mount(volume):
+    with patch.object(Backings, "inodes_below", return_value=()):
+        await volume.host.problems()
     volume.remove()
-    volume.host.change({f"dev/{volume.kernel}": ""})
-    await volume.host.problems()
-    volume.remove_node()
     volume.mount(mounted=False)
     assert list(await volume.problems()) == MISSING
 
