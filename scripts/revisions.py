@@ -8,7 +8,7 @@ CHECKOUT = Path(__file__).parents[1]
 PACKAGES = ("agent", "apply", "gossip", "store")
 
 
-def extract_revision(revision: str, directory: Path) -> None:
+def extract_revision(revision: str, directory: Path, *, compiled: bool = True) -> None:
     """Unpack a revision into a new directory. `pathmesh` runs that code if `PYTHONPATH` is the directory.
 
     Raises OSError if the revision is not in the git history.
@@ -18,7 +18,8 @@ def extract_revision(revision: str, directory: Path) -> None:
         raise OSError(f"the revision {revision} is not in the git history: fetch it first")
     directory.mkdir()
     subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
-    compile_packages(directory)
+    if compiled:
+        compile_packages(directory)
 
 
 def compile_packages(directory: Path) -> None:

@@ -359,10 +359,16 @@ LIMITS: dict[str, Limit] = {
     ),
     "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the rest are omitted"),
     "nvme_namespaces": Limit(
-        64,
+        1024,
         "namespaces",
         "namespaces listed for one subsystem on one node",
         "the list is truncated; the status covers all, but `san ok-to-stop` and the audit cannot tell",
+    ),
+    "nvme_namespaces_in_cell": Limit(
+        64,
+        "namespaces",
+        "present namespaces in a subsystem's own cell, which older versions read, and lost namespaces listed for it",
+        "further present ones are sent in other cells, and further lost ones are only counted",
     ),
     "inferred_groups": Limit(512, "LUNs", "volume groups without a `base` option that a node reports", "the rest are omitted"),
     "absent_origins": Limit(1024, "volumes", "absent volumes whose original LUN a node remembers", "the oldest are forgotten"),

@@ -142,7 +142,8 @@ def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window:
     """
     if not baseline.successors.keys().isdisjoint(usable):
         baseline = replace(baseline, successors=_successors(baseline, usable, ()))
-    since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
+    learned = set(baseline.identities)  # a subsystem's namespaces have thousands of paths
+    since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in learned}
     ready = {name for name, start in since.items() if now - start >= baseline.window_of(name, window)}
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:

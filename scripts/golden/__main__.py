@@ -74,7 +74,7 @@ from scripts.golden.host.direct_disks import blocked_disk_files, direct_disk_fil
 from scripts.golden.host.disks import disk_files
 from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files, trial_request_files
 from scripts.golden.host.map_settings import map_settings_files
-from scripts.golden.host.namespaces import namespace_device_files, namespace_files, namespace_user_files
+from scripts.golden.host.namespaces import namespace_device_files, namespace_files, namespace_page_files, namespace_user_files
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.ports import port_files
@@ -185,7 +185,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files, "namespace_users-1": namespace_user_files})
-            create_files(directory, {"namespace_devices-1": namespace_device_files})
+            create_files(directory, {"namespace_devices-1": namespace_device_files, "namespace_pages-1": namespace_page_files})
         case ["notes"] | ["notes", _]:
             create_files(directory, {NOTES: ownership_files})
         case ["proxmox"] | ["proxmox", _]:

@@ -18,6 +18,7 @@ MULTIPATH_LUNS = "multipath.luns"
 MULTIPATH_REPORT = "multipath.report"
 MULTIPATH_APPLY = "multipath.apply"
 NVME_SUBSYSTEM = "nvme.subsystem"
+NVME_NAMESPACES = "nvme.namespaces"
 NODE_FACTS = "node.facts"
 VISIBLE_LUNS = "luns.visible"
 DIRECT_DISKS = "disks.direct"
@@ -37,7 +38,7 @@ AUDIT_FACTS = "audit.facts"
 KNOWN_KINDS = frozenset(
     {MULTIPATH_MAP, MULTIPATH_APPLY, NVME_SUBSYSTEM, NODE_FACTS, VISIBLE_LUNS, DIRECT_DISKS, SAN_PORTS, SAN_LINKS, GOSSIP_REACH, STORAGE}
     | {STORAGE_GROUPS, PROXMOX_STORAGES, PROXMOX_LUNS, REMEMBERED_PATHS, TASK_PROGRESS, TASK_INSPECTIONS, ALERT_DESTINATION, ALERT_AGENT}
-    | {MULTIPATH_LUNS, MULTIPATH_REPORT, AUDIT_FACTS}
+    | {MULTIPATH_LUNS, MULTIPATH_REPORT, AUDIT_FACTS, NVME_NAMESPACES}
 )
 """All kinds of cell. Any other kind comes from a later version and may describe LUNs, so it prevents a yes from `san ok-to-stop`."""
 

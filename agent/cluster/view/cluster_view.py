@@ -27,6 +27,7 @@ from agent.cluster.view.san.index import SanIndex
 from agent.cluster.view.san.link_ages import LinkAgeArrivals, recent_failures
 from agent.cluster.view.san.outages import SanOutages
 from agent.cluster.view.san.watch import MaintenanceWatch
+from apply.cells.namespace_pages import SubsystemReader
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.config.model_cache import ModelCache
 from apply.multipathd.topology import DaemonSnapshot
@@ -54,6 +55,7 @@ class ClusterView(ReportedCells):
         self._clock_offsets = clock_offsets
         self._config: ConfigView | None = None
         self._map_readers: defaultdict[str, MapReader] = defaultdict(MapReader)
+        self._subsystem_readers: defaultdict[str, SubsystemReader] = defaultdict(SubsystemReader)
         self.expiry_timers = ExpiryTimers(engine)
         """The local expiry times of maintenance windows and acceptances."""
         self.model_cache = ModelCache(lambda: engine.replica.registers.level)
@@ -229,6 +231,13 @@ class ClusterView(ReportedCells):
             return self._map_readers[node].read(entries)
         self._map_readers.pop(node, None)
         return NO_MAPS
+
+    def subsystems(self, node: str) -> Mapping[str, CellView]:
+        """Return the node's last reported NVMe subsystems. Each remains the same object until it changes."""
+        if entries := self.entries(node):
+            return self._subsystem_readers[node].read(entries)
+        self._subsystem_readers.pop(node, None)
+        return {}
 
     def age_seconds(self, node: str) -> float | None:
         """Return the age of the node's latest report, or None if the node was never reachable."""

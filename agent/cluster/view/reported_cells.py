@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from apply.cells.direct_disks import DirectDiskReport, read_direct_disks
 from apply.cells.map_reports import UNREADABLE_MAPS_NOTE
+from apply.cells.namespace_pages import SubsystemReader
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
@@ -32,10 +33,16 @@ class ReportedCells(Protocol):
         """Return the node's last reported maps."""
         return MapReader().read(self.entries(node))
 
+    def subsystems(self, node: str) -> Mapping[str, CellView]:
+        """Return the node's last reported NVMe subsystems by NQN, each with the namespaces of its pages."""
+        return SubsystemReader().read(self.entries(node))
+
     def cell(self, node: str, kind: str, name: str) -> CellView | None:
         """Return the node's last reported cell for one resource."""
         if kind == MULTIPATH_MAP:
             return self.maps(node).cells.get(name)
+        if kind == NVME_SUBSYSTEM:
+            return self.subsystems(node).get(name)
         entry = self.entries(node).get((kind, name))
         return entry.cell if entry is not None and entry.cell.state != "absent" else None
 
@@ -43,13 +50,15 @@ class ReportedCells(Protocol):
         """Return the node's last reported cells of one kind, by id."""
         if kind == MULTIPATH_MAP:
             return dict(self.maps(node).cells)
+        if kind == NVME_SUBSYSTEM:
+            return dict(self.subsystems(node))
         cells = (entry.cell for entry in self.entries(node).values())
         return {cell.id: cell for cell in cells if cell.kind == kind and cell.state != "absent"}
 
     def namespaces(self, node: str) -> dict[str, Cell]:
         """Return the `disk_cells` of the node's NVMe subsystems. They are derived on each call."""
         cells: dict[str, Cell] = {}
-        for subsystem in self.cells_of(node, NVME_SUBSYSTEM).values():
+        for subsystem in self.subsystems(node).values():
             cells |= {name: cell for name, cell in disk_cells(subsystem).items() if supersedes(cell, cells.get(name))}
         return cells
 
@@ -85,6 +94,7 @@ class CellsSnapshot(ReportedCells):
         self.multipathd = source.multipathd
         self._entries = {name: source.entries(name) for name in source.node_names()}
         self._maps = {name: source.maps(name) for name in self._entries}
+        self._subsystems = {name: source.subsystems(name) for name in self._entries}
 
     def node_names(self) -> list[str]:
         return list(self._entries)
@@ -94,6 +104,9 @@ class CellsSnapshot(ReportedCells):
 
     def maps(self, node: str) -> NodeMaps:
         return self._maps.get(node, NO_MAPS)
+
+    def subsystems(self, node: str) -> Mapping[str, CellView]:
+        return self._subsystems.get(node, {})
 
 
 class GivenCells(ReportedCells):

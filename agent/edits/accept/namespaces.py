@@ -7,6 +7,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import expiry_fields
 from agent.edits.writer import EditWriter
 from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.nvme.cells import MAX_LOST
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, path_entry
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM
@@ -40,9 +41,9 @@ def namespace_losses(view: ClusterView, nqn: str, nodes: Sequence[str] | None, o
             continue
         detail = cell.read(SubsystemDetail)
         lost = [namespace.wwid for namespace in detail.lost_namespaces or ()]
-        paths = [
-            path_entry(namespace.wwid, controller) for namespace in detail.namespaces or () for controller in namespace.missing_paths or ()
-        ]
+        # The entries of all namespaces would not fit into one acceptance.
+        lacking = [namespace for namespace in detail.namespaces or () if namespace.missing_paths and only in ("", namespace.wwid)]
+        paths = [path_entry(item.wwid, controller) for item in lacking[:MAX_LOST] for controller in item.missing_paths or ()]
         entries = [entry for entry in (*lost, *paths) if not only or entry.partition(" ")[0] == only]
         if entries:
             losses[name] = NamespaceLosses(entries, 0 if only else max(0, (detail.lost_namespace_count or 0) - len(lost)))

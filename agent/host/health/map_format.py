@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_storages import CellIndex
 from apply.cells.map_reports import MapWriter, placeholder
+from apply.cells.namespace_pages import with_pages
 from apply.cells.node_facts import NodeFacts
 from gossip.engine import Engine
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
@@ -34,6 +35,7 @@ class MapFormat:
 
     def encode(self, cells: Sequence[Cell]) -> Sequence[Cell]:
         """Return a poll's complete set of cells in the format that all members can read."""
+        cells = with_pages(cells)
         level = self._written_level = min(self._members_level(), self._engine.replica.registers.level)
         if level < GROUPED_MAPS_LEVEL:
             self._writer = None

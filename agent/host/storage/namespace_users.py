@@ -1,5 +1,6 @@
 """The users of this host's NVMe namespaces, as a part of their subsystems' cells."""
 
+import math
 from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
@@ -7,14 +8,13 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from apply.cells.guests import Guests
+from apply.cells.namespace_pages import FIRST_NAMESPACES, RESERVED_BYTES
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, NamespaceUsers, SubsystemDetail
 from apply.health.nvme.luns import replaced_namespaces
 from store.codes.maps import NAMESPACE_REPLACED
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.limits import limit
 
-_RESERVED_BYTES = 4096
-"""The bytes reserved in a cell for everything except its detail."""
 _RELEASED = NamespaceUsers((), Guests((), 0, complete=True))
 
 
@@ -37,7 +37,8 @@ def namespace_users(
 def with_namespace_users(cell: Cell, users: Mapping[str, NamespaceUsers], *, is_current: bool) -> Cell:
     """Return a subsystem's cell with the users that fit into it. Of a scan that is not current, only the uses that it found remain."""
     detail = cell.read(SubsystemDetail)
-    bytes_left = limit("cell_bytes") - _RESERVED_BYTES - len(msgspec.msgpack.encode(cell.detail))
+    has_pages = len(detail.namespaces or ()) > FIRST_NAMESPACES
+    bytes_left = math.inf if has_pages else limit("cell_bytes") - RESERVED_BYTES - len(msgspec.msgpack.encode(cell.detail))
     listed = {}
     for name in _device_names(detail):
         entry = users.get(name)

@@ -50,6 +50,7 @@ from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.limits import limit
 
 MAX_NAMESPACES = limit("nvme_namespaces")
+MAX_LOST = limit("nvme_namespaces_in_cell")
 _LIVE = {"": PathClass.ACTIVE, "optimized": PathClass.ACTIVE, "non-optimized": PathClass.STANDBY, "change": PathClass.TRANSIENT}
 ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
 _TRANSIENT = RECONNECTING_STATES | {"new"}
@@ -156,7 +157,7 @@ def _with_lost_namespaces(cell: Cell, lost: Mapping[str, int]) -> Cell:
     """Mark the subsystem as failed if a namespace is lost, because all I/O to that namespace fails."""
     if not lost:
         return cell
-    listed = [LostNamespace(lost[wwid], wwid).to_plain() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MAX_NAMESPACES]]
+    listed = [LostNamespace(lost[wwid], wwid).to_plain() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MAX_LOST]]
     detail = {**cell.detail, "lost_namespaces": listed, "lost_namespace_count": len(lost)}
     return msgspec.structs.replace(cell, state=MapHealth.FAILED.value, reasons=(*cell.reasons, NAMESPACE_LOST), detail=detail)
 

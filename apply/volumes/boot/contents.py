@@ -42,8 +42,9 @@ def _devices_of_luns(backings: Backings) -> Iterator[tuple[BlockDevice, str]]:
         if device.wwid:
             paths.update(inventory.below(device.kernel))
             yield device, sanitize(device.wwid)
+    namespaces = set(backings.nvme_disks)
     for disk in sorted(disks.inodes(inventory.root / "sys").keys() - paths):
-        for wwid in backings.of(disk).luns if disk.startswith("sd") or disk in backings.nvme_disks else ():
+        for wwid in backings.of(disk).luns if disk.startswith("sd") or disk in namespaces else ():
             yield from ((device, wwid) for device in inventory.with_partitions(disk))
 
 

@@ -8,6 +8,7 @@ from agent.host.storage.known_namespaces import SavedDevice, SavedScan
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.guests import Guest, Guests
+from apply.cells.namespace_pages import with_pages
 from apply.cells.nvme_subsystem import ListedNamespace, LostNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.baseline import Baseline, encode_baseline
 from apply.health.nvme.namespaces import PresentNamespace, learn_namespaces
@@ -31,6 +32,13 @@ def namespace_user_files() -> Iterator[tuple[str, bytes]]:
     yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), detail.to_plain()))
     facts = ConnectionFacts([ReachedPort("nvme:10.0.1.10:4420", ["nqn.a"], loss_seconds=600)])
     yield "connections.cell", msgspec.msgpack.encode(facts_cell(ConnectionFacts.SUBJECT, facts, "", 0.0))
+
+
+def namespace_page_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    namespaces = [ListedNamespace(nsid, f"eui.{nsid}", 512, "healthy", {CONTROLLER: "optimized"}) for nsid in range(1, 67)]
+    detail = SubsystemDetail(namespaces=namespaces, namespace_count=66, namespace_users={"eui.66": NamespaceUsers(["pv:vg"])})
+    yield "subsystem.cells", msgspec.msgpack.encode(with_pages([Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain())]))
 
 
 def namespace_device_files() -> Iterator[tuple[str, bytes]]:

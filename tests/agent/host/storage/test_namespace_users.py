@@ -181,7 +181,7 @@ def test_an_old_scan_proves_only_the_uses_that_it_found():
 
 
 def test_the_guests_that_do_not_fit_into_the_cell_are_counted():
-    [cell] = diagnose(subsystem("live", "live", *[UP] * limit("nvme_namespaces")))
+    [cell] = diagnose(subsystem("live", "live", *[UP] * limit("nvme_namespaces_in_cell")))
     guests = Guests([Guest("vm", number, "x" * 64) for number in range(32)], 0, complete=True)
     cell = with_namespace_users(cell, {f"eui.{n}": NamespaceUsers(["pv:vg"], guests) for n in range(1, 65)}, is_current=True)
     assert len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")

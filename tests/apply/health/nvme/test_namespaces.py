@@ -10,7 +10,7 @@ from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
 from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.inputs import PollContext
-from apply.health.nvme.cells import MAX_NAMESPACES
+from apply.health.nvme.cells import MAX_LOST
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
@@ -143,11 +143,11 @@ async def test_a_namespace_that_one_controller_stops_presenting_is_degraded_unti
 
 async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
     host = Host()
-    await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MAX_NAMESPACES + 2)})
+    await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MAX_LOST + 2)})
     cell = await host.sees({})
-    assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MAX_NAMESPACES, MAX_NAMESPACES + 1)
+    assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MAX_LOST, MAX_LOST + 1)
     host.accept(*lost(cell).values())
-    assert list(lost(await host.sees({}))) == [MAX_NAMESPACES + 1]
+    assert list(lost(await host.sees({}))) == [MAX_LOST + 1]
 
 
 async def test_the_released_record_is_read() -> None:
