@@ -104,12 +104,15 @@ class Baseline(msgspec.Struct, frozen=True):
     attachment: Attachment | msgspec.UnsetType = msgspec.UNSET
     given_up: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
-    def window_of(self, name: str, window: float) -> float:
-        """Return for how many seconds a path must be usable to be learned, given the configured `window`."""
+    def windows_of(self, names: Collection[str], window: float) -> dict[str, float]:
+        """Return for how many seconds each path must be usable to be learned, given the configured `window`."""
+        if not names:
+            return {}
         # After an acceptance by an earlier version, or on a reinstalled node, any path may be one that was given up.
         is_unknown = self.accepted is not None and self.given_up is msgspec.UNSET and not self.before
-        dropped = map(without_host_number, (*self.before, *(self.given_up or ())))
-        return min(window, RETURN_WINDOW_SECONDS) if is_unknown or without_host_number(name) in dropped else window
+        dropped = set(map(without_host_number, (*self.before, *(self.given_up or ()))))
+        shorter = min(window, RETURN_WINDOW_SECONDS)
+        return {name: shorter if is_unknown or without_host_number(name) in dropped else window for name in names}
 
     @property
     def accepts_non_optimized(self) -> bool:
@@ -144,7 +147,8 @@ def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window:
         baseline = replace(baseline, successors=_successors(baseline, usable, ()))
     learned = set(baseline.identities)  # a subsystem's namespaces have thousands of paths
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in learned}
-    ready = {name for name, start in since.items() if now - start >= baseline.window_of(name, window)}
+    windows = baseline.windows_of(since, window)
+    ready = {name for name, start in since.items() if now - start >= windows[name]}
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:
         return baseline

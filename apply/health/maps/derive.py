@@ -177,7 +177,8 @@ def _derive_map(
         cell = replace(cell, detail=cached.cell.detail, measures=cached.cell.measures)  # later steps skip these by identity
     after = MapMemory(before.baseline if baseline is known else baseline, disk.observed, paths.holddown)
     window = inputs.rules.settings.learn_window_seconds
-    learned_at = min((since + baseline.window_of(name, window) for name, since in baseline.candidates.items()), default=inf)
+    windows = baseline.windows_of(baseline.candidates, window)
+    learned_at = min((since + windows[name] for name, since in baseline.candidates.items()), default=inf)
     return CachedCell(inputs, after, disk, paths.raw_reasons, cell, paths.expiry, learned_at)
 
 

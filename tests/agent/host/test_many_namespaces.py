@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from apply.health.baseline import Baseline, learn_paths
 from apply.host.kernel.nvme import NativeSubsystems
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import classify_device
@@ -56,6 +57,21 @@ def test_ten_times_the_namespaces_cost_at_most_twelve_times_the_operations():
     assert subsystem["nodes"]["n1"]["namespace_count"] == 101
     for fixed, small, large in zip(*costs, strict=True):
         assert large - fixed <= 12 * (small - fixed)
+
+
+def test_learning_the_paths_of_ten_times_the_namespaces_makes_at_most_twelve_times_the_comparisons():
+    class Name(str):
+        __slots__, __hash__ = (), str.__hash__
+
+        def __eq__(self, other):  # the profiler counts no comparison of plain strings
+            return str.__eq__(self, other)
+
+    def calls(count):
+        learned, returning = (tuple(Name(f"eui.{number} {path}") for number in range(count)) for path in "ab")
+        baseline = Baseline(learned, given_up=returning)
+        return operations(lambda: learn_paths(baseline, [*map(Name, learned), *returning], 0.0, 60.0))[0]
+
+    assert calls(200) <= 12 * calls(20)
 
 
 def test_a_namespace_that_is_removed_during_a_scan_does_not_hide_the_controllers_of_the_others(tmp_path):
