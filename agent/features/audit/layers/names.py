@@ -10,9 +10,11 @@ from agent.features.audit.layers.model import fails, not_checked, returns, unrea
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
 from apply.cells.audit.layers import Verdict
+from apply.host.kernel import disks
+from apply.host.kernel.files import list_names, read_attribute
 from apply.host.udev_database import udev_links, udev_properties, udev_record_time
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.backing import Backings, lasting_name
 from apply.volumes.boot.entries import device_path, is_unstable_name, stable_name
 from apply.volumes.boot.signatures import Signature, is_from_signature
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
@@ -20,8 +22,11 @@ from store.shell import shell_command
 
 _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|path)/")
 _BY_ORDER = re.compile(r"/dev/(?:disk/by-diskseq|block)/")
-_IDENTITIES = {"/dev/disk/by-label": "ID_FS_UUID", "/dev/disk/by-partlabel": "ID_PART_ENTRY_UUID"}
-"""The property in udev's database that tells two devices with the same label apart."""
+_BY_PARTITION = ("/dev/disk/by-partlabel/", "/dev/disk/by-partuuid/")
+_BY_LABEL = ("/dev/disk/by-label/", *_BY_PARTITION)
+"""The links that follow from something that was written on the device, and that other content can have too."""
+_BY_UUID = ("/dev/disk/by-uuid/", "/dev/disk/by-id/lvm-pv-uuid-")
+"""The links that only the members and the copies of one content share."""
 _USE_UUID = "Use the UUID that `lsblk --fs` shows, or the LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme"
 
 
@@ -69,8 +74,11 @@ class Names:
         boot = self._boot
         if boot.has_udev and device_path(path) not in map(device_path, udev_links(device.number, boot.root)):
             return fails("manual-link", "udev has not created this link, so it is lost at a reboot", _USE_UUID)
-        if self._is_ambiguous(path, device):
+        if path.startswith(_BY_LABEL) and self._has_other_content(path, device):
             return fails("ambiguous-label", "another device has the same label, so the name can lead to either of them", _USE_UUID)
+        if not path.startswith(_BY_LABEL) and self._has_other_device(path, device):
+            cure = f"Use {name} instead" if (name := lasting_name(self._inventory, device)) not in ("", path) else _USE_UUID
+            return fails("ambiguous-link", "udev gives this link to another device too, so it can lead to either of them", cure)
         if is_from_signature(path) and (signature := self._signatures.get(device.kernel)):
             return _of_signature(path, signature)
         if _STANDARD_LINK.match(path):
@@ -82,21 +90,41 @@ class Names:
             return not_checked("edited", f"{file} has changed since udev created this link", f"Run `{trigger}`, and repeat the audit")
         return returns("udev has created this link, and its rules have not changed since")
 
-    def _is_ambiguous(self, path: str, device: BlockDevice) -> bool:
+    def _has_other_content(self, path: str, device: BlockDevice) -> bool:
         """Return whether a label also belongs to other content. `file-system-copied` reports copies, which have the same UUID too."""
-        identity = _IDENTITIES.get(path.rpartition("/")[0])
-        if identity is None:
+        numbers = {device.number, *(other.number for other in self._claimants.get(device_path(path), ()))}
+        records = [udev_properties(number, self._boot.root) for number in numbers]
+        file_systems = {record.get("ID_FS_UUID") for record in records}
+        if path.startswith(_BY_PARTITION) and file_systems == {None}:
+            return len({record.get("ID_PART_ENTRY_UUID") for record in records}) > 1
+        return len(file_systems) > 1
+
+    def _has_other_device(self, path: str, device: BlockDevice) -> bool:
+        """Return whether another device claims a link that does not depend on content. Debian 12 gives all namespaces the serial's."""
+        is_unique = device.kernel.startswith("dm-") and _STANDARD_LINK.match(path)
+        if is_unique or path.startswith(_BY_UUID):
             return False
-        numbers = {device.number, *self._claimants.get(device_path(path), ())}
-        return len({udev_properties(number, self._boot.root).get(identity) for number in numbers}) > 1
+        others = [other for other in self._claimants.get(device_path(path), ()) if not self._is_same(other.kernel, device.kernel)]
+        return any(self._place(other) != self._place(device) for other in others)
+
+    def _place(self, device: BlockDevice) -> tuple[str, str]:
+        """Return the disk and the partition that a device leads to. The paths of a LUN without a map lead to the same."""
+        disk = whole_disk(device.kernel)
+        return disks.wwid(self._boot.root / "sys", disk) or disk, device.kernel.removeprefix(disk)
 
     @cached_property
-    def _claimants(self) -> dict[str, list[str]]:
-        """The numbers of the device mapper's devices that udev has given each link."""
+    def _claimants(self) -> dict[str, list[BlockDevice]]:
+        """The devices that udev has given each link. A map stands for its paths, whose records can describe former content."""
+        devices = self._inventory.mapper_devices()
+        top = self._boot.root / "sys/block"
+        for disk in list_names(top):
+            if not disk.startswith("dm-") and not self._backings.map_of_path(disk):
+                directories = [top / disk, *(top / disk / name for name in list_names(top / disk, disk))]
+                devices += [BlockDevice(directory.name, read_attribute(directory / "dev")) for directory in directories]
         claimants = defaultdict(list)
-        for device in self._inventory.mapper_devices():
+        for device in devices:
             for link in udev_links(device.number, self._boot.root):
-                claimants[device_path(link)].append(device.number)
+                claimants[device_path(link)].append(device)
         return claimants
 
 

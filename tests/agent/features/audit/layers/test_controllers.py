@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.features.audit.facts import layers as layer_readers
+from apply.host.run_command import ProgramOutput
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import RULES
 from tests.agent.features.audit.layers.nvme_host import (
@@ -55,6 +56,68 @@ def host(host):
     host.enable("pve-guests.service", f"[Unit]\nAfter={AUTOCONNECT}")
     host.use("nvme0n1p1", MOUNT)
     return host
+
+
+def add_second_namespace(host, wwid="uuid.other"):
+    host.write("sys/block/nvme0n2", dev="259:2", wwid=wwid)
+    host.write("sys/block/nvme0n2/nvme0n2p1", dev="259:3", partition="1")
+    host.change({"sys/block/nvme0n2/device": Path(SUBSYSTEM)})
+
+
+@pytest.mark.parametrize(
+    ("link", "properties", "expected"),
+    [
+        ("by-label/data", "ID_FS_UUID=u3", "device-name!"),
+        ("by-label/data", "ID_FS_UUID=u2", ""),  # a member or a copy
+        ("by-partlabel/data", "ID_FS_UUID=u3", "device-name!"),
+        ("by-partuuid/p1", "ID_FS_UUID=u3", "device-name!"),
+        ("by-partuuid/p1", "ID_FS_UUID=u2", ""),
+        ("by-uuid/u2", "ID_FS_UUID=u2", ""),
+        ("by-id/nvme-MODEL_SERIAL-part1", "ID_FS_UUID=u3", "device-name!"),
+        ("by-id/nvme-MODEL_SERIAL-part1", "ID_FS_UUID=u2", "device-name!"),
+    ],
+)
+async def test_a_link_does_not_return_if_another_namespace_with_other_content_claims_it(host, link, properties, expected):
+    add_second_namespace(host)
+    host.signature = ProgramOutput(0, "ID_FS_UUID_ENC=u2\nID_FS_LABEL_ENC=data\n", "")
+    host.change({f"dev/disk/{link}": Path("dev/nvme0n1p1")})
+    host.udev("259:1", f"S:disk/{link}", "E:ID_FS_UUID=u2")
+    host.use("nvme0n1p1", MOUNT.replace("UUID=u2", f"/dev/disk/{link}"))
+    assert await host.faults() == ""
+    host.udev("259:3", f"S:disk/{link}", f"E:{properties}")
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(("other", "expected"), [("p2", "device-name!"), ("p1", "")])
+async def test_partitions_without_a_file_system_are_told_apart_by_their_uuids(host, other, expected):
+    add_second_namespace(host)
+    host.change({"dev/disk/by-partlabel/data": Path("dev/nvme0n1p1")})
+    for number, uuid in (("259:1", "p1"), ("259:3", other)):
+        host.udev(number, "S:disk/by-partlabel/data", f"E:ID_PART_ENTRY_UUID={uuid}")
+    host.use("nvme0n1p1", MOUNT.replace("UUID=u2", "PARTLABEL=data"))
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize("sharer", ["member", "path"])
+async def test_the_members_of_a_file_system_and_the_paths_of_a_disk_may_share_a_link(host, sharer):
+    add_second_namespace(host, NAMESPACE if sharer == "path" else "uuid.other")
+    if sharer == "member":
+        host.change({f"sys/fs/btrfs/u2/devices/nvme0n{number}p1": "" for number in (1, 2)})
+    host.change({"dev/disk/by-id/nvme-MODEL_SERIAL-part1": Path("dev/nvme0n1p1")})
+    for number in ("259:1", "259:3"):
+        host.udev(number, "S:disk/by-id/nvme-MODEL_SERIAL-part1")
+    host.use("nvme0n1p1", MOUNT.replace("UUID=u2", "/dev/disk/by-id/nvme-MODEL_SERIAL-part1"))
+    assert "device-name" not in await host.reasons()
+
+
+async def test_the_outdated_record_of_a_path_does_not_claim_the_label_of_its_map(host):
+    host.signature = ProgramOutput(0, "ID_FS_LABEL_ENC=data\n", "")
+    host.udev("253:0", "S:disk/by-label/data", "E:ID_FS_UUID=u1")
+    host.write("sys/block/sdb", dev="8:16")
+    host.udev("8:16", "S:disk/by-label/data", "E:ID_FS_UUID=former")
+    host.change({"dev/disk/by-label/data": Path("dev/dm-0")})
+    host.use("dm-0", MOUNT.replace("UUID=u2", "LABEL=data"))
+    assert await host.faults() == ""
 
 
 def own_unit(command, after="After=network-online.target"):
