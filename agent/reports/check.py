@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_disks, scop
 from agent.cluster.diagnosis.silence_text import describe_acceptances, name_windows
 from agent.cluster.problems.collector import stale_view_reason
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.lun_names import find_namespace, lun_names, resolve_lun
 from agent.cluster.view.queries.trials import trials_json
 from agent.node import Node
 from agent.reports.check_services import check_services, cluster_service
@@ -132,6 +132,9 @@ def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
         if name in node.view.matrix.rows(kind):
             hint = f"Run `{shell_command('pathmesh', 'lun', 'show', node.view.config.command_name(name))}` to see its nodes and storages"
             raise UsageError(f"LUN {part.name_of(name)} does not belong to the selected node or storage", code="not-found", hint=hint)
+    if namespace := find_namespace(node.view, text):
+        hint = f"Run `{shell_command('pathmesh', 'check', '--lun', namespace[0])}` to check its subsystem"
+        raise UsageError(f"{namespace[1]} is a native NVMe namespace, which has no check of its own", code="not-found", hint=hint)
     raise names.not_found_error(text)
 
 

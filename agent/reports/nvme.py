@@ -10,7 +10,6 @@ from agent.responses.cells import NamespaceCellJson, NamespaceJson
 from agent.responses.status import SubsystemCellJson, SubsystemJson
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.host.kernel.nvme_records import controller_works
-from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
 
 
@@ -26,21 +25,6 @@ def subsystem_json(view: ClusterView, row: Row, namespaces: Mapping[str, Row]) -
         "namespaces": _namespaces(row, namespaces, details, view.maintenance()),
         "nodes": {name: _node_json(view, row, name, effective) for name, effective in row.nodes.items()},
     }
-
-
-def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
-    """Return the NQN and the WWID of the namespace that `text` names by its WWID or its link in /dev/disk/by-id, or None.
-
-    If several subsystems present the namespace, one that has lost it takes precedence.
-    """
-    wwid, match = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
-    for nqn, row in view.matrix.rows(NVME_SUBSYSTEM).items():
-        for detail in (effective.cell.read(SubsystemDetail) for effective in row.nodes.values() if effective.cell is not None):
-            if any(namespace.wwid == wwid for namespace in detail.lost_namespaces or ()):
-                return nqn, wwid
-            if match is None and any(namespace.wwid == wwid for namespace in detail.namespaces or ()):
-                match = nqn, wwid
-    return match
 
 
 def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell) -> SubsystemCellJson:

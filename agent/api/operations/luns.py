@@ -17,7 +17,7 @@ from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
-from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.lun_names import find_namespace, lun_names, resolve_lun
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.cluster.view.san.reasons import current_reasons
 from agent.edits.accept.adapter import accept_adapter
@@ -27,7 +27,7 @@ from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
 from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, unmapped_luns, with_disk_of_paths
-from agent.reports.nvme import find_namespace, subsystem_json
+from agent.reports.nvme import subsystem_json
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
 from agent.responses.luns import (

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.cluster.view.queries.retired_luns import has_map
 from agent.features.tasks.report import TaskState, shown_name, task_report
@@ -73,7 +73,7 @@ def plan_rescan(view: ClusterView, task_id: str, nodes: Collection[str]) -> Plan
 
 def resizable_wwid(view: ClusterView, lun: str) -> str:
     """Return the WWID of a LUN for which a resize can be planned. Raises `UsageError` and `ConflictError`."""
-    wwid, nodes = resolve_lun(view, lun, writing=True), sorted(view.config.members)
+    wwid, nodes = resolve_task_lun(view, lun), sorted(view.config.members)
     if not any(has_map(view, name, wwid) for name in nodes):
         if wwid not in view.config.monitored.luns:
             raise lun_names(view).not_found_error(lun)

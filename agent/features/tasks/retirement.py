@@ -7,7 +7,7 @@ import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.retired_luns import has_map
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.writer import EditRejected
@@ -50,7 +50,7 @@ def draft_retirement(view: ClusterView, task_id: str, lun: str, *, dead: bool, i
 
 def _resolve(view: ClusterView, text: str) -> str:
     """Return the WWID of a configured LUN, a leftover map, or a LUN that an earlier retirement knew by this name."""
-    wwid, names = resolve_lun(view, text, writing=True), lun_names(view)
+    wwid, names = resolve_task_lun(view, text), lun_names(view)
     retired = sorted({task.wwid for task in _retirements(view) if text in (task.name, task.wwid)})
     if wwid in view.config.monitored.luns or names.find(wwid) is not None:
         # A repeated command must not select the next LUN to which multipathd has given the name.

@@ -82,6 +82,11 @@ def test_a_sound_cluster_lists_its_guests_and_storages_and_stays_silent():
         assert {storage["state"] for storage in night.cluster.get("/v1/storages")["storages"]} == {"healthy"}
         assert "VM 102 (db1)" in text(night, "lun", "show", disk["wwid"])
         assert "healthy on 2 nodes" in text(night, "check") and "without" not in text(night, "check")
+        for name in (disk["wwid"], f"/dev/disk/by-id/nvme-{disk['wwid']}", night.hosts.pool(0).ports[0].node_name):
+            for task in ("retire", "resize"):
+                refusal = night.cluster.run("lun", task, name, "--dry-run", check=False)
+                assert refusal.returncode and "tasks do not apply" in refusal.stderr
+        assert night.hosts.pool(0).ports[0].node_name in text(night, "check", "--lun", disk["wwid"])
 
 
 @pytest.mark.parametrize("vanish", [False, True])

@@ -3,8 +3,11 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 
+from agent.cluster.diagnosis.rows.cell_findings import escalate
+from agent.cluster.diagnosis.rows.sizes import undersized
 from apply.health.nvme.luns import disk_cells, supersedes
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
+from store.codes.maps import SIZES_DIFFER
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
 
 
@@ -31,8 +34,7 @@ class LunRows:
                 selected.append(self._maps[name])
                 continue
             for row in self.of_subsystems.get(name, {}).values():
-                cell = row.nodes[node].cell if node in row.nodes else None
-                if cell is not None and is_affected(_codes_of(cell)):
+                if node in row.nodes and is_affected(_codes_of(row.nodes[node])):
                     selected.append(row)
         return selected
 
@@ -46,9 +48,13 @@ def namespace_rows(subsystem: Row) -> dict[str, Row]:
     for node, effective in subsystem.nodes.items():
         for name, cell in disk_cells(effective.cell).items() if effective.cell is not None else ():
             cells[name][node] = _effective(cell, effective)
-    rows = {}
+    rows, smaller = {}, {node for node, effective in subsystem.nodes.items() if SIZES_DIFFER in effective.reasons}
     for name, on_nodes in cells.items():
-        codes = {node: _codes_of(effective.cell) for node, effective in on_nodes.items() if effective.cell is not None}
+        if smaller:
+            sizes = {node: effective.cell.detail.get("size_bytes") for node, effective in on_nodes.items() if effective.cell is not None}
+            for node in smaller.intersection(undersized(sizes)):
+                on_nodes[node] = escalate(on_nodes[node], CellState.DEGRADED, SIZES_DIFFER)
+        codes = {node: _codes_of(effective) for node, effective in on_nodes.items()}
         findings = []
         for item in subsystem.findings:
             if affected := tuple(node for node in item.nodes if item.code in codes.get(node, ())):
@@ -73,9 +79,10 @@ def _merged(other: Row, namespace: Row) -> Row:
     return Row(MULTIPATH_MAP, namespace.id, state, cells, other.findings + namespace.findings)
 
 
-def _codes_of(cell: CellView) -> set[str]:
-    """Return the reasons and the flags of a namespace's cell."""
-    return {*cell.reasons, *cell.detail["flags"]}
+def _codes_of(effective: EffectiveCell) -> set[str]:
+    """Return the reasons and the flags of a namespace's cell, with the result of the comparison between the nodes."""
+    cell, compared = effective.cell, {SIZES_DIFFER}.intersection(effective.reasons)
+    return {*cell.reasons, *cell.detail["flags"], *compared} if cell is not None else set()
 
 
 def _state(cells: Mapping[str, EffectiveCell], of_subsystem: RollUp) -> RollUp:

@@ -35,6 +35,12 @@ def unhealthy_cells(
             yield node, cell
 
 
+def escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveCell:
+    """Return the cell with at least this severity and with `reason` as its first reason."""
+    worst = cell.state if cell.state is CellState.FAILED else state
+    return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
+
+
 def cell_findings(
     subject: Subject,
     name: str,

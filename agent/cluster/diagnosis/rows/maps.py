@@ -15,8 +15,9 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.cause_hints import FLAPPING_IP_PATH_HINT
 from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
-from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
+from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, escalate, with_monitor_hints
 from agent.cluster.diagnosis.rows.left_out_paths import with_left_out_steps
+from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
@@ -176,7 +177,7 @@ def _add_risks(
 
 def _degrade(cells: dict[str, EffectiveCell], nodes: Iterable[str], reason: Code) -> None:
     for node in nodes:
-        cells[node] = _escalate(cells[node], CellState.DEGRADED, reason)
+        cells[node] = escalate(cells[node], CellState.DEGRADED, reason)
 
 
 def _name_different_disks(
@@ -250,7 +251,7 @@ def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCe
     """Return the cell with this risk among its reasons. A cell that is unknown or missing keeps its state."""
     if code in cell.reasons and (code != MERGED_LUNS or not current):
         return cell
-    return _escalate(cell, CellState.FAILED, code) if current else EffectiveCell(cell.state, (*cell.reasons, code), cell.cell)
+    return escalate(cell, CellState.FAILED, code) if current else EffectiveCell(cell.state, (*cell.reasons, code), cell.cell)
 
 
 def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding:
@@ -351,12 +352,6 @@ def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
     return cell
 
 
-def _escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveCell:
-    """Return the cell with at least this severity and with `reason` as its first reason."""
-    worst = cell.state if cell.state is CellState.FAILED else state
-    return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
-
-
 def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
     """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
     if not any(detail.read_only is False for detail in details.values()):
@@ -386,9 +381,9 @@ def _undersized_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, Effe
     """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
     omitted. A size that the other nodes are just adopting in a task is not compared.
     """
-    sizes = {node: detail.size_bytes for node, detail in details.items() if detail.size_bytes}
-    largest = max((size for node, size in sizes.items() if not details[node].resizing), default=0)
-    return {node: size for node, size in sizes.items() if size < largest and _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
+    resizing = {node for node, detail in details.items() if detail.resizing}
+    behind = undersized({node: detail.size_bytes for node, detail in details.items()}, resizing)
+    return {node: size for node, size in behind.items() if _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
 
 
 def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> Mapping[str, MapDetail]:
@@ -402,8 +397,6 @@ def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, E
 
 
 def _with_sizes(finding: Finding, sizes: _SizeMismatch) -> Finding:
-    largest = max(detail.size_bytes or 0 for detail in sizes.compared.values())
-    ahead = sorted(node for node, detail in sizes.compared.items() if detail.size_bytes == largest)
-    smaller = [f"{format_precise_size(size)} on {node}" for node, size in sorted(sizes.behind.items())][:4]
-    message = f"nodes see different sizes: {', '.join(smaller)}; {format_precise_size(largest)} on {', '.join(ahead[:4])}"
+    compared = {node: detail.size_bytes for node, detail in sizes.compared.items()}
+    message = f"nodes see different sizes: {describe_sizes(compared, sizes.behind)}"
     return finding._replace(message=message, hint=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.hint)

@@ -1,11 +1,13 @@
 """Diagnosis of a native NVMe subsystem, which is expected on every node that reports it. This module does no I/O."""
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 
-from agent.cluster.diagnosis.rows.cell_findings import cell_findings
-from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, SubsystemDetail
+from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate
+from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import PathClass
 from apply.health.nvme.luns import lists_all, replaced_namespaces
 from apply.host.kernel.nvme_records import controller_works
@@ -21,9 +23,12 @@ from store.codes.maps import (
     NAMESPACE_NOT_VISIBLE,
     NAMESPACE_REPLACED,
     NO_PATHS,
+    SIZES_DIFFER,
 )
 from store.codes.table import hint_for
+from store.health.detail import read_detail
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis, roll_up
+from store.shell import shell_command
 
 _LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
 _MAX_LISTED = 4
@@ -41,11 +46,45 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     """Diagnose one subsystem. Subsystems are not configured, so the expected nodes are those that have reported it."""
     expectation = Expectation(frozenset(cells), wanted=True)
     details = {node: cell.cell.read(SubsystemDetail) for node, cell in cells.items() if cell.cell is not None}
+    smaller = _smaller_namespaces(cells, details, excluded)
+    cells = {**cells, **{node: escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in smaller}}
     by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, {node: detail.flags for node, detail in details.items()})
+    of_sizes = by_code.pop(SIZES_DIFFER, None)
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
+    if of_sizes is not None:
+        findings += tuple(_with_sizes(of_sizes, node, smaller.get(node, []), cells[node]) for node in of_sizes.nodes)
     counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
     lacking = {node: _without_namespaces(cells[node], details[node]) for node in lacking_namespaces(cells, details)}
     return RowDiagnosis({**cells, **lacking}, findings, roll_up(counted, expectation))
+
+
+def _smaller_namespaces(
+    cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail], excluded: Collection[str]
+) -> dict[str, list[str]]:
+    """Describe the namespaces that each node sees smaller than another node does. A node without a path adopts the size when it returns."""
+    sizes: dict[str, dict[str, int | None]] = defaultdict(dict)
+    for node, detail in details.items():
+        is_current = node not in excluded and cells[node].state not in (CellState.UNKNOWN, CellState.PENDING)
+        for namespace in detail.namespaces or () if is_current else ():
+            if namespace.wwid and namespace.state != CellState.FAILED:
+                sizes[namespace.wwid][node] = namespace.size_bytes
+    smaller = defaultdict(list)
+    for wwid, by_node in sizes.items():
+        for node in undersized(by_node):
+            smaller[node].append(f"{wwid} ({describe_sizes(by_node, [node])})")
+    return smaller
+
+
+def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str], effective: EffectiveCell) -> Finding:
+    """Return the finding of one node. Only a live controller can rescan, and one may not present all namespaces."""
+    cell, commands = effective.cell, []
+    if cell is not None:
+        devices = read_detail(cell.measures, SubsystemMeasures).devs
+        live = [devices[path.id] for path in cell.read(SubsystemDetail).path_list if controller_works(path.state) and path.id in devices]
+        commands = [shell_command("nvme", "ns-rescan", f"/dev/{device}") for device in sorted(live)]
+    rescan = f"Run `{'; '.join(commands)}` on NODE" if commands else "Rescan the subsystem's controllers on NODE"
+    hint = f"{rescan}. If the size stays smaller, check that all controllers of the array report the same size"
+    return finding._replace(message=_with_names("nodes see different sizes", namespaces), hint=hint, nodes=(node,))
 
 
 def lacking_namespaces(cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail]) -> dict[str, set[str]]:

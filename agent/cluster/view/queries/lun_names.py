@@ -5,15 +5,17 @@ from functools import partial
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.retired_luns import is_retired
+from agent.cluster.view.queries.retired_luns import has_map, is_retired
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.multipath_map import MapMeasures
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import MapCell
 from apply.config.lun_names import DeviceNamesByNode, LunNames, list_candidates
 from store.document import Document
 from store.errors import UsageError, quote_for_message
-from store.health.cells import MULTIPATH_MAP
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.detail import read_detail
+from store.shell import shell_command
 
 _ABSENT_STATES = frozenset({"missing", "absent"})
 
@@ -52,6 +54,34 @@ def resolve_lun(view: ClusterView, text: str, nodes: Collection[str] | None = No
     if len({wwid for _, wwid in matches}) > 1:
         raise _ambiguous(f"{quote_for_message(name)} is the name of more than one LUN: {list_candidates(matches)}")
     return matches[0][1] if matches else names.resolve_existing(text, writing=writing)
+
+
+def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
+    """Return the NQN and the WWID of the namespace that `text` names by its WWID or its link in /dev/disk/by-id, or None.
+
+    If several subsystems present the namespace, one that has lost it takes precedence.
+    """
+    wwid, match = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
+    for nqn, row in view.matrix.rows(NVME_SUBSYSTEM).items():
+        for detail in (effective.cell.read(SubsystemDetail) for effective in row.nodes.values() if effective.cell is not None):
+            if any(namespace.wwid == wwid for namespace in detail.lost_namespaces or ()):
+                return nqn, wwid
+            if match is None and any(namespace.wwid == wwid for namespace in detail.namespaces or ()):
+                match = nqn, wwid
+    return match
+
+
+def resolve_task_lun(view: ClusterView, text: str) -> str:
+    """Return the WWID of the LUN that a task is to change, like `resolve_lun`. Raises UsageError also for native NVMe."""
+    wwid = resolve_lun(view, text, writing=True)
+    namespace = find_namespace(view, text) or find_namespace(view, wwid)
+    is_native = namespace is not None or text in view.matrix.rows(NVME_SUBSYSTEM)
+    if is_native and not any(has_map(view, node, wwid) for node in view.node_names()):
+        name, noun = (namespace[1], "namespace") if namespace else (text, "subsystem")
+        show = shell_command("pathmesh", "lun", "show", name)
+        hint = f"The kernel follows the array's changes without a task. Run `{show}` to see its nodes and guests before you change it"
+        raise UsageError(f"{name} is a native NVMe {noun}, and tasks do not apply to namespaces", code="native-namespace", hint=hint)
+    return wwid
 
 
 def _ambiguous(message: str) -> UsageError:

@@ -11,6 +11,7 @@ from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks import boot_disks
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.failover.one_path import one_path_luns
+from agent.features.audit.checks.peers.namespaces import UNMASK
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
 from agent.features.audit.facts.unmapped import UnmappedReader
 from agent.features.audit.layers.folding import layer_facts
@@ -228,6 +229,14 @@ def test_an_idle_namespace_with_one_path_needs_a_controller_and_not_more_rights(
     cell = subsystem({NAMESPACE: [ONE_PATH]}, [ONE_PATH], namespace_users={NAMESPACE: users})
     [doubt] = [item for item in one_path_luns(evidence_of(n1=one_path_host(cell))) if isinstance(item, NotChecked)]
     assert (doubt.settle == steps.SHOW_USERS) != is_scanned
+
+
+@pytest.mark.parametrize("users", [{"used_by": ["mount:/srv"]}, {"used_by": [], "guests": {"running": [], "complete": True}}])
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_namespace_that_one_of_two_live_controllers_presents_needs_a_mapping_and_no_controller(users, count):
+    cell = subsystem({NAMESPACE: [ONE_PATH]}, [ONE_PATH, ONE_PATH.replace("0.1.", "0.2.")][:count], namespace_users={NAMESPACE: users})
+    [result] = [item for item in one_path_luns(evidence_of(n1=one_path_host(cell))) if isinstance(item, NotChecked | Warn)]
+    assert (UNMASK in (result.cure if isinstance(result, Warn) else result.settle)) == (count == 2)
 
 
 @pytest.mark.parametrize(("controllers", "expected"), [("a", ("pv:vg",)), ("ab", None)])

@@ -5,7 +5,7 @@ It reads the patterns of the SAN, so one rule covers maps, disks without a map a
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property, partial
 from typing import NamedTuple
 
 from agent.cluster.san.arrays.families import FAMILIES
@@ -16,6 +16,7 @@ from agent.cluster.san.paths import Attachment, Group, InUse, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.examined import examined_luns
+from agent.features.audit.checks.peers.namespaces import UNMASK, masked_namespaces
 from agent.features.audit.checks.peers.presence import is_orchestrated
 from agent.features.audit.checks.removed_disks import removed_disk_gaps
 from agent.features.audit.checks.san_report import audit_of
@@ -36,7 +37,7 @@ _HIDING_GAPS = (Gap.UNKNOWN_USERS, Gap.OMITTED_NAMESPACES)
 """The gaps that can hide a LUN in use. `Check.needs_maps` covers those of multipathd."""
 _UNLESS_LOCAL = "If the disk is on the SAN, add a second path. Otherwise set its `min-paths` to 1"
 _CONNECT = "Connect a further controller through another host port and another array port, and store it for the next boot"
-_UNLESS_BY_DESIGN = f"{_CONNECT}. If the namespace has one path by design, accept this warning"
+_UNLESS_BY_DESIGN = "If the namespace has one path by design, accept this warning"
 
 
 class _Disk(NamedTuple):
@@ -71,8 +72,8 @@ def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Wa
     text, faults = "the LUN is in use, and has only one path", "one-path"
     if pattern.attachment is Attachment.DIRECT:
         text, faults = f"{text} and no map", f"{faults} no-map"
-    cure = _UNLESS_BY_DESIGN if pattern.attachment is Attachment.NVME else ""
     for lun in exemptions.remaining(node, group):
+        cure = f"{exemptions.way_to_second_path(node.name, lun)}. {_UNLESS_BY_DESIGN}" if pattern.attachment is Attachment.NVME else ""
         doubt = exemptions.doubt(node, group, lun)
         yield (
             NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy)
@@ -94,6 +95,11 @@ class Exemptions:
 
     def __init__(self, evidence: AuditEvidence) -> None:
         self._evidence = evidence
+        self._masked = cache(partial(masked_namespaces, evidence))
+
+    def way_to_second_path(self, node: str, namespace: str) -> str:
+        """Return the step that gives a namespace another path."""
+        return UNMASK if namespace in self._masked(node) else _CONNECT
 
     def remaining(self, node: SanNode, group: Group) -> list[str]:
         """Return those LUNs of a group with one path that are not exempt."""
@@ -136,7 +142,8 @@ class Exemptions:
         if not self._leads_to_array(link, lun):
             return Doubt("the SAS disk has one path, and may be local", _UNLESS_LOCAL)
         if pattern.in_use is InUse.UNKNOWN and pattern.attachment is Attachment.NVME and self._disk(node, group, lun).guests:
-            return Doubt("the namespace has one path, and the kernel does not show whether a process has just opened it", _CONNECT)
+            why = "the namespace has one path, and the kernel does not show whether a process has just opened it"
+            return Doubt(why, self.way_to_second_path(node.name, lun))
         if pattern.in_use is InUse.UNKNOWN:
             return Doubt("the LUN has one path, and it is unknown whether it is in use", steps.SHOW_USERS)
         platform = self.platform(node.name)

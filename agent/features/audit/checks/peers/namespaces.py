@@ -19,6 +19,7 @@ from store.health.cells import NVME_SUBSYSTEM
 _LINK = re.compile(r"/dev/disk/by-id/nvme-(.+?)(?:-part[0-9]+)?")
 _LACKS = "the node is connected to the subsystem, but lacks a namespace that another node has"
 MAP_IT = "map the namespace to the node's host NQN on the array. `pathmesh lun show WWID` has that name, and the command that scans"
+UNMASK = "The node is connected to further controllers. On the array, present the namespace to this host through all of them"
 
 
 def missing_namespaces(evidence: AuditEvidence, reported: Collection[tuple[str, str]]) -> Iterator[Result]:
@@ -61,6 +62,12 @@ def _luns_of_link(evidence: AuditEvidence, link: str) -> set[str]:
 def subsystems_of(evidence: AuditEvidence, node: str) -> Mapping[str, SubsystemDetail]:
     """Return a node's subsystems by their NQNs."""
     return {nqn: cell.read(SubsystemDetail) for nqn, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items()}
+
+
+def masked_namespaces(evidence: AuditEvidence, node: str) -> set[str]:
+    """Return the namespaces that a connected controller does not present. Connecting another one would not give them a path."""
+    subsystems = subsystems_of(evidence, node).values()
+    return {namespace.wwid for subsystem in subsystems for namespace in subsystem.namespaces or () if absent_paths(subsystem, namespace)}
 
 
 def absent_paths(subsystem: SubsystemDetail, namespace: ListedNamespace) -> int:

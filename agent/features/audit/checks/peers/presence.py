@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.no_map import explain_no_map
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
-from agent.features.audit.checks.peers.namespaces import MAP_IT, absent_paths, missing_namespaces, subsystems_of
+from agent.features.audit.checks.peers.namespaces import MAP_IT, UNMASK, absent_paths, missing_namespaces, subsystems_of
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -25,7 +25,6 @@ from store.health.cells import NVME_SUBSYSTEM, STORAGE
 
 _NO_MAP = "the LUN has no map on this node"
 _NO_FAILOVER = "the LUN has several paths but no map, so it has no failover on this node"
-_UNMASK = "The node is connected to further controllers. On the array, present the namespace to this host through all of them"
 _CONNECT = "Compare the nodes' controllers with `nvme list-subsys`, connect the missing one, and store it for the next boot"
 _NEEDED_NAMESPACE = (
     f"Connect the node to the subsystem, and {MAP_IT}. If the node does not need the namespace, restrict the storage to the other nodes"
@@ -149,7 +148,7 @@ def _path_warnings(evidence: AuditEvidence, paths: Mapping[str, _Paths], luns: S
             continue  # an admin has accepted that these few nodes have more paths
         if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
             is_nvme = all(is_namespace_wwid(name) or evidence.cells.cell(node, NVME_SUBSYSTEM, name) for name in affected)
-            cure = _UNMASK if own.is_masked else _CONNECT if is_nvme else ""
+            cure = UNMASK if own.is_masked else _CONNECT if is_nvme else ""
             yield Warn(node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", cure, affected, str(own.cabled))
 
 
