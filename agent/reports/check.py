@@ -133,8 +133,8 @@ def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
             hint = f"Run `{shell_command('pathmesh', 'lun', 'show', node.view.config.command_name(name))}` to see its nodes and storages"
             raise UsageError(f"LUN {part.name_of(name)} does not belong to the selected node or storage", code="not-found", hint=hint)
     if namespace := find_namespace(node.view, text):
-        hint = f"Run `{shell_command('pathmesh', 'check', '--lun', namespace[0])}` to check its subsystem"
-        raise UsageError(f"{namespace[1]} is a native NVMe namespace, which has no check of its own", code="not-found", hint=hint)
+        nqn, wwid = namespace  # a monitoring system shows no hint
+        raise UsageError(f"{wwid} is a native NVMe namespace, so check its subsystem {nqn} instead", code="not-found")
     raise names.not_found_error(text)
 
 

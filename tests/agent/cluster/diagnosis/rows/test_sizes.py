@@ -24,7 +24,7 @@ def test_only_the_smaller_namespace_is_degraded_and_a_live_controller_rescans():
     [finding] = diagnosis.findings
     assert (finding.code, finding.nodes) == ("sizes-differ", ("n2",))
     assert "`nvme ns-rescan /dev/nvme1`" in finding.instructions()
-    rows = namespace_rows(Row(NVME_SUBSYSTEM, "nqn.a", RollUp.DEGRADED, diagnosis.cells, (finding,)))
+    rows = namespace_rows(Row(NVME_SUBSYSTEM, "nqn.a", RollUp.DEGRADED, diagnosis.nodes, (finding,)))
     assert {name: (row.state, len(row.findings)) for name, row in rows.items()} == {"a": ("degraded", 1), "b": ("healthy", 0)}
 
 
