@@ -27,6 +27,7 @@ from agent.edits.trial_writes import TrialRequest, check_independent, check_may_
 from agent.edits.write_result import WriteResult
 from apply.config.login_portals import PortalPolicy
 from apply.config.message_aliases import findings_with_aliases
+from apply.health.nvme.standby import STANDBY_PREFIX
 from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
@@ -37,7 +38,7 @@ from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
-from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL, TASKS_LEVEL, TRIALS_LEVEL
+from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL, STANDBY_PATHS_LEVEL, TASKS_LEVEL, TRIALS_LEVEL
 from store.replica.trials import CONTINUED, OPEN, Hold, resolution_record, tokens_in
 from store.shell import shell_command
 from store.threads import run_in_worker
@@ -48,9 +49,13 @@ ChangeFunction = Callable[[Mapping[str, Options]], Changes]
 """A function that computes the changes from the document as it is at the time of the write."""
 Covers = Mapping[str, tuple[Dot, ...]]
 """The siblings that a resolution replaces, by key."""
-_PREFIX_LEVELS = {SAN_PREFIX: SAN_LEVEL, CONFIRMED_PREFIX: ARRAYS_LEVEL, TRIAL_KEY: TRIALS_LEVEL} | dict.fromkeys(
-    TASK_PREFIXES, TASKS_LEVEL
-)
+_PREFIX_LEVELS = {
+    SAN_PREFIX: SAN_LEVEL,
+    **dict.fromkeys(TASK_PREFIXES, TASKS_LEVEL),
+    CONFIRMED_PREFIX: ARRAYS_LEVEL,
+    TRIAL_KEY: TRIALS_LEVEL,
+    STANDBY_PREFIX: STANDBY_PATHS_LEVEL,
+}
 """The feature level that the keys with each prefix require."""
 
 

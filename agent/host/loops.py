@@ -59,6 +59,7 @@ from apply.health.baseline import Baseline
 from apply.health.identify_paths import identify_path
 from apply.health.links.traffic import TrafficHistory
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
+from apply.health.nvme.standby import STANDBY_PREFIX
 from apply.health.observation import PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo
@@ -342,7 +343,16 @@ class Host:
     def _wake_for_edit(self, change: Publish) -> None:
         """Wake the polls that read one of the changed keys."""
         name = self._state.name
-        read_by_poll = (f"ack/{name}/", DISK_PREFIX, SIZE_PREFIX, MAINTENANCE_PREFIX + name, "storage/", "member/", TRIAL_KEY)
+        read_by_poll = (
+            f"ack/{name}/",
+            DISK_PREFIX,
+            SIZE_PREFIX,
+            STANDBY_PREFIX,
+            MAINTENANCE_PREFIX + name,
+            "storage/",
+            "member/",
+            TRIAL_KEY,
+        )
         read_by_storages = ("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)
         if any(key.startswith(read_by_poll) for key in change.keys):
             self._poll_soon.trigger()

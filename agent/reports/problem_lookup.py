@@ -17,13 +17,19 @@ from agent.node import Node
 from agent.responses.problems import ProblemDetailsJson
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import LUN_SHRUNK, NAMESPACE_LOST, PATH_LOST, PRODUCT_DIFFERS, SINGLE_POINT_OF_FAILURE
+from store.codes.maps import ANA_INACCESSIBLE, LUN_SHRUNK, NAMESPACE_LOST, PATH_LOST, PRODUCT_DIFFERS, SINGLE_POINT_OF_FAILURE
 from store.errors import UsageError, abbreviate_list
 
 _MAX_NODES_IN_MAINTENANCE = 4
 """For how many nodes in maintenance an unknown ID is searched. Each needs its own list of problems and its own audit."""
 _MAX_LISTED = 6
-_ACCEPTED_CODES = {"paths": PATH_LOST, "namespaces": NAMESPACE_LOST, "disk": PRODUCT_DIFFERS, "size": LUN_SHRUNK}
+_ACCEPTED_CODES = {
+    "paths": PATH_LOST,
+    "namespaces": NAMESPACE_LOST,
+    "standby": ANA_INACCESSIBLE,
+    "disk": PRODUCT_DIFFERS,
+    "size": LUN_SHRUNK,
+}
 _LIST_HINT = "Run `pathmesh status` or `pathmesh audit` to list the current IDs, or `pathmesh incidents` for past outages"
 
 

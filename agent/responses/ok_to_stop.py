@@ -45,7 +45,10 @@ class VerdictJson(TypedDict):
 
 
 class OkToStopJson(VerdictJson):
-    """Whether parts can be stopped. Only the command line adds `check` and `timed_out`."""
+    """Whether parts can be stopped. Only the command line adds `check` and `timed_out`.
+
+    `steps` say how to connect the paths that a node has given up. Waiting does not restore those.
+    """
 
     parts: list[str]
     left_out: list[str]
@@ -53,6 +56,7 @@ class OkToStopJson(VerdictJson):
     scope: str
     not_checked: NotRequired[list[UncheckedJson]]
     ignored_luns: NotRequired[list[str]]
+    steps: NotRequired[list[str]]
     after: NotRequired[RestartJson]
     check: NotRequired[str]
     timed_out: NotRequired[bool]

@@ -16,6 +16,8 @@ from store.health.detail import ALL_OR_NOTHING, Detail
 
 FORMER_SUFFIX = "/former-device"
 """After a namespace's WWID, the name of a device that the kernel has removed, and that its users may still hold."""
+STANDBY_STATE = "inaccessible"
+"""The ANA state of the standby paths of an active/standby target."""
 
 
 class ListedController(Detail, frozen=True):
@@ -80,6 +82,12 @@ class SubsystemDetail(Detail, frozen=True):
     lost_namespace_count: int | UnsetType = UNSET
     namespace_users: Mapping[str, NamespaceUsers] | UnsetType = UNSET
     """By WWID, with or without `FORMER_SUFFIX`. The users of any other device are unknown, as with an older version."""
+    has_standby_paths: bool | UnsetType = UNSET
+    """True if the node treats `STANDBY_STATE` as a standby path (see `apply.health.nvme.standby`)."""
+
+    def is_standby(self, ana: str | None) -> bool:
+        """Return whether a path with this ANA state is on standby, provided that its controller works."""
+        return self.has_standby_paths is True and ana == STANDBY_STATE
 
 
 class SubsystemMeasures(Detail, frozen=True):

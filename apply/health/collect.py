@@ -312,7 +312,7 @@ class HealthCollector:
         after = learn_nvme(before, self._subsystems, view.acceptances, view.model.settings, view.wall, learning=learning)
         with contextlib.suppress(PathmeshError):  # the update takes effect only when a later poll has stored it
             await self._persist_baselines(before, after)
-        observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
+        observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall, view.standby)
         self._nvme_memory = observed.memory
         # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.
         cells = [cell for cell in observed.cells if cell.id not in self._not_native]

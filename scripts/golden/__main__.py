@@ -70,11 +70,17 @@ from scripts.golden.host.audit_layers import layer_fact_files
 from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
-from scripts.golden.host.direct_disks import blocked_disk_files, direct_disk_files
+from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files
 from scripts.golden.host.disks import disk_files
 from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files, trial_request_files
 from scripts.golden.host.map_settings import map_settings_files
-from scripts.golden.host.namespaces import namespace_device_files, namespace_files, namespace_page_files, namespace_user_files
+from scripts.golden.host.namespaces import (
+    namespace_device_files,
+    namespace_files,
+    namespace_page_files,
+    namespace_user_files,
+    standby_files,
+)
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.ports import port_files
@@ -174,7 +180,7 @@ def main(arguments: Sequence[str]) -> None:
                 directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files, "repairs-1": repair_files}
             )
         case ["direct"] | ["direct", _]:
-            create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files})
+            create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files, "access_states-1": access_state_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
             create_files(
@@ -185,7 +191,10 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files, "namespace_users-1": namespace_user_files})
-            create_files(directory, {"namespace_devices-1": namespace_device_files, "namespace_pages-1": namespace_page_files})
+            create_files(
+                directory,
+                {"namespace_devices-1": namespace_device_files, "standby-1": standby_files, "namespace_pages-1": namespace_page_files},
+            )
         case ["notes"] | ["notes", _]:
             create_files(directory, {NOTES: ownership_files})
         case ["proxmox"] | ["proxmox", _]:

@@ -61,7 +61,10 @@ USUAL_CAUSES: Mapping[str, str] = {
         "The namespace was deleted, disabled or detached on the array, or the whole subsystem was removed after `ctrl_loss_tmo`."
     ),
     "namespace-replaced": "The kernel removed the device while it was in use, after `ctrl_loss_tmo` or because the array detached it.",
-    "ana-inaccessible": "The array has set the ANA state of this path to `inaccessible` or `persistent-loss`.",
+    "ana-inaccessible": (
+        "The array has set the ANA state of this path to `inaccessible` or `persistent-loss`. "
+        "An active/standby target reports its standby paths as `inaccessible`, and you can accept that."
+    ),
     "flapping": "The link is unreliable, or the same switch or controller was restarted several times.",
     "map-vanished": (
         "An unconfigured map was removed after its paths had failed, while a storage needed it, or without evidence that it was unused."

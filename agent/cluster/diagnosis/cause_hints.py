@@ -12,6 +12,7 @@ FLAPPING_HINT = f"Unless `pathmesh incidents` shows another reason, check this p
 FLAPPING_IP_HINT = FLAPPING_HINT.replace(_ENDS, _MTU_AND_END)
 FLAPPING_IP_PATH_HINT = hint_for(FLAPPING).replace(_ENDS, _MTU_AND_END)
 REMOVED_ON_PURPOSE = "If the paths were removed on purpose, run `pathmesh accept ID --reason TEXT`"
+STANDBY_BY_DESIGN = "If the target is active/standby by design, as Ceph's gateways are, run `pathmesh accept ID --reason TEXT`"
 MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its mapping on the array"
 REFUSED_HINT = "The NVMe controllers are connected. Check on the array that the namespaces are online and attached to all of them"
 

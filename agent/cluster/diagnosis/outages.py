@@ -25,12 +25,12 @@ from apply.cells.path_reasons import Reason
 from apply.host.identity.transports import Medium, medium_of
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.maps import COMMON_CAUSE, FLAPPING
+from store.codes.maps import ANA_INACCESSIBLE, COMMON_CAUSE, FLAPPING
 from store.codes.storages import PROXMOX_LUN_DEGRADED
 from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, hint_for
 from store.health.matrix import CellState, RollUp, Row
 
-EXPLAINABLE_CODES = FOLLOWS_PATH_LOSS | FOLLOWS_SICK_PATH | {FLAPPING, PROXMOX_LUN_DEGRADED}
+EXPLAINABLE_CODES = FOLLOWS_PATH_LOSS | FOLLOWS_SICK_PATH | {FLAPPING, PROXMOX_LUN_DEGRADED, ANA_INACCESSIBLE}
 _GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
 """The hints that list every part that can fail."""
 

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 _ACCEPTANCE_PHRASES = {
     "paths": ("the paths of ", "LUN"),
     "namespaces": ("the lost namespaces of ", "subsystem"),
+    "standby": ("the standby paths of ", "subsystem"),
     "disk": ("", "changed disk"),
     "size": ("", "smaller size"),
     "san": ("", "SAN warning"),

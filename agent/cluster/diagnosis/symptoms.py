@@ -6,12 +6,15 @@ the LUN still works there. Errors are never explained. A storage of Proxmox VE i
 The warnings that follow from a loss are those about failed or lost paths, and about a missing iSCSI session. The warning of a storage is
 explained if all of its degraded LUNs are. `path-slow` and `path-errors` are folded under a cause of the kind `sick`, unless the LUN also
 has a failed or lost path on that node.
+
+The row of an NVMe subsystem lists only controllers. A maintenance explains it if the same rule holds for each of its namespaces.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, ValuesView
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.outages import EXPLAINABLE_CODES, Explanation, Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from apply.cells.multipath_map import MapDetail
@@ -21,6 +24,7 @@ from apply.health.classify import USABLE
 from apply.health.identify_paths import single_failure_domain
 from store.codes.entry import Code
 from store.codes.maps import (
+    ANA_INACCESSIBLE,
     BELOW_EXPECTED,
     BELOW_MIN_PATHS,
     FLAPPING,
@@ -31,6 +35,8 @@ from store.codes.storages import PROXMOX_LUN_DEGRADED
 from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH
 from store.health.cells import STORAGE
 from store.health.matrix import CellState, EffectiveCell, Row
+
+_PLANNED_CODES = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE}
 
 
 class Blame(NamedTuple):
@@ -76,18 +82,35 @@ class _CausesOfLun(Mapping[str, str]):
 
 
 def explain_rows(
-    rows: Rows, blame_path: Callable[[str, str], Blame], blame_portal: Callable[[str, str], Blame]
+    rows: Rows, blame_path: Callable[[str, str], Blame], blame_portal: Callable[[str, str], Blame], *, has_maintenance: bool = False
 ) -> dict[str, dict[str, Explanation]]:
     """Return the explanation of each degraded resource on each node that has one. The functions take a node and a path or a portal."""
     explained: dict[str, dict[str, Explanation]] = defaultdict(dict)
     for kind, by_id in rows.items():
         for node, affected in _explainable_rows(by_id.values()).items():
             explained[node] |= _explain_on_node(node, affected, blame_portal if kind == STORAGE else blame_path)
+    for node, name, planned in _planned_subsystems(rows, blame_path) if has_maintenance else ():
+        explained[node][name] = planned
     for row in rows.get(STORAGE, {}).values():
         for node in (node for problem in row.findings if problem.code == PROXMOX_LUN_DEGRADED for node in problem.nodes):
             if explanation := _explain_by_luns(row.nodes[node], explained.get(node, {})):
                 explained[node][row.id] = explanation
     return dict(explained)
+
+
+def _planned_subsystems(rows: Rows, blame: Callable[[str, str], Blame]) -> Iterator[tuple[str, str, Explanation]]:
+    """Yield the node, the ID and the explanation of each subsystem whose down paths a maintenance explains."""
+    luns = LunRows(rows)
+    for name, row in luns.subsystems.items():
+        for node in {node for problem in row.findings if problem.code in _PLANNED_CODES for node in problem.nodes}:
+            effective, cells = row.nodes[node], luns.remaining_cells(node, name)
+            if effective.cell is None or cells is None or any(cell.state == CellState.FAILED for cell in cells):
+                continue
+            paths = _paths(split_cell(effective.cell).situation.detail)
+            down = sorted(set(paths.down).union(*(_paths(cell.read(MapDetail)).down for cell in cells)))
+            why = _explain(node, paths._replace(down=tuple(down)), RECOVERING in effective.reasons, blame) if paths.working else None
+            if why is not None and why.planned:
+                yield node, name, why._replace(codes=why.codes | {ANA_INACCESSIBLE})
 
 
 def _explain_by_luns(storage: EffectiveCell, explained: Mapping[str, Explanation]) -> Explanation | None:

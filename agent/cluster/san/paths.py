@@ -90,6 +90,8 @@ class Pattern(NamedTuple):
     """Whether an admin has set or accepted one path as the expected number."""
     lacks_expected: bool = False
     """Whether only one path is listed, although the node expects more, or has more to a disk that it uses without a map."""
+    is_unmapped: bool = False
+    """Whether the LUN is known to be missing behind a connection that works, so that no failed part explains its loss."""
 
     @property
     def paths_up(self) -> int:

@@ -11,6 +11,7 @@ from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
+from apply.health.nvme.cells import ANA_LOST
 from apply.host.kernel.nvme_records import controller_works
 from store.codes.maps import DETACHING, FLAPPING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
@@ -148,7 +149,7 @@ def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFact
 def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     """Return the patterns of a native NVMe subsystem's namespaces by WWID, and whether the cell lists all of them.
 
-    A subsystem that has no namespace is listed under its own name, so that its links are known.
+    A subsystem that has no namespace left is listed under its own name, so that its links are known.
     """
     detail, known = cell.read(SubsystemDetail), cell.state in _KNOWN_STATES or PATHS_SETTLING in cell.reasons
     lost = [SanPath(*path_ends(identity), PathState.LOST) for identity in detail.missing_paths[:_MAX_PATHS]]
@@ -164,12 +165,18 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     # A process that has just opened a namespace may not have been found yet, so none is known to be unused.
     in_use = {wwid: InUse.YES for wwid, users in (detail.namespace_users or {}).items() if users.used_by}
     patterns = {
-        entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(entry, controllers), in_use.get(entry.wwid, InUse.UNKNOWN))
+        entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(detail, entry), in_use.get(entry.wwid, InUse.UNKNOWN))
         for entry in listed
     }
+    live = {controller.id for controller in controllers if controller_works(controller.state)}
+    for entry in listed:
+        # A removed namespace keeps its device as long as a reconnecting controller has a path to it.
+        if entry.missing_paths and live.isdisjoint(entry.paths) and entry.wwid:
+            patterns[entry.wwid] = patterns[entry.wwid]._replace(is_unmapped=True)
     for gone in (detail.lost_namespaces or ())[: limit("nvme_namespaces")]:
-        patterns.setdefault(gone.wwid, pattern(SanPath(*path_ends(controller.id), PathState.LOST) for controller in controllers))
-    if not patterns:
+        all_lost = pattern(SanPath(*path_ends(controller.id), PathState.LOST) for controller in controllers)
+        patterns.setdefault(gone.wwid, all_lost._replace(is_unmapped=bool(live)))
+    if all(item.is_unmapped for item in patterns.values()):
         paths = (SanPath(*path_ends(controller.id), _controller_state(controller)) for controller in controllers)
         patterns[cell.id] = pattern(paths, InUse.NO if detail.namespace_count == 0 else InUse.UNKNOWN)
     return patterns, (detail.namespace_count or 0) <= len(listed)
@@ -181,15 +188,19 @@ def _controller_state(controller: ListedController) -> PathState:
     return PathState.CHECKING if state in UP_STATES and not controller_works(controller.state) else state
 
 
-def _namespace_paths(namespace: ListedNamespace, controllers: Sequence[ListedController]) -> Iterator[SanPath]:
+def _namespace_paths(subsystem: SubsystemDetail, namespace: ListedNamespace) -> Iterator[SanPath]:
     """Yield the paths of a namespace. A non-optimized path is working, because it serves I/O without a failover."""
-    for controller in controllers:
+    for controller in subsystem.path_list[:_MAX_PATHS]:
         ends, state, ana = path_ends(controller.id), _controller_state(controller), namespace.paths.get(controller.id)
-        if state not in UP_STATES:
+        if subsystem.is_standby(ana):
+            yield SanPath(*ends, PathState.STANDBY if state in UP_STATES else state)
+        elif ana in ANA_LOST:  # it stays failed while its controller reconnects
+            yield SanPath(*ends, PathState.FAILED)
+        elif state not in UP_STATES:
             yield SanPath(*ends, state)
         elif ana in ("none", *_ANA_PRIORITIES):
             yield SanPath(*ends, state, _ANA_PRIORITIES.get(ana or "", 0))
         elif ana is not None:
-            yield SanPath(*ends, PathState.FAILED if ana in ("inaccessible", "persistent-loss") else PathState.CHECKING)
+            yield SanPath(*ends, PathState.CHECKING)
         elif controller.id in (namespace.missing_paths or ()):
             yield SanPath(*ends, PathState.LOST)

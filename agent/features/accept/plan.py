@@ -24,6 +24,7 @@ from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.responses.acceptances import AcceptancePlanJson, SilencedJson
 from apply.cells.multipath_map import MapDetail
+from apply.health.nvme.standby import STANDBY_PREFIX
 from store.codes.maps import ANA_INACCESSIBLE, NO_OPTIMIZED, PATH_USED_DIRECTLY, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
 from store.codes.table import CODE_TABLE, worst_first
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes
@@ -36,6 +37,7 @@ _REVOKED = "when you revoke it"
 _ENDS = {
     "paths": "A path that has worked for a minute is expected again. You cannot revoke this acceptance",
     "audit": f"It ends {_REVOKED}, or when a weakness turns into a fault. The same warning on another node is reported",
+    "standby": f"It ends {_REVOKED}. A lost controller and a namespace without an accessible path are still reported",
     SINGLE_POINT_OF_FAILURE: f"It ends {_REVOKED}, or when the affected nodes or parts change",
     SINGLE_FAILURE_DOMAIN: f"It ends {_REVOKED}, or when the node's cabling changes",
     PATH_USED_DIRECTLY: f"It ends {_REVOKED}, or when the path gets another kind of user",
@@ -109,6 +111,8 @@ def _changes(
         yield path_acceptance(view, change.node, change.name, kept, reason, expires_seconds, non_optimized=non_optimized)
     for (node, nqn), entries in namespaces.items():
         yield namespace_acceptance(node, nqn, entries, by=view.own_name, reason=reason, expires_seconds=expires_seconds)
+    for name in sorted(targets.standby):
+        yield STANDBY_PREFIX + name, {"reason": reason}
     for name, weakness in targets.weaknesses.items():
         yield ACCEPTED_PREFIX + name, weakness.acceptance(reason)
     warnings = [(code, item.warning, item.places) for code, item in targets.warnings.values()]
@@ -150,6 +154,9 @@ def _silenced_paths(
 
 
 def _silenced_warnings(view: ClusterView, evidence: Evidence, targets: Targets) -> Iterator[SilencedJson]:
+    if targets.standby:
+        message = "paths that are inaccessible on a live controller count as standby paths, also those of later namespaces and nodes"
+        yield _silenced(evidence, "standby", [ANA_INACCESSIBLE], message, view.node_names(), targets.standby, _ENDS["standby"])
     for weakness in targets.weaknesses.values():
         code = weakness.code or SINGLE_POINT_OF_FAILURE
         ends = _UNCOVERED if may_be_uncovered(view, code, weakness.nodes, weakness.luns) else _ENDS[code]
@@ -183,5 +190,5 @@ def _silenced(
         "ids": sorted(ids),
         "paths": list(paths),
         "ends": ends,
-        "revocable": kind in ("san", "audit"),
+        "revocable": kind in ("san", "audit", "standby"),
     }

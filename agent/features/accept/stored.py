@@ -16,6 +16,7 @@ from agent.responses.acceptances import StoredAcceptanceJson
 from apply.health.collect import parse_acceptance
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
+from apply.health.nvme.standby import STANDBY_PREFIX, standby_subsystems
 from store.errors import UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.replica.audit_user import audit_user_of
@@ -30,6 +31,7 @@ _IRREVOCABLE = {
 _SUBJECTS = {
     "paths": "the paths of {}",
     "namespaces": "the lost namespaces of {}",
+    "standby": "the standby paths of {}",
     "disk": "{} is one disk",
     "size": "the smaller size of {}",
 }
@@ -54,6 +56,8 @@ def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
         for kind, prefix in (("disk", DISK_PREFIX), ("size", SIZE_PREFIX)):
             if key.startswith(prefix) and key.removeprefix(prefix) in luns:
                 acceptances.append(StoredAcceptance(identify(key, ()), kind, [key], [key.removeprefix(prefix)]))
+    for name in sorted(standby_subsystems(config.acks)):
+        acceptances.append(StoredAcceptance(identify(STANDBY_PREFIX + name, ()), "standby", [STANDBY_PREFIX + name], [name]))
     for key, options in accepted_in_effect(view).items():
         kind, nodes = ("audit", sorted(covered_luns(options))) if CHECK_OPTION in options else ("san", [])
         acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), kind, [key], nodes=nodes))

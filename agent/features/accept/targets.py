@@ -4,6 +4,7 @@
 |--|--|
 | lost paths, a number of paths, or the lack of optimized paths | the current paths of each LUN on each node |
 | lost paths of an NVMe namespace | these paths |
+| inaccessible paths of NVMe namespaces, and no other fault | the standby paths of the whole subsystem |
 | a single point of failure, a single failure domain, or the direct use of a path | the weakness of the SAN |
 | another warning of the audit, or the problem that repeats it | that warning |
 | any other problem that the audit has as `host-problem` | that warning, which silences only the audit |
@@ -62,6 +63,8 @@ class Targets:
 
     paths: list[PathTarget] = field(default_factory=list)
     namespaces: list[Finding] = field(default_factory=list)
+    standby: set[str] = field(default_factory=set)
+    """The subsystems whose inaccessible paths become standby paths."""
     weaknesses: dict[str, Weakness] = field(default_factory=dict)
     warnings: dict[tuple[str, str | None], tuple[Code, FoldedWarning]] = field(default_factory=dict)
     """By their ID and their kinds of fault."""
@@ -117,6 +120,10 @@ class _Resolver:
         is_unstable = problem.outage is not None and (problem.outage.sick or problem.outage.flapping)
         if problem.severity is not Severity.WARNING or is_dangerous or is_unstable:
             raise _cannot_be_intended(problem)
+        if problem.standby_candidates:
+            self.targets.standby.update(problem.standby_candidates)
+            self.targets.problems.append(problem)
+            return
         about_paths = [item for item in problem.findings if item.code in PATH_CODES | _FAILURE_CODES]
         of_namespaces = [item for item in problem.findings if item.code == ANA_INACCESSIBLE]
         names_other_fault = problem.code in NAMES_PATH_FAULT - _FAILURE_CODES and LOSS_CODES.isdisjoint(problem.codes)

@@ -31,6 +31,7 @@ _PREFIXES = {
     "ack/maintenance/": "the maintenance of {id}",
     "ack/_disk/": "the confirmation that {lun} is one disk",
     "ack/_size/": "the accepted size of {lun}",
+    "ack/_standby/": "the standby paths of {id}",
     "ack/": "what is accepted for {lun}",
     "san/label/": "the labels of port {port}",
     "san/maintenance/": "the maintenance of {part}",

@@ -10,6 +10,7 @@ An *episode* is one uninterrupted failure. An incident consists of the episodes 
 | open | a wider fault contains it later, or its nodes do not report | open, unchanged |
 | open | only a remainder of the failure is left | narrowed |
 | narrowed | the whole failure returns | open, with one more failure |
+| narrowed | the remainder is planned, and its paths may not return automatically | narrowed |
 | narrowed | `NOTICE_SECONDS` have passed | recent, and the remainder is a new episode |
 | narrowed | the remainder cannot be observed | recent |
 | open, narrowed | it has no fault | recent, or none if it was minor and brief |
@@ -28,6 +29,7 @@ from agent.features.incidents.gaps import GapTracker
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
 from agent.features.incidents.observation import MAX_NAMED, Observation
+from apply.host.identity.transports import may_be_given_up
 from store.codes.maps import FLAPPING, PATH_MARGINAL, SUSPENDED
 from store.errors import abbreviate_list
 from store.limits import limit
@@ -107,8 +109,7 @@ class Tracker:
             if incident.headline.level is Level.UNUSABLE:
                 for node, luns in course.timeline.stopped().items():
                     dead[node] |= luns
-            if faults and episode.narrowed_at is not None and now - episode.narrowed_at >= NOTICE_SECONDS:
-                self._split_off(episode, episode.narrowed_at, faults, seen, now)
+            self._follow_remainder(episode, faults, seen, now)
         self._track_gaps(seen, now, after_gap=after_gap)
         state.seen_at = now
         self._finish_recent(now)
@@ -239,6 +240,15 @@ class Tracker:
         else:
             self._end(episode, at, message)
 
+    def _follow_remainder(self, episode: Episode, faults: Sequence[Fault], seen: Observation, now: float) -> None:
+        """Split off the remainder of a narrowed episode when its time is up. Connecting paths again is a part of a maintenance."""
+        if not faults or episode.narrowed_at is None:
+            return
+        if episode.incident.planned and all(map(_awaits_admin, faults)):
+            episode.narrowed_at = now
+        elif now - episode.narrowed_at >= NOTICE_SECONDS:
+            self._split_off(episode, episode.narrowed_at, faults, seen, now)
+
     def _split_off(self, episode: Episode, narrowed_at: float, faults: Sequence[Fault], seen: Observation, now: float) -> None:
         """End an episode of which only a remainder is left, and begin one for the remainder."""
         incident = episode.incident
@@ -297,6 +307,11 @@ class Tracker:
 
 def _counts(episode: Episode) -> bool:
     return not episode.minor or episode.incident.seconds >= MINOR_SECONDS
+
+
+def _awaits_admin(fault: Fault) -> bool:
+    """Return whether a fault is planned, and has only paths that the kernel may have given up."""
+    return fault.planned and bool(fault.links) and all(may_be_given_up(link.array_port) for link in fault.links)
 
 
 def _not_recovered(episode: Episode, seen: Observation) -> str:

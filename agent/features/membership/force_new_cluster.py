@@ -20,6 +20,7 @@ from agent.cluster.view.config_view import ConfigView
 from agent.host.storage.allowed_portals import PORTAL_RECORD_KIND
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
 from apply.health.maps.disk_risks import DISK_PREFIX
+from apply.health.nvme.standby import STANDBY_PREFIX
 from gossip.join.tokens import TOKEN_RECORD_KIND
 from store import atomic_file
 from store.document import SAN_PREFIX, Options, in_document
@@ -128,7 +129,7 @@ def _carried_over_changes(registers: RegisterMap, name: str, portals: Collection
         if (
             winner is not None
             and winner.value is not None
-            and (in_document(key) or key.startswith((f"ack/{name}/", DISK_PREFIX, PORTAL_PREFIX, SAN_PREFIX)))
+            and (in_document(key) or key.startswith((f"ack/{name}/", DISK_PREFIX, STANDBY_PREFIX, PORTAL_PREFIX, SAN_PREFIX)))
         ):
             by_edit.setdefault((*winner.rank, winner.dot.counter), {})[key] = winner.value
     yield from (by_edit[rank] for rank in sorted(by_edit))

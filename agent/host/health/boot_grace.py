@@ -81,9 +81,11 @@ class BootGrace:
         present = frozenset(path.id for path in detail.path_list)
         reasons = set(cell.reasons)
         if cell.kind == NVME_SUBSYSTEM:
-            namespaces = cell.read(SubsystemDetail).namespaces or ()
+            subsystem = cell.read(SubsystemDetail)
+            namespaces = subsystem.namespaces or ()
             present |= {f"{namespace.wwid} {path}" for namespace in namespaces for path in ("", *namespace.paths)}
-            if all(ANA_LOST.isdisjoint(namespace.paths.values()) for namespace in namespaces):
+            refusals = {ana for ana in ANA_LOST if not subsystem.is_standby(ana)}
+            if all(refusals.isdisjoint(namespace.paths.values()) for namespace in namespaces):
                 reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
         ever_present = present | (before or frozenset())
         if present or before is not None:

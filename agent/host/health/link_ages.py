@@ -175,6 +175,9 @@ def _usable_paths(cell: Cell) -> dict[str, set[str]]:
     listed = cell.read(_PathList).path_list
     paths = {"": {path.id for path in listed if path.cls in USABLE and path.dev_state != BLOCKED and not path.access_state and path.id}}
     if cell.kind == NVME_SUBSYSTEM:
-        for namespace in cell.read(SubsystemDetail).namespaces or ():
-            paths[f"{namespace.nsid}"] = {path for path, state in namespace.paths.items() if state in _USABLE_ANA_STATES}
+        detail = cell.read(SubsystemDetail)
+        for namespace in detail.namespaces or ():
+            paths[f"{namespace.nsid}"] = {
+                path for path, ana in namespace.paths.items() if ana in _USABLE_ANA_STATES or detail.is_standby(ana)
+            }
     return paths

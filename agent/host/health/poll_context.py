@@ -19,6 +19,7 @@ from apply.health.baseline import Acceptance
 from apply.health.collect import parse_acceptance
 from apply.health.maps.disk_risks import read_disk_acceptances
 from apply.health.maps.inputs import MapUsage, PollContext
+from apply.health.nvme.standby import standby_subsystems
 from gossip.engine import Engine
 from store.health.cells import Cell
 from store.replica.audit_user import audit_user_of
@@ -84,6 +85,7 @@ class PollContextBuilder:
             rescanning=tasks.rescanning,
             resizing=tasks.resizing,
             used_directly=frozenset(disk.dev for disk in direct),
+            standby=standby_subsystems(config.acks),
         )
 
     def _peers(self) -> frozenset[str]:

@@ -8,6 +8,7 @@ from functools import cache
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
+from agent.cluster.diagnosis.reasons.steps import reconnection_steps
 from agent.cluster.san.checks.dependence import WAIT, Doubt, needs_end_of_maintenance
 from agent.cluster.san.checks.ok_to_stop import check_stop
 from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
@@ -21,6 +22,7 @@ from agent.cluster.view.queries.agentless_nodes import agentless_nodes
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.san.link_ages import node_ages
+from agent.cluster.view.san.reasons import current_reasons
 from agent.host.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
 from agent.reports.san.stop_evidence import UPGRADE_HERE, gone_lun_doubts, report_doubts, reported_no_guests
@@ -92,6 +94,8 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "ignored_luns": sorted(question.ignored_luns),
         "would_lose": [],  # the caller lists them, which takes long in a large cluster
     }
+    if steps := reconnection_steps(current_reasons(view, view.fresh_nodes())):
+        body["steps"] = steps
     if confirmed_by is None:
         body["not_checked"].append(
             {"topic": "recent-changes", "message": "ALUA transitions, and paths and users that changed since the nodes' last scans"}

@@ -168,6 +168,8 @@ class PollContext(Struct, frozen=True):
     rescanning: frozenset[str] = frozenset()
     resizing: frozenset[str] = frozenset()
     used_directly: frozenset[str] = frozenset()
+    standby: frozenset[str] = frozenset()
+    """The subsystems whose inaccessible paths an admin has accepted as standby paths."""
 
 
 class PollInputs(PollContext, frozen=True, kw_only=True):

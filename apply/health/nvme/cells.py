@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 import msgspec
 
 from apply.cells.multipath_map import BLOCKED
-from apply.cells.nvme_subsystem import ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
+from apply.cells.nvme_subsystem import STANDBY_STATE, ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.baseline import Baseline
 from apply.health.classify import (
     BLOCKED_SECONDS,
@@ -81,12 +81,18 @@ def classify_nvme_path(controller: str, ana: str) -> tuple[PathClass, MaybeCode]
 
 
 def observe_nvme(
-    subsystems: Iterable[Subsystem], baselines: Mapping[str, Baseline], before: Mapping[NvmeKey, PathMemory], now: float, wall: float
+    subsystems: Iterable[Subsystem],
+    baselines: Mapping[str, Baseline],
+    before: Mapping[NvmeKey, PathMemory],
+    now: float,
+    wall: float,
+    standby: Collection[str] = (),
 ) -> NvmeObserved:
     """Diagnose every subsystem. `now` is in monotonic seconds and `wall` in unix seconds.
 
     `baselines` has the learned controllers by NQN, and the learned namespaces (see `apply.health.nvme.namespaces`). A subsystem
     that has learned controllers but is absent has failed: the kernel removes a subsystem after giving up on all of its connections.
+    `standby` are the NQNs of the active/standby targets.
     """
     memory: dict[NvmeKey, PathMemory] = {}
     present = {entry.nqn: entry for entry in subsystems}
@@ -95,7 +101,7 @@ def observe_nvme(
         controllers, namespaces = baselines.get(nqn, Baseline()), baselines.get(BASELINE_PREFIX + nqn, Baseline())
         if (subsystem := present.get(nqn)) is not None:
             lost = find_losses(namespaces, present_namespaces(subsystem), live_controllers(subsystem))
-            cell = _subsystem_cell(subsystem, controllers, lost, before, memory, now, wall)
+            cell = _subsystem_cell(subsystem, controllers, lost, before, memory, now, wall, has_standby=nqn in standby)
         else:
             lost = find_losses(namespaces, {}, ())
             if not controllers.identities and not lost.namespaces:
@@ -190,6 +196,8 @@ def _subsystem_cell(
     memory: dict[NvmeKey, PathMemory],
     now: float,
     wall: float,
+    *,
+    has_standby: bool,
 ) -> Cell:
     """Build the cell of an existing subsystem from its worst diagnosis, and record its path classes in `memory`."""
     ids = _identities(subsystem.controllers)
@@ -210,11 +218,13 @@ def _subsystem_cell(
     expected = PathExpectation(len(learned) or None, source, learned, explicit=source == "accepted", min_paths=1)
     of_controllers = {ctrl.name: settled(ctrl, "", 0) for ctrl in subsystem.controllers}
     diagnoses = [_diagnose_paths(of_controllers.values(), ids.values(), expected)]
+    may_stand_by = {name for name, (cls, _) in of_controllers.items() if has_standby and cls in USABLE}
     io_waits = bool(awaited)
     namespaces = []
     for namespace in subsystem.namespaces:
         paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
         path_classes = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
+        path_classes = _without_standby(paths, path_classes, may_stand_by)
         path_classes += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
         diagnosis = _diagnose_paths(path_classes, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
         diagnoses.append(diagnosis)
@@ -232,9 +242,21 @@ def _subsystem_cell(
     classes = {name: cls for name, (cls, _) in of_controllers.items()}
     detail = _detail(subsystem, ids, classes, expected, diagnoses[0], baseline)
     detail = msgspec.structs.replace(detail, namespaces=_worst_namespaces(namespaces), namespace_count=len(namespaces))
+    detail = msgspec.structs.replace(detail, has_standby_paths=has_standby or msgspec.UNSET)
     if io_waits:
         detail = msgspec.structs.replace(detail, queueing="on", flags=[IO_HANGS, *detail.flags])
     return Cell(NVME_SUBSYSTEM, subsystem.nqn, worst.state.value, reasons, detail.to_plain(), _measures(subsystem, ids).to_plain(), wall)
+
+
+def _without_standby(
+    paths: Sequence[tuple[Controller, str]], classes: list[tuple[PathClass, MaybeCode]], may_stand_by: Collection[str]
+) -> list[tuple[PathClass, MaybeCode]]:
+    """Return the classes of a namespace's paths without those on standby. If no other path is usable, they stay, as failed paths."""
+    others = []
+    for (controller, ana), path_class in zip(paths, classes, strict=True):
+        if controller.name not in may_stand_by or ana != STANDBY_STATE:
+            others.append(path_class)
+    return others if any(cls in USABLE for cls, _ in others) else classes
 
 
 def _worst_namespaces(namespaces: Collection[ListedNamespace]) -> list[ListedNamespace]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from apply.cells.multipath_map import ListedPath, MapDetail
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.classify import USABLE, PathClass, PathExpectation, count_paths
-from apply.health.nvme.cells import classify_nvme_path
+from apply.health.nvme.cells import ANA_LOST, classify_nvme_path
 from apply.host.kernel.nvme_records import controller_works
 from store.codes.entry import Code
 from store.codes.maps import ANA_INACCESSIBLE, NAMESPACE_LOST, NAMESPACE_REPLACED, NO_OPTIMIZED, PATH_SUSPECT
@@ -79,9 +79,13 @@ def _present_cell(cell: CellView, subsystem: SubsystemDetail, namespace: ListedN
         if (ana := namespace.paths.get(controller.id)) is None:
             continue
         cls = controller.cls
-        if controller_works(controller.state):  # the kernel keeps the last ANA state of any other controller
+        if subsystem.is_standby(ana) and cls in USABLE and namespace.state != "failed":
+            cls = PathClass.STANDBY
+        elif controller_works(controller.state):  # the kernel keeps the last ANA state of any other controller
             cls = classify_nvme_path(controller.state, "" if ana == "none" else ana)[0]
             is_refused |= cls not in USABLE
+        elif ana in ANA_LOST:  # the path had already failed before its controller began to reconnect
+            cls = PathClass.FAILED
         paths.append(ListedPath(controller.id, str(cls), dev_state=controller.dev_state or ""))
     classes = [PathClass(path.cls) if path.cls in set(PathClass) else PathClass.SUSPECT for path in paths]
 

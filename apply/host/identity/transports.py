@@ -34,11 +34,13 @@ class Transport(NamedTuple):
     """Whether each path belongs to an iSCSI session, and its identity ends with that session's target."""
     needs_iscsid: bool = False
     """Whether an interrupted path returns only if iscsid is running."""
+    is_given_up: bool = False
+    """Whether the kernel gives a path up after a long outage, so that it returns only if an admin connects it."""
     may_be_local: bool = False
     """Whether it also attaches disks inside the host."""
 
 
-_NVME = Transport("nvme", Medium.IP, is_scsi=False, has_service_port=True, may_be_local=True)
+_NVME = Transport("nvme", Medium.IP, is_scsi=False, has_service_port=True, is_given_up=True, may_be_local=True)
 _NVME_OVER_FC = Transport("nvme", Medium.FC, is_scsi=False)
 """For path identities only. The ports of such a path are ordinary Fibre Channel ports."""
 
@@ -76,6 +78,12 @@ def is_in_session(path_or_port: str) -> bool:
     """Return whether a path or a port is known to belong to an iSCSI session."""
     transport = transport_of(path_or_port)
     return transport is not None and transport.has_sessions
+
+
+def may_be_given_up(path_or_port: str) -> bool:
+    """Return whether a path, or the paths to a port, are known not to return automatically after a long outage."""
+    transport = transport_of(path_or_port)
+    return transport is not None and transport.is_given_up
 
 
 def is_nvme(path_or_port: str) -> bool:

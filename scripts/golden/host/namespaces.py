@@ -12,6 +12,7 @@ from apply.cells.namespace_pages import with_pages
 from apply.cells.nvme_subsystem import ListedNamespace, LostNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.baseline import Baseline, encode_baseline
 from apply.health.nvme.namespaces import PresentNamespace, learn_namespaces
+from apply.health.nvme.standby import STANDBY_PREFIX
 from store.health.cells import NVME_SUBSYSTEM, Cell
 
 CONTROLLER = "nvme:tcp:10.0.1.5>10.0.1.10:4420"
@@ -44,3 +45,12 @@ def namespace_page_files() -> Iterator[tuple[str, bytes]]:
 def namespace_device_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "last-scan.record", msgspec.json.encode(SavedScan("boot-1", (SavedDevice("nvme0n1", "259:1", "eui.01", {"dm-0": "LVM-a"}),)))
+
+
+def standby_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the acceptance of standby paths, and the cell of a node that applies it."""
+    yield "acceptance.json", msgspec.json.encode({f"{STANDBY_PREFIX}nqn.a": {"reason": "gateways"}})
+    detail = SubsystemDetail(
+        namespaces=[ListedNamespace(1, "eui.01", 512, "healthy", {CONTROLLER: "inaccessible"})], has_standby_paths=True
+    )
+    yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain()))

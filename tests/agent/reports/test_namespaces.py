@@ -143,18 +143,21 @@ def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_
             (subsystem / "nvme0/state").write_text("connecting")
         night.cluster.wait(60)
         [problem] = problems(night)
-        assert problem["cause"] and (problem["hint"] == REFUSED_HINT) != has_lost_controller
+        assert problem["cause"] and problem["hint"].startswith(REFUSED_HINT) != has_lost_controller
         assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"}
 
 
-def test_an_inaccessible_namespace_stays_a_warning_in_a_maintenance():
-    with running() as night:
+def test_a_maintenance_covers_the_inaccessible_state_only_of_its_own_port():
+    with running(storages=True) as night:
         night.cluster.wait(70)
         night.cluster.run("san", "maintenance", "10.0.1.200:4420", "on", "--reason", "cable")
         subsystem = night.cluster.directory / "n2/multipathd.sock.host/sys/class/nvme-subsystem/nvme-subsys0"
         for file in subsystem.glob("nvme0/*/ana_state"):
             file.write_text("inaccessible")
         night.cluster.wait(60)
+        assert {problem["severity"] for problem in problems(night)} == {"info"}
+        (subsystem / "nvme3/nvme0c3n1/ana_state").write_text("inaccessible")
+        night.cluster.wait(20)
         assert [problem["code"] for problem in problems(night) if problem["severity"] == "warning"] == ["ana-inaccessible"]
 
 

@@ -103,6 +103,7 @@ def _show(console: Console, body: "OkToStopJson") -> None:
         lines += ["", *console.table_lines(("LUN", "NODE", "GUESTS"), listed, indent="  ")]
         lines += [f"  and {len(rows) - len(listed)} more: add -v to list all"] if len(rows) > len(listed) else []
     lines += [f"{console.paint('warning', 'warning')}: {printable_line(warning)}" for warning in body["warnings"]]
+    lines += [f"to do: {printable_line(step)}" for step in body.get("steps", ())]
     if body["answer"] == "yes":
         lines += [f"not checked: {printable_line(omission['message'])}" for omission in body.get("not_checked", ())]
         lines.append("The array's own check passed." if body.get("check") == "passed" else printable_line(body["scope"]))

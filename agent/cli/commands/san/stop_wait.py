@@ -49,6 +49,7 @@ class StopInquiry:
         An error in the first request is raised. Later the wait continues, because the agent may restart and a part may vanish for a time.
         """
         started, shown, shown_at = self._clock(), "", 0.0
+        steps: list[str] = []
         body = self.answer()  # the new poll also updates the ages of the paths, which a restarted agent underestimates
         if "after" in body and not self._gate.is_hopeless and (notice := self._gate.notice(body["after"])):
             progress(notice)
@@ -60,6 +61,7 @@ class StopInquiry:
             if waiting_for != shown or elapsed - shown_at >= PROGRESS_SECONDS:
                 progress(f"waiting ({elapsed:.0f} s): {waiting_for}")
                 shown, shown_at = waiting_for, elapsed
+            steps = _show_new_steps(body, steps, progress)
             sleep(WAIT_POLL_SECONDS if max_wait is None else min(WAIT_POLL_SECONDS, max_wait - elapsed))
             try:
                 body = self._with_check_failure(self._ask(confirm=False))
@@ -83,6 +85,15 @@ class StopInquiry:
         if closed := self._gate.observe(body["after"], self._clock()):
             return body | {"reasons": [closed, *body["reasons"]]} if body["answer"] == "no" else _unknown(body, closed)
         return body if was_open else self._ask(confirm=confirm)  # the agent did not know yet that the part has returned
+
+
+def _show_new_steps(body: "OkToStopJson", before: list[str], progress: Callable[[str], None]) -> list[str]:
+    """Show the steps that the previous answer did not have, and return all."""
+    steps = body.get("steps", [])
+    for step in steps:
+        if step not in before:
+            progress(f"to do: {step}")
+    return steps
 
 
 def _unknown(body: "OkToStopJson", reason: str) -> "OkToStopJson":

@@ -2,12 +2,13 @@
 
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE
+from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE, STANDBY_BY_DESIGN
 from agent.cluster.diagnosis.grouped.affected import problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
 from agent.cluster.diagnosis.grouped.message import message_of_cause, message_of_dead_luns, message_without_cause
-from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
+from agent.cluster.diagnosis.grouped.reason_choice import choose_step, planned_step, without_guesses
+from agent.cluster.diagnosis.nvme_standby import standby_candidates
 from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -19,7 +20,7 @@ from apply.cells.situations import split_cell
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
-from store.codes.maps import PATH_LOST, RECOVERING
+from store.codes.maps import ANA_INACCESSIBLE, PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, OVERRULES_PATHS, RISKS_DATA, worst_first
 from store.health.cells import MULTIPATH_MAP
 
@@ -73,15 +74,30 @@ class Problem(ProblemExtent):
     def reason_step(self) -> ReasonStep | None:
         """The step that follows from the reasons of the down paths, if they are known and it replaces the usual one."""
         evidence = self.evidence
-        if not evidence.reasons or (self.severity is Severity.INFO and self.group.planned):
+        if not evidence.reasons:
             return None
+        if self.severity is Severity.INFO and self.group.planned:
+            return planned_step(self.group, self.places, evidence.reasons)
         return choose_step(self.group, self.places, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
 
     @cached_property
     def next_step(self) -> str:
         """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
+        if self.standby_candidates:
+            return f"{self._repair}. {with_problem_ids(STANDBY_BY_DESIGN, [self.id])}"
+        return self._repair
+
+    @cached_property
+    def standby_candidates(self) -> list[str]:
+        """The subsystems whose inaccessible paths `pathmesh accept` would turn into standby paths."""
+        if self.severity is not Severity.WARNING or ANA_INACCESSIBLE not in self.codes or self.is_passing:
+            return []
+        return standby_candidates(self.findings, self.evidence.rows)
+
+    @property
+    def _repair(self) -> str:
         if self.severity is Severity.INFO and self.group.planned:
-            return PLANNED_HINT
+            return self.reason_step.text if self.reason_step else PLANNED_HINT
         if self._is_arriving:
             return ARRIVING_HINT
         if self.outage is None and self.reason_step is not None:
@@ -98,6 +114,8 @@ class Problem(ProblemExtent):
     @property
     def offers_acceptance(self) -> bool:
         """Whether the next step offers `pathmesh accept`."""
+        if self.standby_candidates:
+            return True
         if self.outage is None and self.reason_step is None:
             return needs_problem_id(self.group.leads[0].hint) and self.may_accept(self.code)
         return self._removal == REMOVED_ON_PURPOSE

@@ -59,6 +59,14 @@ def choose_step(
     return None if says_the_same or says_less else step
 
 
+def planned_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Reasons) -> ReasonStep | None:
+    """Return the step for a problem that a maintenance explains. Only a path that the kernel has given up needs one."""
+    paths = reasons.given_up(reasons.of_problem(places))
+    if group.outage is not None:
+        paths = [item for item in paths if item.link in group.outage.links]
+    return reason_step(paths, reasons, group.id)
+
+
 def without_guesses(item: Finding) -> Finding:
     """Return a symptom without the parts that its usual hint suspects, because more is known."""
     return item._replace(hint=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item

@@ -5,9 +5,10 @@ from collections.abc import Callable, Iterable, Mapping
 
 from agent.cluster.diagnosis.rows.cell_findings import escalate
 from agent.cluster.diagnosis.rows.sizes import undersized
+from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.health.nvme.luns import disk_cells, supersedes
 from store.codes.maps import SIZES_DIFFER
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
 
 
@@ -16,7 +17,8 @@ class LunRows:
 
     def __init__(self, rows: Mapping[str, Mapping[str, Row]]) -> None:
         self._maps = rows[MULTIPATH_MAP]
-        self.of_subsystems = {nqn: namespace_rows(row) for nqn, row in rows[NVME_SUBSYSTEM].items()}
+        self.subsystems = rows[NVME_SUBSYSTEM]
+        self.of_subsystems = {nqn: namespace_rows(row) for nqn, row in self.subsystems.items()}
         """The `namespace_rows` of each subsystem, by NQN."""
         merged: dict[str, Row] = {}
         for namespaces in self.of_subsystems.values():
@@ -37,6 +39,13 @@ class LunRows:
                 if node in row.nodes and is_affected(_codes_of(row.nodes[node])):
                     selected.append(row)
         return selected
+
+    def remaining_cells(self, node: str, nqn: str) -> list[CellView] | None:
+        """Return the cells of the namespaces that a node still has in a subsystem, or None if it does not list all of them."""
+        cells = [cell for row in self.on_node(node, [nqn]) if (cell := row.nodes[node].cell) is not None]
+        if any(cell.id == nqn for cell in cells):
+            return None
+        return [cell for cell in cells if cell.state != CellState.MISSING and not cell.id.endswith(FORMER_SUFFIX)]
 
 
 def namespace_rows(subsystem: Row) -> dict[str, Row]:

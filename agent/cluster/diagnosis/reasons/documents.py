@@ -47,9 +47,8 @@ def add_reasons(document: SanJson, causes: Sequence[Cause], reasons: Reasons) ->
         return link in san.links and san.links[link].state is LinkState.UP
 
     dead = _rows(san, dead_luns(san))
-    all_luns = {name: frozenset().union(*(group.luns for group in node.groups)) for name, node in san.nodes.items()}
     by_link: dict[Link, list[ExplainedPaths]] = defaultdict(list)
-    for item in reasons.of_problem(_rows(san, all_luns)):
+    for item in (item for name in sorted(san.nodes) for item in reasons.of_node(name)):
         is_of_dead_luns = is_up(item.link) and item.luns <= dead.get(item.link.node, frozenset())
         if not is_of_dead_luns:
             by_link[item.link].append(item)

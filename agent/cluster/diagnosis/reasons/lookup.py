@@ -1,6 +1,6 @@
 """The reasons that the nodes report, joined with the down paths of the SAN. This module does no I/O."""
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from agent.cluster.san.paths import DOWN_STATES, PathState
 from agent.cluster.san.ports import path_ends
 from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import MAX_CONNECTIONS, MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons, Remedy
-from apply.host.identity.transports import is_nvme
+from apply.host.identity.transports import is_nvme, may_be_given_up
 
 UNKNOWN = DownPaths()
 """The entry of paths whose node is older, has not read the evidence yet, or has found none."""
@@ -68,7 +68,8 @@ class Reasons:
             if entry.rest:
                 covered, rest = covered | rest, set()
             if covered:
-                must_wait = entry.remedy == Remedy.CONNECT and self._is_in_maintenance(link)
+                # A session was logged out for the work. A path that the kernel has given up is needed as soon as its port works.
+                must_wait = entry.remedy == Remedy.CONNECT and self.is_in_maintenance(link) and not may_be_given_up(link.array_port)
                 remedy = Remedy.AWAIT_MAINTENANCE if must_wait else entry.remedy
                 yield ExplainedPaths(link, covered, replace(entry, devices=devices, remedy=remedy))
         if rest:
@@ -88,7 +89,17 @@ class Reasons:
         # nvme-cli 2.11 reads a stored key only to connect all stored paths, and any of those may lead through a part in maintenance.
         return [replace(settings, key=Key.NEEDED.value) if settings.key == Key.STORED else settings for settings in lost]
 
-    def _is_in_maintenance(self, link: Link) -> bool:
+    def given_up(self, paths: Iterable[ExplainedPaths]) -> list[ExplainedPaths]:
+        """Return those of the paths that the kernel has given up, and that an admin may connect."""
+        return [item for item in paths if may_be_given_up(item.link.array_port) and self.lost_connections(item)]
+
+    def of_node(self, name: str) -> Iterator[ExplainedPaths]:
+        """Yield the down and flapping paths of all LUNs and subsystems of a node."""
+        node = self.san.nodes[name]
+        return self.of_problem({name: {node.subsystems.get(lun, lun) for group in node.groups for lun in group.luns}})
+
+    def is_in_maintenance(self, link: Link) -> bool:
+        """Return whether a link may lead through a part in maintenance."""
         if link.host_port:
             return link in self._in_maintenance
         return any((other.node, other.array_port) == (link.node, link.array_port) for other in self._in_maintenance)

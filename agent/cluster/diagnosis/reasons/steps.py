@@ -82,6 +82,12 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key != "candidates")
 
 
+def reconnection_steps(reasons: Reasons) -> list[str]:
+    """Return the step of each node whose kernel has given paths up."""
+    steps = (reason_step(reasons.given_up(reasons.of_node(name)), reasons, "") for name in sorted(reasons.san.nodes))
+    return [step.text_without_agent for step in steps if step is not None]
+
+
 def _connect_step(paths: Sequence[ExplainedPaths], total: int, reasons: Reasons, problem_id: str) -> ReasonStep:
     """Return the step for the paths that are not connected, out of `total`. It has one node's commands, and all nodes that need them."""
     details = {"details": shell_command("pathmesh", "status", problem_id)}
@@ -113,6 +119,8 @@ def _connect_key(paths: ExplainedPaths, settings: ConnectionSettings, reasons: R
     secret = "chap" if is_in_session(settings.path) else "key"
     variants: dict[str, str] = {Key.NEEDED: secret, Key.UNKNOWN: f"maybe-{secret}", Key.STORED: "stored-key"}
     key = f"{Reason.NOT_CONNECTED}.{variants.get(settings.key, 'connect')}"
+    if reasons.is_in_maintenance(paths.link) and f"{key}.maintenance" in STEPS:
+        return f"{key}.maintenance"
     return key if reasons.others_reach(paths.link.array_port, set()) else f"{key}.port"
 
 

@@ -28,6 +28,7 @@ _LOGGED_IN = "The connection from {nodes} to {ports} is logged in, and no reason
 _READ_LOG = "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there"
 _NOT_CONNECTED = "The path from {nodes} to {ports} is not connected"
 _PORT_FIRST = "No node reaches {ports}, so the array port must work first. Then run"
+_WORK_FIRST = "It leads through a part in maintenance, and does not return automatically. When that part works again, run"
 _CONNECT = {
     "not-connected.connect": "`{command}` on {nodes}",
     "not-connected.key": (
@@ -53,6 +54,10 @@ STEPS: dict[str, tuple[str, str]] = {
     ),
     **{key: (_NOT_CONNECTED, f"Run {action}") for key, action in _CONNECT.items()},
     **{f"{key}.port": (_NOT_CONNECTED, f"{_PORT_FIRST} {action}") for key, action in _CONNECT.items()},
+    **{
+        f"{key}.maintenance": (_NOT_CONNECTED, f"{_WORK_FIRST} {_CONNECT[key]}")
+        for key in ("not-connected.connect", "not-connected.key", "not-connected.maybe-key")
+    },
     "not-connected.plugin": (
         _NOT_CONNECTED,
         "A storage plugin manages the connection, so check the array port and the plugin's log",

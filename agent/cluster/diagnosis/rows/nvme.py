@@ -166,7 +166,7 @@ def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
     live = {path.id for path in detail.path_list if controller_works(path.state)}
 
     def affected(namespace: ListedNamespace) -> bool:
-        states = {state for controller, state in namespace.paths.items() if controller in live}
+        states = {state for controller, state in namespace.paths.items() if controller in live and not detail.is_standby(state)}
         return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
 
     return [namespace for namespace in detail.namespaces or () if affected(namespace)]

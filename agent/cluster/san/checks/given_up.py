@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from agent.cluster.san.parts import Link
 from apply.cells.audit.boot import UNLIMITED
 from apply.cells.connections import ConnectionFacts
-from apply.host.identity.transports import Medium, is_nvme, medium_of
+from apply.host.identity.transports import may_be_given_up
 from apply.options.portals import canonical_portal
 from store.errors import list_nodes
 
@@ -18,7 +18,7 @@ def give_up_warnings(links: Iterable[Link], connections: Mapping[str, Connection
     """Yield one warning for each `ctrl_loss_tmo` among the links that may go down, the shortest first."""
     nodes: dict[int | None, set[str]] = defaultdict(set)
     for link in links:
-        if is_nvme(link.array_port) and medium_of(link.array_port) is Medium.IP and _is_in_network(link):
+        if may_be_given_up(link.array_port) and _is_in_network(link):
             ports = connections.get(link.node, ConnectionFacts()).ports
             nodes[next((port.loss_seconds for port in ports if port.id == link.array_port), None)].add(link.node)
     nodes.pop(UNLIMITED, None)

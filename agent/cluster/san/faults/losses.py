@@ -46,6 +46,8 @@ def paths_left_of(pattern: Pattern) -> int:
 
 def looks_unmapped(loss: Loss, down: Set[Link]) -> bool:
     """Return whether LUNs have no path left for a reason of their own. If links are down, one more failed path does not show that."""
+    if loss.group.pattern.is_unmapped:
+        return True
     return not paths_left_of(loss.group.pattern) and (down.isdisjoint(loss.links) or len(set(loss.links) - down) > 1)
 
 

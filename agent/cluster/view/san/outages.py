@@ -128,7 +128,9 @@ def build_outages(san: San, causes: Sequence[Cause], parts: Sequence[Part], rows
     down = {link for cause in causes for link in cause.links | cause.failing_links}
     return Outages(
         causes=[_with_refusal(_outage(san, cause, blames), rows) for cause in causes if cause.parts],
-        explained=explain_rows({kind: rows[kind] for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal),
+        explained=explain_rows(
+            {kind: rows[kind] for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal, has_maintenance=bool(parts)
+        ),
         maintenance=[part.title for part in parts],
         lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
         on_working_links=on_working_links,

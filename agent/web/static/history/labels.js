@@ -5,8 +5,8 @@ import { t, tOr } from "../strings.js";
 import { taskTitle } from "../tasks/labels.js";
 
 const PREFIXES = [
-  "wwid/", "storage/", "member/", "ack/maintenance/", "ack/_disk/", "ack/_size/", "ack/", "san/label/", "san/maintenance/", "san/accepted/",
-  "san/confirmed/", "task/", "cluster/task/",
+  "wwid/", "storage/", "member/", "ack/maintenance/", "ack/_disk/", "ack/_size/", "ack/_standby/", "ack/", "san/label/", "san/maintenance/",
+  "san/accepted/", "san/confirmed/", "task/", "cluster/task/",
 ];
 const LUN_PREFIXES = ["wwid/", "ack/_disk/", "ack/_size/"];
 const PART_PREFIXES = ["san/label/", "san/maintenance/"];

@@ -143,11 +143,11 @@ def test_the_status_says_when_all_nodes_miss_a_namespace(shelf, node_count, expe
     assert expected in " ".join(" ".join(status_screen(Console(), NO_FILTER, status)).split())
 
 
-def test_a_detached_path_of_a_namespace_is_accepted_with_the_hint_but_an_inaccessible_one_is_not(shelf: Shelf, run: Any) -> None:
+def test_a_detached_path_of_a_namespace_is_accepted_with_the_hint_but_one_in_persistent_loss_is_not(shelf: Shelf, run: Any) -> None:
     def problems() -> list[Any]:
         return list(shelf.node.get("/v1/status")["problems"])
 
-    shelf.write({"nvme1/nvme0c1n1/ana_state": "inaccessible"})
+    shelf.write({"nvme1/nvme0c1n1/ana_state": "persistent-loss"})
     [problem] = wait_for("the problem is reported", problems, 30)
     result = run("--socket", str(shelf.node.settings.api.socket), "accept", problem["id"], "--reason", "x")
     assert result.exit_code == 1 and "still exists" in result.stderr

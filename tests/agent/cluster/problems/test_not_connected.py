@@ -58,14 +58,23 @@ def test_no_command_for_a_part_in_maintenance_or_a_plugin():
     assert step({"n1": SESSION}, remedy="plugin").key == "not-connected.plugin"
 
 
-@pytest.mark.parametrize(("node", "is_advised"), [("n1", False), ("n2", True)])
-def test_a_controller_without_a_source_address_waits_for_the_maintenance_of_its_port(node, is_advised):
+@pytest.mark.parametrize(("node", "variant"), [("n1", "maintenance"), ("n2", "port")])
+def test_a_controller_that_was_given_up_has_its_command_during_a_maintenance(node, variant):
     settings = ConnectionSettings("nvme:tcp:->10.0.1.200:4420", lun="nqn.a", nqn="nqn.a")
     link = Link("n1", *path_ends(settings.path))
     reports = {"n1": PathReasons([DownPaths(*link[1:], "not-connected", remedy="connect", rest=True)], [settings])}
     reasons = Reasons(San(()), reports, {Link(node, "nvme:10.0.1.11", link.array_port)})
-    assert [reasons.lost_connections(item) for item in reasons.of_link(link, {"nqn.a"})] == [[settings] * is_advised]
-    assert not any(map(reasons.lost_connections, reasons.of_link(link, {"nqn.b"}))), "another subsystem has its own controllers"
+    paths = reasons.given_up(reasons.of_link(link, {"nqn.a"}))
+    assert reason_step(paths, reasons, "0000000a").key == f"not-connected.connect.{variant}"
+    assert not reasons.given_up(reasons.of_link(link, {"nqn.b"})), "another subsystem has its own controllers"
+
+
+def test_a_session_is_never_given_up():
+    link = Link("n1", *path_ends(SESSION.path))
+    reports = {"n1": PathReasons([DownPaths(*link[1:], "not-connected", remedy="connect", rest=True)], [replace(SESSION, lun="a")])}
+    reasons = Reasons(San(()), reports)
+    [paths] = reasons.of_link(link, {"a"})
+    assert reasons.lost_connections(paths) and not reasons.given_up([paths])
 
 
 def test_the_step_says_if_a_key_is_needed():
@@ -166,7 +175,7 @@ def test_a_controller_that_is_given_up_and_then_all_of_them():
         night.restore()
         night.cluster.run("san", "maintenance", port.address, "on", "--reason", "work")
         night.fail(port.name, vanish=True, seconds=4 * POLL_SECONDS)
-        assert "nvme connect" not in night.cluster.run("status", only_problem(night)["id"], check=False).stdout
+        assert "nvme connect" in night.cluster.run("status", only_problem(night)["id"], check=False).stdout
 
 
 @pytest.mark.slow

@@ -89,6 +89,10 @@ def test_a_namespace_path_that_is_not_scanned_yet_is_late_but_an_inaccessible_on
     one = subsystem("degraded", a="optimized")
     assert states(one, subsystem("healthy", a="optimized", b="optimized"), one) == ["pending", "healthy", "degraded"]
     assert states(subsystem("degraded", a="optimized", b="inaccessible")) == ["degraded"]
+    on_standby = subsystem("degraded", a="optimized", b="inaccessible")
+    assert states(Cell(NVME_SUBSYSTEM, "nqn.x", "degraded", on_standby.reasons, on_standby.detail | {"has_standby_paths": True})) == [
+        "pending"
+    ]
 
 
 def test_a_disk_that_waits_for_udev_is_late() -> None:

@@ -1,8 +1,14 @@
 """Which devices are read for their ALUA state, and when."""
 
+from pathlib import Path
+
+import msgspec
 import pytest
 
+from agent.cluster.san.patterns import direct_pattern, map_pattern
+from apply.cells.direct_disks import DirectDisks
 from apply.host.kernel.access_states import AccessStates
+from store.health.cells import Cell
 
 
 @pytest.mark.parametrize("state", ["transitioning", "unavailable", "offline", "standby", "active/non-optimized", "lba-dependent", ""])
@@ -27,3 +33,10 @@ def test_without_a_request_only_flagged_devices_are_read() -> None:
     kernel["sda"] = "active/optimized"
     assert states.update(kernel) == states.update(kernel) == {}
     assert reads == ["sda", "sdb", "sda", "sda"]
+
+
+def test_the_released_cells_are_readable() -> None:
+    golden = Path(__file__).parents[3] / "data/golden/access_states-1"
+    disks, mpath = (msgspec.msgpack.decode((golden / name).read_bytes(), type=Cell) for name in ("disks.cell", "map.cell"))
+    patterns = [map_pattern(mpath), *map(direct_pattern, disks.read(DirectDisks).disks)]
+    assert [path.state for pattern in patterns for path in pattern.paths] == ["no-access", "no-access"]
