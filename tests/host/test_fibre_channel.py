@@ -15,6 +15,7 @@ from scripts.hostlab.fibre_channel.lab import FcLab
 from scripts.hostlab.fibre_channel.san import FABRICS, LUN_MIB, lun_wwid
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, wait_cells
+from store.codes.hints import commands_in
 from tests.host.fibre_channel_site import BUSY, PATHS, WAIT_SECONDS, Site, Watch, wait
 
 pytestmark = pytest.mark.nightly
@@ -152,6 +153,28 @@ def test_no_yes_relies_on_a_blocked_port(site: Site, fast_io_fail: str) -> None:
     assert [answer for answer in answers if answer["answer"] == "yes"] == []
     site.san.start("c0")
     site.wait_ok_to_stop("c1")
+
+
+def test_no_yes_relies_on_a_controller_in_transition(site: Site) -> None:
+    def paths_in_transition() -> int:
+        return site.n1.guest.run("cat /sys/block/sd*/device/access_state").out.count("transitioning")
+
+    def refresh_commands() -> list[str]:
+        answer = site.ok_to_stop("c0")
+        assert answer["answer"] != "yes", answer
+        return [command for reason in answer["reasons"] for command in commands_in(reason) if "access_state" in command]
+
+    site.wait_ok_to_stop("c0")
+    site.san.set_alua_state("c1", "transitioning")
+    try:
+        wait("the kernel shows the transition", lambda: paths_in_transition() >= CONTROLLER.paths)
+        # Only a path that multipathd still lists as working gets this reason.
+        command, *_ = wait("the answer names the ALUA state", refresh_commands)
+    finally:
+        site.san.set_alua_state("c1", "non-optimized")
+    for node in site.nodes:
+        node.guest.run(command, check=False)  # its status is that of the last device, which may need no refresh
+    site.wait_ok_to_stop("c0")
 
 
 @pytest.mark.parametrize("part", [HOST_LINK, ARRAY_PORT, CONTROLLER], ids=["host-link", "array-port", "controller"])

@@ -13,7 +13,7 @@ from scripts.hostlab import qemu
 from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import begin
-from scripts.hostlab.nvme.array import KEY
+from scripts.hostlab.nvme.array import ADDRESSES, KEY
 from scripts.hostlab.nvme.lab import NvmeLab
 from scripts.hostlab.nvme.target import PORTS
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
@@ -31,6 +31,7 @@ DIRECT_USE_SECONDS = 150
 """The longest time until the use of a path device is reported. Two scans must find it, and they are 50 seconds apart."""
 IDENTITY, TIMEOUTS = "*/address */hostnqn */hostid", "*/ctrl_loss_tmo */reconnect_delay"
 SHORT_TIMEOUT = "--reconnect-delay 2 --ctrl-loss-tmo 10"
+ALERTS, WAIT_LOG = "/run/pathmesh/alerts", "/run/wait.log"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -43,6 +44,9 @@ def real_host():
 def lab(tmp_path_factory):
     with running(tmp_path_factory.mktemp("nvme") / "lab", ["n1"], kind=NvmeLab) as lab, contextlib.ExitStack() as stack:
         stack.callback(lab.host(1).hang_up)
+        lab.host(1).guest.write("/usr/local/bin/save-alert", f"#!/bin/sh\ncat >> {ALERTS}\n")
+        lab.host(1).guest.run("chmod 755 /usr/local/bin/save-alert")
+        lab.host(1).alerts = {"program": "/usr/local/bin/save-alert", "gather_seconds": 1}
         begin(lab.hosts)
         yield lab
 
@@ -93,6 +97,64 @@ def test_the_printed_command_restores_a_path_that_was_given_up(bench, setup):
     host.guest.run(" ".join([command, *(f"{option} {KEY}" for option in options)]))
     wait_state(bench, setup.name, "healthy", paths=2)
     assert host.guest.run(settings).out == before
+
+
+def restart_controller(bench, name, port, *, is_given_up):
+    """Follow one step of the manual's firmware upgrade. The controllers are named after the subsystem and their port."""
+    host, guest, subsystem = bench.host, bench.host.guest, bench.subsystems[name]
+    own, other = (f"{name}-{number}" for number in sorted(PORTS, key=lambda number: number != port))
+
+    def wait_for_output(words):
+        return wait_for(f"the wait prints {words!r}", lambda: words in (log := guest.read(WAIT_LOG)) and log, SECONDS, 1)
+
+    def has_lost_controller():
+        return "controller-lost" in host.get(f"/v1/luns/{subsystem.nqn}")["nodes"][host.name]["reasons"]
+
+    host.run("san", "maintenance", own, "on", "--expires", "1h")
+    try:
+        guest.write(WAIT_LOG, "")
+        guest.start(["sh", "-c", f"pathmesh san ok-to-stop {other} --wait --after {own} --settle 5 --max-wait 300; echo exit $?"], WAIT_LOG)
+        wait_for_output("has not gone down yet")
+        bench.array.change(subsystem, lambda target: target.set_ana_state(port, "inaccessible"))
+        wait_for_output(f"{own} is down")
+        bench.set_ports(name, port, up=False)
+        wait_for("the controller is reported as lost", has_lost_controller, SECONDS, 1)
+        log = wait_for_output("`nvme connect ") if is_given_up else ""
+        bench.array.change(subsystem, lambda target: target.set_ana_state(port, "optimized"))
+        bench.set_ports(name, port, up=True)
+        if is_given_up:
+            [command] = {command for command in commands_in(log) if command.startswith("nvme connect ")}
+            assert command in wait_step(host, "nvme connect ") and "exit" not in guest.read(WAIT_LOG)
+            guest.run(command)
+        assert "exit 0" in wait_for_output("exit ")
+    finally:
+        print(guest.read(WAIT_LOG))
+        host.run("san", "maintenance", own, "off")
+
+
+@pytest.mark.parametrize("name", ["reconnected", "pasted"])
+def test_the_firmware_upgrade_sends_no_alert_and_is_one_incident_for_each_controller(bench, name):
+    host, guest, is_given_up = bench.host, bench.host.guest, name == "pasted"
+
+    def incidents():
+        return {incident["id"]: incident for incident in host.get("/v1/incidents")["incidents"]}
+
+    def alerts():
+        return [json.loads(line) for line in guest.run(f"cat {ALERTS}", check=False).out.splitlines()]
+
+    subsystem = bench.subsystems[name] = bench.array.add_subsystem(name, namespaces=2)
+    bench.run(name, f"connect {SHORT_TIMEOUT if is_given_up else '--reconnect-delay 2'}")
+    wait_state(bench, name, "healthy", paths=2)
+    host.run("audit", "--refresh", check=False)  # The agent must have read the settings of the connections.
+    for port, address in zip(PORTS, ADDRESSES, strict=True):
+        host.run("san", "label", f"{address}:{subsystem.service}", "--controller", f"{name}-{port}")
+    wait_for("earlier alerts are resolved", lambda: all(alert["kind"] == "resolved" for alert in alerts()[-1:]), SECONDS, 1)
+    earlier_alerts, earlier = alerts(), incidents().keys()
+    for restarts, port in enumerate(PORTS, 1):
+        restart_controller(bench, name, port, is_given_up=is_given_up)
+        new = [incident for key, incident in incidents().items() if key not in earlier]
+        assert [(incident["planned"], incident["failures"]) for incident in new] == [(True, 1)] * restarts, new
+    assert alerts() == earlier_alerts
 
 
 def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):

@@ -18,7 +18,7 @@ from scripts.hostlab.qemu import mac_address
 
 FABRICS = {"a": Net.SAN_A, "b": Net.SAN_B}
 ARRAY_PORTS = ("c0a", "c0b", "c1a", "c1b")
-ALUA_STATES = ("optimized", "non-optimized", "standby", "unavailable")
+ALUA_STATES = {"optimized": 0, "non-optimized": 1, "standby": 2, "unavailable": 3, "transitioning": 15}
 """In the order of their numbers in SPC."""
 LUN_MIB = 128
 _SCRIPT = "/lab/guest/fc-san"
@@ -118,7 +118,7 @@ class FcSan:
 
     def set_alua_state(self, controller: str, state: str) -> None:
         """Set the ALUA state that all LUNs have on a controller."""
-        self._on_array("alua", controller, str(ALUA_STATES.index(state)))
+        self._on_array("alua", controller, str(ALUA_STATES[state]))
 
     @contextmanager
     def _drained(self, parts: Sequence[str]) -> Iterator[None]:
