@@ -158,6 +158,7 @@ class Host:
             allowed=self.portals.current,
             desired_config=lambda: self.apply_loop.desired_config(),
             known_namespaces=KnownNamespaces(records, boot_id()),
+            unmounts=self._mounts.unmounts,
             simulated_root=self._settings.simulated_root,
             proxmox_dir=self._settings.proxmox_dir,
             storage_cfg=self._settings.storage_cfg,
@@ -265,6 +266,7 @@ class Host:
         await self._readers.refresh(for_trial=for_trial)
 
     def _on_mounts_changed(self) -> None:
+        self._storage_loop.on_mounts_changed()
         self._readers.on_mounts_changed()
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:

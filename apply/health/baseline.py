@@ -88,6 +88,7 @@ class Baseline(msgspec.Struct, frozen=True):
     - `successors`: for each unusable path, the paths that were added since it was last usable.
     - `attachment`: set while the map is tracked although it is not configured.
     - `given_up`: the paths that acceptances have dropped. Unset if there were none, or if the node does not know them.
+    - `attachments`: only in the baseline of a subsystem's namespaces (see `apply.health.nvme.detaches`).
     """
 
     identities: tuple[str, ...] = ()
@@ -103,6 +104,7 @@ class Baseline(msgspec.Struct, frozen=True):
     disk: DiskRecord = DiskRecord()
     attachment: Attachment | msgspec.UnsetType = msgspec.UNSET
     given_up: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    attachments: Mapping[str, Attachment] | msgspec.UnsetType = msgspec.UNSET
 
     def windows_of(self, names: Collection[str], window: float) -> dict[str, float]:
         """Return for how many seconds each path must be usable to be learned, given the configured `window`."""

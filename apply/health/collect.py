@@ -24,15 +24,13 @@ from apply.health.baseline import (
     durable_part,
     encode_baseline,
 )
-from apply.health.classify import PathMemory
 from apply.health.daemon_queries import DaemonPoller, PollReplies
-from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.links.traffic import TrafficHistory
 from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
 from apply.health.maps.inputs import PollContext, PollInputs
-from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
-from apply.health.nvme.learning import learn_nvme
+from apply.health.nvme.cells import nvme_baselines
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
+from apply.health.nvme.observer import SubsystemObserver
 from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
 from apply.health.ports import PortCollector
@@ -41,14 +39,13 @@ from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, over
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
 from apply.host.kernel.access_states import AccessStates
-from apply.host.kernel.nvme_records import NvmeScan, Subsystem
+from apply.host.kernel.nvme_records import NvmeScan
 from apply.host.path_facts import IscsiSession, NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import Topology, sanitize
 from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
-from store.document import keys_not_in
 from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import Cell
 from store.kv import Records
@@ -126,13 +123,9 @@ class HealthCollector:
         self._wrong_disks = wrong_disks
         self._identify_device = identify_device
         self._udev = udev
-        self._subsystems: tuple[Subsystem, ...] = ()
-        self._omitted_subsystems = 0
-        self._not_native: frozenset[str] = frozenset()
+        self._subsystems = SubsystemObserver()
         self._visible: list[VisibleLun] = []
         self._replies = PollReplies(None)
-        self._nvme_memory: Mapping[NvmeKey, PathMemory] = {}
-        self._nvme_holddown: dict[str, HoldDownState] = {}
         self._notes = notes
         self._monotonic = monotonic
         self._wall = wall
@@ -208,10 +201,12 @@ class HealthCollector:
             answered=self.facts.answered,
         )
         view, derived, error = await self._derive_and_persist(view)
-        self._memory, self.awaits_usage, self.arriving = derived.memory, derived.awaits_usage, view.arriving
-        nvme = await self._observe_nvme(view, learning=context.learning and not error)
+        self._memory, self.arriving, subsystems = derived.memory, view.arriving, []
+        if self._baselines is not None:  # otherwise they could not be loaded, so neither overwrite them nor report anything as healthy
+            subsystems = await self._subsystems.cells(view, self._baselines, self._try_to_persist, learning=context.learning and not error)
+        self.awaits_usage = derived.awaits_usage or self._subsystems.awaits_usage
         ports = await self._ports.cells(wall) if self._ports is not None else ()
-        cells = [*derived.cells, *nvme, *ports, *self._facts_cells(view, derived.truncated, error)]
+        cells = [*derived.cells, *subsystems, *ports, *self._facts_cells(view, derived.truncated, error)]
         return [*cells, apply_cell(context.outcome, wall)] if context.outcome else cells
 
     def device_names(self) -> dict[str, str]:
@@ -276,7 +271,7 @@ class HealthCollector:
             view = replace(view, sick=monitor.sick)
         view, derived = self._derive_with_wrong_disks(view, baselines)
         if self._ports is not None:
-            self._ports.scan(derived.memory.observed.maps, self._subsystems, derived.baselines, view.now)
+            self._ports.scan(derived.memory.observed.maps, self._subsystems.scan.subsystems, derived.baselines, view.now)
         if monitor is None:
             return view, derived
         if view.topology is None or not view.topology.complete or not self._replies.fresh:
@@ -302,27 +297,11 @@ class HealthCollector:
             tracker.review(derived.cells)
         return view, derived
 
-    async def _observe_nvme(self, view: PollInputs, *, learning: bool) -> list[Cell]:
-        """Return the cells of the native NVMe subsystems. Their controllers are learned like the paths of a LUN."""
-        if self._baselines is None:
-            return []  # the baselines could not be loaded, so neither overwrite them nor report anything as healthy
-        before = self._baselines
-        if not self._subsystems and not nvme_baselines(keys_not_in(before, view.model.enabled_wwids)):
-            return []
-        after = learn_nvme(before, self._subsystems, view.acceptances, view.model.settings, view.wall, learning=learning)
-        with contextlib.suppress(PathmeshError):  # the update takes effect only when a later poll has stored it
-            await self._persist_baselines(before, after)
-        observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall, view.standby)
-        self._nvme_memory = observed.memory
-        # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.
-        cells = [cell for cell in observed.cells if cell.id not in self._not_native]
-        self._nvme_holddown = {
-            cell.id: update_holddown(
-                self._nvme_holddown.get(cell.id), cell, view.now, flap_failures=view.flap_failures, planned=view.planned_paths
-            )
-            for cell in cells
-        }
-        return [with_holddown(cell, self._nvme_holddown[cell.id], view.wall) for cell in cells]
+    async def _try_to_persist(self, after: dict[str, Baseline]) -> Mapping[str, Baseline]:
+        """Return the baselines that are in effect. After a failure, the update takes effect only when a later poll has stored it."""
+        with contextlib.suppress(PathmeshError):
+            await self._persist_baselines(await self._load_baselines(), after)
+        return await self._load_baselines()
 
     async def has_lost_baselines(self) -> bool:
         """Return whether any stored baseline was unreadable at startup. Raises PathmeshError if the records cannot be loaded."""
@@ -347,7 +326,7 @@ class HealthCollector:
         for wwid in exact:
             devices = view.lun_paths[wwid].hcil if wwid in view.lun_paths else ()
             paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
-        self._subsystems, self._omitted_subsystems, self._not_native = self._nvme()
+        self._subsystems.scan = self._nvme()
         self._visible = visible_luns(view.lun_paths, view.model.configured_wwids, view.facts, view.retired)
         sessions = self._devices.sessions()
         diskless = frozenset(session for session in sessions if not session.disks)
@@ -401,9 +380,9 @@ class HealthCollector:
 
     def _other_omissions(self, view: PollInputs) -> int:
         """Return the least number of unidentified maps and of NVMe subsystems that this poll has no cell for."""
-        omitted = self._omitted_subsystems
+        omitted = self._subsystems.scan.omitted
         if self._baselines is None:
-            omitted += len(self._subsystems)
+            omitted += len(self._subsystems.scan.subsystems)
         if view.topology is None or self.facts.state == "garbage":
             return omitted  # the daemon's state already shows that the maps are unknown
         return omitted + max(view.topology.without_wwid, 0 if view.topology.complete else 1)

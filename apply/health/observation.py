@@ -55,6 +55,21 @@ class MapView(Struct, frozen=True, gc=False):
         """The identities of the paths that can serve I/O, now or after a failover."""
         return frozenset(view.id for view in self.paths if view.cls in USABLE)
 
+    @property
+    def name(self) -> str:
+        """The map's name."""
+        return self.map.name
+
+    @property
+    def path_ids(self) -> frozenset[str]:
+        """The identities of all paths."""
+        return frozenset(view.id for view in self.paths)
+
+    @property
+    def has_failed_path(self) -> bool:
+        """Whether a path has failed, or is suspect."""
+        return bool(self.count(PathClass.FAILED, PathClass.SUSPECT))
+
     def count(self, *classes: PathClass) -> int:
         """Return the number of paths in any of `classes`."""
         return sum(1 for view in self.paths if view.cls in classes)

@@ -62,7 +62,7 @@ from scripts.golden.frames import frame_files
 from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
-from scripts.golden.host.attachments import attachment_files
+from scripts.golden.host.attachments import attachment_files, namespace_attachment_files
 from scripts.golden.host.audit import audit_files, fault_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.audit_failover import failover_fact_files
@@ -165,7 +165,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["incidents"] | ["incidents", _]:
             create_files(directory, {"incidents-1": incident_files, "incident_spans-1": incident_span_files})
         case ["attachments"] | ["attachments", _]:
-            create_files(directory, {"attachments-1": attachment_files})
+            create_files(directory, {"attachments-1": attachment_files, "namespace_attachments-1": namespace_attachment_files})
         case ["disks"] | ["disks", _]:
             create_files(directory, {"disks-1": disk_files})
         case ["links"] | ["links", _]:

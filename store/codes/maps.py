@@ -168,8 +168,8 @@ PATHS_NOT_LEARNED = MAP_CODES.info(
 )
 DETACHING = MAP_CODES.info(
     "detaching",
-    "working paths of an unconfigured map were just removed, which is normal while a volume is detached",
-    "funktionierende Pfade einer nicht konfigurierten Map wurden gerade entfernt, was beim Trennen eines Volumes normal ist",
+    "working paths of an unconfigured map or namespace were just removed, which is normal while a volume is detached",
+    "funktionierende Pfade eines nicht konfigurierten Geräts wurden gerade entfernt, was beim Trennen eines Volumes normal ist",
 )
 NO_OPTIMIZED = MAP_CODES.warning(
     "no-optimized",

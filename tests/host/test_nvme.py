@@ -116,7 +116,8 @@ def test_outages_and_lost_namespaces_on_a_real_target(node: Node) -> None:
     paste(node, finding)
     wait_state(node, "healthy")
 
-    # The whole subsystem vanishes.
-    node.guest.run(f"umount -l /mnt; nvme disconnect -n {NQN}")
+    # The whole subsystem vanishes while a namespace is mounted.
+    other = f"/dev/disk/by-id/nvme-{LAB.wwid(OTHER)}"
+    node.guest.run(f"umount -l /mnt; mkfs.ext4 -q {other} && mount {other} /mnt && nvme disconnect -n {NQN}")
     paste(node, wait_state(node, "failed", "controller-lost", "namespace-lost")["namespace-lost"])
     wait_for("the subsystem is no longer expected", lambda: not node.get("/v1/status")["subsystems"], 60, 0.5)

@@ -159,7 +159,17 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     def pattern(paths: Iterator[SanPath], in_use: InUse = InUse.UNKNOWN) -> Pattern:
         marked = (path._replace(state=PathState.FLAPPING) if path[:2] in flapping and path.state in UP_STATES else path for path in paths)
         all_paths = sorted(_mark_down_again(path, flapping) for path in (*marked, *lost))
-        return Pattern(tuple(all_paths), in_use, 1, known, Attachment.NVME, truncated, has_one_by_design=_expects_one(detail.paths))
+        detaching = DETACHING in cell.reasons and any(path.state not in UP_STATES for path in all_paths)
+        return Pattern(
+            tuple(all_paths),
+            in_use,
+            1,
+            known,
+            Attachment.NVME,
+            truncated,
+            detaching=detaching,
+            has_one_by_design=_expects_one(detail.paths),
+        )
 
     controllers, listed = detail.path_list[:_MAX_PATHS], (detail.namespaces or ())[: limit("nvme_namespaces")]
     # A process that has just opened a namespace may not have been found yet, so none is known to be unused.

@@ -35,6 +35,9 @@ class UsageSource(Protocol):
     @property
     def map_usage(self) -> MapUsage: ...
 
+    @property
+    def namespace_usage(self) -> MapUsage: ...
+
     def request_scan(self) -> None: ...
 
     def on_device(self, kernel: str | None) -> None: ...
@@ -77,6 +80,7 @@ class PollContextBuilder:
             disk_acceptances=read_disk_acceptances(config.acks),
             monitor=self._state.settings.monitor_only,
             usage=self._usage.map_usage if self._usage is not None else MapUsage(),
+            namespace_usage=self._usage.namespace_usage if self._usage is not None else MapUsage(),
             needed=needed_luns(self._state.name, config.model, self._view.proxmox.users, self._usage.uses if self._usage else {}),
             boot=boot_id(),
             planned_paths=self._view.san_outages.planned_paths(self._state.name, last_cells),

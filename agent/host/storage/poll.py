@@ -44,6 +44,7 @@ from apply.options.option import Scope
 from apply.tasks.storage_lock import read_storage_lock
 from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
+from apply.volumes.inventory.unmounts import Unmounts
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUsage, with_groups
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
@@ -79,6 +80,7 @@ class StorageLoop:
         allowed: Callable[[], Awaitable[PortalPolicy]] = _no_portals,
         desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
         known_namespaces: KnownNamespaces | None = None,
+        unmounts: Unmounts | None = None,
         root: Path = Path("/"),
         simulated_root: Path | None = None,
         proxmox_dir: Path | None = None,
@@ -118,10 +120,10 @@ class StorageLoop:
         """The result of `groups_by_lun`."""
         self._missing_storages: frozenset[str] = frozenset()
         self._history: Mapping[str, VolumeHistory] = {}
-        self._map_usage = MapUsage()
+        self._map_usage = self._namespace_usage = MapUsage()
         self._scan_requested_at = -math.inf
         names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
-        self.users = UserScanner(self._root, programs, names, self._interval, monotonic)
+        self.users = UserScanner(self._root, programs, names, self._interval, monotonic, unmounts)
         self._changes = Debouncer(CHANGE_DELAY_SECONDS)
         self._has_path_failed = False
         self._guests: Mapping[str, Guests] = {}
@@ -165,6 +167,11 @@ class StorageLoop:
         if self.users.devices.is_listening and (kernel is None or kernel.startswith(("dm-", "nvme"))):
             self._changes.trigger()
 
+    def on_mounts_changed(self) -> None:
+        """Schedule a scan, because a namespace's use must be seen before its removal."""
+        if self.usage.namespaces:
+            self._changes.trigger()
+
     async def refresh_users(self) -> None:
         """Scan and publish the users of all maps now, even if a poll is waiting for LVM. A failure is raised."""
         if not self._can_scan:
@@ -197,6 +204,12 @@ class StorageLoop:
         if self._is_too_old(self._polled_at):
             return msgspec.structs.replace(usage, in_use={wwid: True for wwid, in_use in usage.in_use.items() if in_use})
         return usage
+
+    @property
+    def namespace_usage(self) -> MapUsage:
+        """Which namespaces are in use, or were at their removal. If the last scan is too old, that is unknown."""
+        usage = self._namespace_usage
+        return MapUsage() if usage.scanned_at is None or self._is_too_old(usage.scanned_at) else usage
 
     @property
     def lvm_state(self) -> LvmState | None:
@@ -360,7 +373,9 @@ class StorageLoop:
         self._namespace_users = namespace_users(namespaces, uses, self._guests, self._namespace_users, self._polled)
         in_use = {wwid: bool(map_uses) for wwid, map_uses in uses.items() if wwid not in namespaces}
         self._map_usage = MapUsage(in_use, frozenset(self.usage.uses.keys() - namespaces), started)
-        if changed or guests_changed:
+        before, released = self._namespace_usage, self.users.releases.usage
+        self._namespace_usage = released
+        if changed or guests_changed or (before.in_use, before.devices) != (released.in_use, released.devices):
             self._detail_cache.clear()
             self._state.poll.set()
 

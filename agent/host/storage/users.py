@@ -2,11 +2,12 @@
 
     scan            devices                  open counts   processes
     poll            those that changed       yes           if two polls see a new count, or after their pause
-    after events    those that changed       no            no
+    after events    those that changed       no            if a namespace may have been released or removed
     path failure    those that changed       yes           yes, for guests
     request         all                      yes           yes
 
-A mount, a swap area and a guest that starts on an active volume cause no event, so every poll reads the mounts and the open counts.
+On a host with namespaces, a mount counts as an event. A swap area and a guest that starts on an active volume cause none,
+so every poll reads the mounts and the open counts.
 Tools probe a device after its events, so a scan after events reads no counts.
 
 The kernel has no open count for an NVMe namespace, so it is derived from the shared scan of the processes.
@@ -22,12 +23,14 @@ from pathlib import Path
 from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.guests.tracker import GuestTracker
 from agent.host.storage.open_counts import OpenerTracker
+from agent.host.storage.releases import ReleaseTracker
 from apply.cells.guests import Guests
 from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.host.device_mapper import read_open_counts
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.open_files import OpenFileScanner
+from apply.volumes.inventory.unmounts import Unmounts
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
 from store.errors import UnavailableError
 from store.threads import WorkerThread, run_in_thread
@@ -44,7 +47,13 @@ class UserScanner:
     """The last scan of the host below `root`. Without `programs`, the host is simulated, and has its open counts in a file."""
 
     def __init__(
-        self, root: Path, programs: ProgramRunner | None, names: GuestNames | None, poll_seconds: float, monotonic: Callable[[], float]
+        self,
+        root: Path,
+        programs: ProgramRunner | None,
+        names: GuestNames | None,
+        poll_seconds: float,
+        monotonic: Callable[[], float],
+        unmounts: Unmounts | None = None,
     ) -> None:
         self.devices = DeviceCache(root, FULL_SCAN_POLLS * poll_seconds, monotonic)
         self.open_files = OpenFileScanner(root, monotonic)
@@ -54,6 +63,8 @@ class UserScanner:
         """The uses of each map, including its processes, by WWID."""
         self.uncertain: set[str] = set()
         """The maps that may have further uses."""
+        self.releases = ReleaseTracker(root, self.open_files, unmounts or Unmounts())
+        self._monotonic = monotonic
         self._root = root
         self._programs = programs
         self._counts_file = root / "run" / "open-counts"
@@ -98,7 +109,7 @@ class UserScanner:
     async def scan_devices(self) -> None:
         """Read the devices that have had events."""
         async with self._lock:
-            usage = await self._scan()
+            usage = await self._scan(after_event=True)
             self._openers.follow_devices(usage)
             self._store(usage)
 
@@ -113,10 +124,17 @@ class UserScanner:
         """Cancel the background work."""
         await self._guest_tracker.stop()
 
-    async def _scan(self) -> HostUsage:
+    async def _scan(self, *, after_event: bool = False) -> HostUsage:
         """Scan the devices. A former device of a namespace is forgotten once it has been counted without a user."""
         held = tuple(device for device in self.usage.namespaces if device.number not in self._released)
-        return await run_in_thread(scan_usage, self._root, self.devices, replace(self.usage, namespaces=held))
+        before, started = replace(self.usage, namespaces=held), self._monotonic()
+
+        def scan() -> HostUsage:
+            usage = scan_usage(self._root, self.devices, before)
+            self.releases.update(usage, started, after_event=after_event)
+            return usage
+
+        return await run_in_thread(scan)
 
     async def _count_namespaces(self, usage: HostUsage, *, fresh: bool) -> dict[str, int]:
         """Return the open counts of the namespaces, or an empty dict if some processes cannot be read."""

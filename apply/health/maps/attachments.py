@@ -13,16 +13,16 @@ paths of an unused map are removed one by one, the map is `unexpected` with the 
 last removal. When a map that was in use loses a working path, its users are checked again before the path is reported, for at most
 `USAGE_WAIT_SECONDS`. For a week after a LUN is removed from the configuration, its map may disappear without an error.
 
-This module reads no clock, and all state is passed in and returned.
+`apply.health.nvme.detaches` applies the same rule to namespaces. This module reads no clock, and all state is passed in and returned.
 """
 
 from collections.abc import Mapping
+from typing import Protocol
 
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
 from apply.health.baseline import Attachment, Baseline, without_attachment
-from apply.health.classify import PathClass
 from apply.health.maps.inputs import PollInputs
 from apply.health.observation import MapView
 from apply.multipathd.topology import sanitize
@@ -36,6 +36,17 @@ REATTACH_SECONDS = 600.0
 _NO_BASELINE = Baseline()
 
 
+class Attached(Protocol):
+    """A device with paths, such as a `MapView`."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def path_ids(self) -> frozenset[str]: ...
+    @property
+    def has_failed_path(self) -> bool: ...
+
+
 class Watch(Struct, frozen=True, gc=False):
     """What this run of the agent has seen of a tracked map. The times are monotonic seconds.
 
@@ -43,7 +54,7 @@ class Watch(Struct, frozen=True, gc=False):
     that may be part of a detach. `absent_since` is when the map was first missed. `inputs` are those of the last update.
     """
 
-    mpath: MapView | None = None
+    mpath: Attached | None = None
     removed_at: float | None = None
     absent_since: float | None = None
     inputs: object = None
@@ -65,7 +76,7 @@ class Attachments:
         self.vanished: set[str] = set()
         self.awaits_usage = False
 
-    def update_existing(self, wwid: str, mpath: MapView) -> None:
+    def update_existing(self, wwid: str, mpath: Attached) -> None:
         """Update an unconfigured map that multipathd lists."""
         view, baseline, watch = self._view, self._baselines.get(wwid, _NO_BASELINE), self._before.get(wwid)
         in_use, needed = view.usage.in_use.get(wwid), wwid in view.needed
@@ -79,15 +90,15 @@ class Attachments:
             if baseline.attachment:
                 self._forget(wwid)
             return
-        present = {path.id for path in mpath.paths}
+        present = mpath.path_ids
         complete = bool(present) and present.issuperset(baseline.identities)
-        faulted = bool(mpath.count(PathClass.FAILED, PathClass.SUSPECT)) or (previous.faulted and not complete)
+        faulted = mpath.has_failed_path or (previous.faulted and not complete)
         removed_at = None if faulted or needed else self._removal_time(watch, present, baseline)
         if removed_at is not None and self._may_be_detaching(in_use, removed_at):
             self.detaching.add(wwid)
         else:
             removed_at, faulted = None, faulted or (not complete and in_use is not False)
-        attachment = Attachment(view.boot, sanitize(mpath.map.name), was_used, in_use is not False, needed, faulted)
+        attachment = Attachment(view.boot, sanitize(mpath.name), was_used, in_use is not False, needed, faulted)
         self._store(wwid, attachment)
         self.watches[wwid] = Watch(mpath, removed_at, inputs=inputs if removed_at is None else None)
 
@@ -137,11 +148,11 @@ class Attachments:
         else:
             self._report_vanished(wwid, attachment)
 
-    def _removal_time(self, watch: Watch | None, present: set[str], baseline: Baseline) -> float | None:
+    def _removal_time(self, watch: Watch | None, present: frozenset[str], baseline: Baseline) -> float | None:
         """Return when a path was last removed, or None if the map has not just lost a path or was already reported for a lost one."""
         if watch is None or watch.mpath is None:
             return None
-        before = {path.id for path in watch.mpath.paths}
+        before = watch.mpath.path_ids
         if before - present and (watch.removed_at is not None or before.issuperset(baseline.identities)):
             return self._view.now
         return None if present - before and present.issuperset(baseline.identities) else watch.removed_at
@@ -156,8 +167,8 @@ class Attachments:
         self.awaits_usage |= not is_current
         return True
 
-    def _can_wait(self, since: float) -> bool:
-        return self._view.usage.scanned_at is not None and self._view.now - since < USAGE_WAIT_SECONDS
+    def _can_wait(self, since: float, *, expects_scan: bool = False) -> bool:
+        return (expects_scan or self._view.usage.scanned_at is not None) and self._view.now - since < USAGE_WAIT_SECONDS
 
     def _report_vanished(self, wwid: str, attachment: Attachment) -> None:
         self._store(wwid, replace(attachment, vanished=True))

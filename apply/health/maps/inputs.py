@@ -160,6 +160,7 @@ class PollContext(Struct, frozen=True):
     disk_acceptances: Mapping[str, DiskAcceptance] = {}
     monitor: bool = False
     usage: MapUsage = MapUsage()
+    namespace_usage: MapUsage = MapUsage()
     needed: frozenset[str] = frozenset()
     boot: str = ""
     planned_paths: frozenset[str] = frozenset()

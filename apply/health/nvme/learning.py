@@ -22,8 +22,8 @@ def learn_nvme(
 ) -> dict[str, Baseline]:
     """Return all baselines, with those of the subsystems brought up to date. `wall` is in unix seconds.
 
-    Controllers are learned like the paths of a LUN, and only while `learning`. Namespaces are always learned and never forgotten
-    automatically.
+    Controllers are learned like the paths of a LUN, and only while `learning`. Namespaces are always learned, and forgotten
+    only after a clean detach.
     """
     after = dict(before)
     for name, acceptance in acceptances.items():

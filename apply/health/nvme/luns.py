@@ -14,7 +14,7 @@ from apply.health.classify import USABLE, PathClass, PathExpectation, count_path
 from apply.health.nvme.cells import ANA_LOST, classify_nvme_path
 from apply.host.kernel.nvme_records import controller_works
 from store.codes.entry import Code
-from store.codes.maps import ANA_INACCESSIBLE, NAMESPACE_LOST, NAMESPACE_REPLACED, NO_OPTIMIZED, PATH_SUSPECT
+from store.codes.maps import ANA_INACCESSIBLE, DETACHING, NAMESPACE_LOST, NAMESPACE_REPLACED, NO_OPTIMIZED, PATH_SUSPECT
 from store.codes.table import HANGS_IO, STOPS_IO, needs_action
 from store.health.cells import MULTIPATH_MAP, Cell, CellView
 from store.limits import limit
@@ -121,6 +121,7 @@ def _with_users(detail: MapDetail, subsystem: SubsystemDetail, device: str) -> M
 
 def _lun_cell(subsystem: CellView, name: str, state: str, reasons: Iterable[Code], detail: MapDetail) -> Cell:
     """Return a namespace's cell. It is no more certain than its subsystem's, which is `pending` while a host boots."""
-    if subsystem.state == "unknown" or (subsystem.state == "pending" and state != "healthy"):
+    excuses_paths = subsystem.state == "pending" or DETACHING in subsystem.reasons
+    if subsystem.state == "unknown" or (excuses_paths and state != "healthy"):
         state, reasons = subsystem.state, subsystem.reasons
     return Cell(MULTIPATH_MAP, name, state, tuple(reasons), detail.to_plain(), {}, subsystem.observed_at)

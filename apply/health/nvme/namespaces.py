@@ -61,6 +61,25 @@ def learn_namespaces(
     return replace(learn_paths(baseline, paths, now, window), successors={})
 
 
+def expected_paths(baseline: Baseline) -> dict[str, tuple[str, ...]]:
+    """Return the expected controllers of each expected namespace, by WWID."""
+    paths: dict[str, tuple[str, ...]] = {}
+    for entry in baseline.identities:
+        wwid, _, rest = entry.partition(" ")
+        paths[wwid] = paths.get(wwid, ()) + (() if rest.startswith("#") else (rest,))
+    return paths
+
+
+def without_namespaces(baseline: Baseline, wwids: Collection[str]) -> Baseline:
+    """Return a baseline that no longer expects these namespaces."""
+    if not wwids:
+        return baseline
+    identities, before = (
+        tuple(entry for entry in entries if entry.partition(" ")[0] not in wwids) for entries in (baseline.identities, baseline.before)
+    )
+    return replace(baseline, identities=identities, before=before)
+
+
 def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     """Apply an acceptance once: stop expecting the namespaces and paths that it lists.
 
@@ -72,7 +91,8 @@ def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Bas
         return tuple(entry for entry in entries if entry not in listed and entry.partition(" ")[0] not in listed)
 
     if acceptance.expires:
-        return apply_acceptance(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
+        accepted = apply_acceptance(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
+        return replace(accepted, attachments=baseline.attachments)
     if baseline.applied == acceptance.id:
         return baseline
     kept = without_listed(baseline.identities)

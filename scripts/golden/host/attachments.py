@@ -9,3 +9,11 @@ def attachment_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     attachment = Attachment("boot-1", "mpatha", was_used=True, in_use=True, faulted=True, vanished=True)
     yield "baseline.record", encode_baseline(Baseline(("fc:0xa>0xaaaa",), attachment=attachment))
+
+
+NAMESPACES = Baseline(("eui.1 #1", "eui.2 #2"), attachments={"": Attachment("boot-1"), "eui.1": Attachment("boot-1", "", True, True)})
+
+
+def namespace_attachment_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record of a subsystem with a namespace in use, and with one that an earlier version has reported as lost."""
+    yield "baseline.record", encode_baseline(NAMESPACES)

@@ -1,0 +1,64 @@
+"""The part of a health poll that concerns the native NVMe subsystems, with its memory from one poll to the next."""
+
+from collections.abc import Awaitable, Callable, Mapping
+
+from msgspec.structs import replace
+
+from apply.health.baseline import Baseline
+from apply.health.classify import PathMemory
+from apply.health.holddown import HoldDownState, update_holddown, with_holddown
+from apply.health.maps.attachments import Watch
+from apply.health.maps.inputs import PollInputs
+from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
+from apply.health.nvme.detaches import Detaches
+from apply.health.nvme.learning import learn_nvme
+from apply.host.kernel.nvme_records import NvmeScan
+from store.codes.maps import DETACHING
+from store.document import keys_not_in
+from store.health.cells import Cell
+
+StoreBaselines = Callable[[dict[str, Baseline]], Awaitable[Mapping[str, Baseline]]]
+"""Stores the baselines, and returns those that are in effect. After a failure, these are the previous ones."""
+
+
+class SubsystemObserver:
+    """The source of the subsystems' cells. The collector sets `scan` in each poll."""
+
+    def __init__(self) -> None:
+        self.scan = NvmeScan()
+        self.awaits_usage = False
+        """Whether the last poll needs a new scan of the namespaces' users to tell a detach from a failure."""
+        self._memory: Mapping[NvmeKey, PathMemory] = {}
+        self._holddown: dict[str, HoldDownState] = {}
+        self._watches: Mapping[str, Mapping[str, Watch]] = {}
+
+    async def cells(self, view: PollInputs, before: Mapping[str, Baseline], store: StoreBaselines, *, learning: bool) -> list[Cell]:
+        """Return the cells. The controllers are learned like the paths of a LUN."""
+        subsystems, omitted, not_native = self.scan
+        if not subsystems and not nvme_baselines(keys_not_in(before, view.model.enabled_wwids)):
+            return []
+        after = learn_nvme(before, subsystems, view.acceptances, view.model.settings, view.wall, learning=learning)
+        detaches = Detaches(view, after, self._watches)
+        detaches.update(subsystems, is_complete=not omitted)
+        self._watches, self.awaits_usage = detaches.watches, detaches.awaits_usage
+        baselines = detaches.without_undecided(await store(after))
+        observed = observe_nvme(subsystems, baselines, self._memory, view.now, view.wall, view.standby)
+        self._memory = observed.memory
+        # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.
+        cells = [
+            self._as_detaching(cell) if cell.id in detaches.detaching else cell for cell in observed.cells if cell.id not in not_native
+        ]
+        self._holddown = {
+            cell.id: update_holddown(
+                self._holddown.get(cell.id), cell, view.now, flap_failures=view.flap_failures, planned=view.planned_paths
+            )
+            for cell in cells
+        }
+        return [with_holddown(cell, self._holddown[cell.id], view.wall) for cell in cells]
+
+    def _as_detaching(self, cell: Cell) -> Cell:
+        """Return the cell without the problem of the removed paths. A detach must not end a problem that is already reported."""
+        reported = self._holddown.get(cell.id)
+        if cell.state == "healthy" or reported is None or reported.state not in ("healthy", "unexpected"):
+            return cell
+        return replace(cell, state="unexpected", reasons=(DETACHING,), detail={**cell.detail, "flags": []})

@@ -1,0 +1,250 @@
+"""The detach of namespaces, from the kernel's files through the scan of the users to the subsystem's cell."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.host.storage.users import UserScanner
+from apply.config.model import Lun
+from apply.health.baseline import decode_baseline, encode_baseline
+from apply.health.collect import BASELINES, HealthCollector
+from apply.health.maps.attachments import DETACH_SECONDS, REATTACH_SECONDS, USAGE_WAIT_SECONDS
+from apply.health.maps.inputs import PollContext
+from apply.host.kernel.nvme_records import Namespace, NvmeScan, Subsystem
+from apply.host.kernel.system import MOUNT_TABLE, device_mounts
+from apply.simulated.users import Users
+from apply.volumes.inventory.model import Process
+from apply.volumes.inventory.processes import Processes
+from apply.volumes.inventory.unmounts import Unmounts
+from scripts.golden.host.attachments import NAMESPACES
+from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
+from store.health.cells import NVME_SUBSYSTEM
+from tests.agent.host.storage import test_namespace_users as users
+from tests.agent.host.storage.test_namespace_users import WWID, guest
+from tests.apply.health.nvme import test_namespaces as polls
+from tests.apply.health.nvme.test_namespaces import NQN, ONE, TWO, NoDaemon
+
+pytestmark = pytest.mark.anyio
+
+UNUSED, MOUNTED, OPEN, VOLUME = Users(), Users(mount="/srv"), guest(101, "raw"), guest(101)
+IN_USE = pytest.mark.parametrize("user", [MOUNTED, OPEN, VOLUME], ids=["mount", "process", "volume"])
+
+
+class Host(polls.Host):
+    """A host with one namespace. The test decides when the agent scans the users, and when it polls."""
+
+    def __init__(self, root):
+        self.files, self.boot, self.needed, self.omitted, self._mounts = users.Host(root), "boot-1", frozenset(), 0, frozenset()
+        super().__init__()
+
+    def restart(self):
+        self.unmounts = Unmounts()
+        self.scanner = UserScanner(self.files.root, None, None, 1.0, lambda: self.now, self.unmounts)
+        self.collector = HealthCollector(
+            NoDaemon(),
+            self.records,
+            self._context,
+            nvme=lambda: NvmeScan(self.subsystems, self.omitted),
+            notes=tuple,
+            monotonic=lambda: self.now,
+            wall=lambda: self.now,
+        )
+
+    def _context(self):
+        usage = self.scanner.releases.usage
+        return PollContext("n1", self.model, acceptances=self.acceptances, namespace_usage=usage, needed=self.needed, boot=self.boot)
+
+    def show(self, user, *, exists=True, controllers=(ONE, TWO), ana=("optimized", "optimized")):
+        """Change the kernel's state. The watcher of the mount table sees that immediately."""
+        self.files.write(1 if exists else None, {1: user})
+        (self.files.root / MOUNT_TABLE).write_text(f"70 1 259:1 / {user.mount} rw - ext4 /dev/nvme0n1 rw" if user.mount else "")
+        if not exists:
+            (self.files.root / "dev/nvme0n1").unlink(missing_ok=True)
+        elif not (node := self.files.root / "dev/nvme0n1").exists():
+            node.touch()
+        heads = [Namespace(1, WWID, 512, dict(zip((item.name for item in controllers), ana, strict=False)))] if exists else []
+        self.subsystems = (Subsystem(NQN, "M", "S", "1", "numa", controllers, tuple(heads)),) if controllers else ()
+        before, self._mounts = self._mounts, device_mounts(self.files.root)
+        self.unmounts.update(self.files.root, before, self._mounts, self.now)
+
+    async def poll(self, seconds=1.0):
+        """Return the state and the reasons of the subsystem, or None if it has no cell."""
+        self.now += seconds
+        return next(((cell.state, *cell.reasons) for cell in await self.collector.poll() if cell.kind == NVME_SUBSYSTEM), None)
+
+    async def settle(self):
+        await self.scanner.scan_devices()
+        await self.poll()
+        return await self.poll()
+
+    async def attach(self, user, **state):
+        self.show(user, **state)
+        await self.settle()
+
+    async def is_lost(self):
+        return NAMESPACE_LOST in (await self.settle() or ())
+
+
+@pytest.fixture
+def host(tmp_path):
+    return Host(tmp_path)
+
+
+@IN_USE
+@pytest.mark.parametrize("controllers", [(ONE, TWO), ()], ids=["unmapped", "disconnected"])
+async def test_a_namespace_that_was_released_leaves_without_a_problem(host, user, controllers):
+    await host.attach(user)
+    await host.attach(UNUSED)
+    host.show(UNUSED, exists=False, controllers=controllers)
+    expected = ("healthy",) if controllers else None
+    assert await host.poll() == expected and host.collector.awaits_usage
+    assert await host.settle() == expected and not host.collector.awaits_usage
+    host.show(UNUSED, exists=False, controllers=())
+    host.restart()
+    assert await host.settle() is None and await host.collector.baselines() == {}
+
+
+async def test_a_disconnect_right_after_the_unmount_is_clean(host):
+    await host.attach(MOUNTED)
+    host.show(UNUSED)
+    host.show(UNUSED, exists=False, controllers=())
+    assert await host.poll() is None and await host.settle() is None
+
+
+@IN_USE
+async def test_a_user_that_ends_just_after_the_removal_does_not_make_it_clean(host, user):
+    await host.attach(MOUNTED)
+    await host.attach(UNUSED)
+    await host.attach(user)
+    await host.scanner.poll(full=True)
+    await host.settle()
+    host.show(user, exists=False)
+    host.show(UNUSED, exists=False)
+    assert await host.is_lost()
+    host.now += 2 * DETACH_SECONDS
+    host.restart()
+    assert await host.is_lost()
+
+
+@pytest.mark.parametrize("user", [MOUNTED, OPEN], ids=["mount", "process"])
+async def test_a_user_that_began_after_the_last_scan_is_found_on_the_removed_device(host, user, monkeypatch):
+    await host.attach(UNUSED)
+    host.show(user, exists=False)
+    if user is OPEN:  # The descriptors of a simulated host have no device number.
+        monkeypatch.setattr(Processes, "open_devices", property(lambda _: ["259:1"]))
+        monkeypatch.setattr(Processes, "openers", lambda *_: [Process(7, "dd")])
+    assert await host.is_lost()
+    host.show(UNUSED, exists=False)
+    host.restart()
+    host.boot = "boot-2"
+    assert await host.is_lost()
+
+
+async def test_a_removal_during_the_scan_is_no_release(host, monkeypatch):
+    await host.attach(OPEN)
+    read = host.scanner.open_files.read
+    monkeypatch.setattr(host.scanner.open_files, "read", lambda fresh: host.show(UNUSED, exists=False) or read(fresh=fresh))
+    await host.scanner.scan_devices()
+    assert await host.is_lost()
+
+
+async def test_a_process_that_takes_over_from_a_mount_is_a_user(host):
+    await host.attach(MOUNTED)
+    host.show(OPEN)
+    await host.scanner.poll()
+    host.show(UNUSED, exists=False)
+    assert await host.is_lost()
+
+
+async def test_a_namespace_whose_users_cannot_be_read_is_lost(host, monkeypatch):
+    read = host.scanner.open_files.read
+    monkeypatch.setattr(host.scanner.open_files, "read", lambda fresh: read(fresh=fresh)._replace(unread=("/proc/7/fd",)))
+    await host.attach(UNUSED)
+    host.show(UNUSED, exists=False)
+    assert await host.is_lost()
+
+
+async def test_a_namespace_is_lost_if_no_scan_confirms_its_detach(host):
+    await host.attach(UNUSED)
+    host.show(UNUSED, exists=False)
+    assert await host.poll() == ("healthy",)
+    assert NAMESPACE_LOST in await host.poll(USAGE_WAIT_SECONDS)
+
+
+CONNECTING = tuple(replace(item, state="connecting") for item in (ONE, TWO))
+
+
+@pytest.mark.parametrize("fault", [{"controllers": CONNECTING}, {"ana": ("inaccessible", "persistent-loss")}])
+async def test_an_unused_namespace_whose_paths_have_failed_is_lost(host, fault):
+    await host.attach(UNUSED)
+    await host.attach(UNUSED, **fault)
+    host.show(UNUSED, exists=False, controllers=())
+    assert {CONTROLLER_LOST, NAMESPACE_LOST} <= set(await host.settle())
+
+
+async def test_a_standby_path_and_a_path_that_has_recovered_are_no_faults(host):
+    await host.attach(UNUSED, controllers=CONNECTING)
+    await host.attach(UNUSED, ana=("optimized", "inaccessible"))
+    host.show(UNUSED, exists=False)
+    assert not await host.is_lost()
+
+
+@pytest.mark.parametrize("cause", ["storage", "configuration", "earlier version", "unreadable subsystem"])
+async def test_a_released_namespace_can_still_be_lost(host, cause):
+    host.needed = frozenset([WWID] if cause == "storage" else [])
+    if cause == "configuration":
+        host.model = replace(host.model, luns={WWID: Lun(WWID)})
+    await host.attach(UNUSED)
+    host.show(UNUSED, exists=False, controllers=())
+    host.omitted = int(cause == "unreadable subsystem")
+    if cause == "earlier version":
+        baselines = await host.collector.baselines()
+        older = {name: encode_baseline(msgspec.structs.replace(item, attachments=msgspec.UNSET)) for name, item in baselines.items()}
+        await host.records.change(BASELINES, older)
+        host.restart()
+    assert {CONTROLLER_LOST, NAMESPACE_LOST} <= set(await host.settle())
+
+
+@pytest.mark.parametrize("boot", ["boot-1", "boot-2"])
+@pytest.mark.parametrize("user", [UNUSED, MOUNTED], ids=["released", "mounted"])
+async def test_a_removal_while_no_agent_runs_is_judged_by_the_last_use(host, boot, user):
+    await host.attach(user)
+    host.show(UNUSED, exists=False, controllers=())
+    host.boot = boot
+    host.restart()
+    assert (await host.poll() is None) == (user is UNUSED)
+    assert await host.is_lost() == (user is MOUNTED)
+    await host.poll(REATTACH_SECONDS)
+    assert bool(await host.collector.baselines()) == (user is MOUNTED)
+
+
+@pytest.mark.parametrize("controllers", [(ONE,), (ONE, replace(TWO, state="deleting"))])
+async def test_the_controllers_of_an_unused_subsystem_may_go_one_by_one_for_a_while(host, controllers):
+    await host.attach(UNUSED)
+    host.show(UNUSED, controllers=controllers)
+    assert await host.settle() == ("unexpected", DETACHING)
+    assert await host.poll(DETACH_SECONDS) == ("degraded", CONTROLLER_LOST)
+
+
+@pytest.mark.parametrize(("user", "ana"), [(MOUNTED, "optimized"), (UNUSED, "inaccessible")])
+async def test_a_removed_controller_hides_no_problem(host, user, ana):
+    await host.attach(user, ana=("optimized", ana))
+    host.show(user, controllers=(ONE,))
+    await host.poll()
+    host.now += 1
+    assert await host.settle() == ("degraded", CONTROLLER_LOST)
+
+
+async def test_an_old_acceptance_does_not_bring_a_detached_subsystem_back(host):
+    await host.attach(UNUSED)
+    host.acceptances[NQN] = polls.Acceptance("n1/1", (ONE.id, TWO.id))
+    await host.settle()
+    host.show(UNUSED, exists=False, controllers=())
+    assert await host.settle() is None and await host.settle() is None
+
+
+def test_the_golden_record_is_read():
+    file = Path(__file__).parents[3] / "data/golden/namespace_attachments-1/baseline.record"
+    assert decode_baseline(file.read_bytes()) == NAMESPACES
