@@ -48,6 +48,7 @@ from agent.host.storage.readers import StorageReaders
 from agent.host.tasks.journal import TaskStore
 from agent.host.tasks.loop import TaskLoop
 from agent.responses.host import OwnRenderJson
+from apply.cells.link_ages import Purpose
 from apply.cells.node_facts import VisibleLun
 from apply.cells.node_maps import NO_MAPS
 from apply.config.login_portals import PORTAL_PREFIX
@@ -260,10 +261,10 @@ class Host:
 
     # -- callbacks of the loops ---------------------------------------------------------------------------------------
 
-    async def _refresh_readers(self, for_trial: bool) -> None:
+    async def _refresh_readers(self, purpose: Purpose) -> None:
         """Run the slow readers for a request. They must not see a fact that was read before it."""
         self._storage_loop.users.devices.expire()
-        await self._readers.refresh(for_trial=for_trial)
+        await self._readers.refresh(purpose=purpose)
 
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()
@@ -305,14 +306,14 @@ class Host:
         """Return the recent I/O of this host's links."""
         return self._poll_loop.collector.link_traffic()
 
-    def request_polls(self, *, for_trial: bool = False) -> int:
+    def request_polls(self, purpose: Purpose = Purpose.FULL) -> int:
         """Ask all nodes for a new poll. Return the number with which their reports answer the request."""
-        return self._poll_loop.request_polls(for_trial=for_trial)
+        return self._poll_loop.request_polls(purpose)
 
     @property
     def last_poll_request(self) -> int:
         """The number that `request_polls` returned last."""
-        return self._poll_loop.link_ages.request
+        return self._poll_loop.link_ages.requests.last
 
     def set_extra_health(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
         """Replace the additional cells and notes that every health report of this node includes."""
@@ -370,7 +371,7 @@ class Host:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._readers.run(self._state.polled), name="readers")
                 group.create_task(self._mounts.run(), name="mounts")
-                group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
+                group.create_task(self._poll_loop.link_ages.requests.serve(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")
                 group.create_task(self.apply_loop.run(), name="apply")

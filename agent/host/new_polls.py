@@ -6,27 +6,27 @@ from collections.abc import Callable
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.loops import Host
-from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
+from apply.cells.link_ages import LINK_AGES_CELL, LinkAges, Purpose
 
 CONFIRM_SECONDS = 10.0
 """How long the nodes have to answer."""
 _CHECK_SECONDS = 0.05
 
 
-async def poll_all_nodes(view: ClusterView, host: Host, seconds: float = CONFIRM_SECONDS, *, for_trial: bool = False) -> set[str]:
+async def poll_all_nodes(view: ClusterView, host: Host, seconds: float = CONFIRM_SECONDS, *, purpose: Purpose = Purpose.FULL) -> set[str]:
     """Ask all nodes for a new poll, and return those whose current report comes from such a poll.
 
-    With `for_trial`, the nodes skip the slow readers whose facts no trial uses.
+    The nodes skip the slow readers whose facts the `purpose` does not need.
     """
-    request = host.request_polls(for_trial=for_trial)
-    await wait_until(lambda: all(answers_to(view, host, request).values()), seconds)
-    return {name for name, has_answered in answers_to(view, host, request).items() if has_answered}
+    request = host.request_polls(purpose)
+    await wait_until(lambda: all(answers_to(view, host, request, purpose).values()), seconds)
+    return {name for name, has_answered in answers_to(view, host, request, purpose).items() if has_answered}
 
 
-def answers_to(view: ClusterView, host: Host, request: int) -> dict[str, bool]:
+def answers_to(view: ClusterView, host: Host, request: int, purpose: Purpose = Purpose.FULL) -> dict[str, bool]:
     """Return whether each reachable node has answered this request or a later one. Versions that cannot answer are omitted."""
     cells = {name: cell for name in view.fresh_nodes() if (cell := view.cell(name, *LINK_AGES_CELL)) is not None}
-    answers = {name: cell.read(LinkAges).answered.get(view.own_name, 0) for name, cell in cells.items()}
+    answers = {name: cell.read(LinkAges).answer_to(view.own_name, purpose) for name, cell in cells.items()}
     return {name: request <= number <= host.last_poll_request for name, number in answers.items()}
 
 

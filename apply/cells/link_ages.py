@@ -5,6 +5,7 @@ and they are lower bounds from then on.
 """
 
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 
 from msgspec import UNSET, UnsetType
 
@@ -15,6 +16,16 @@ LINK_AGES_CELL = (SAN_LINKS, "ages")
 """The kind and id of the cell."""
 MAX_CHANGED_LINKS = 128
 """How many links a cell lists. Older changes are merged into `LinkAges.others`."""
+STOP_PREFIX = "stop/"
+"""Before a node's name in `LinkAges.answered`, it denotes the requests of `ok-to-stop`."""
+
+
+class Purpose(Enum):
+    """The reasons to ask for a new poll. Each needs its own slow readers."""
+
+    FULL = auto()
+    TRIAL = auto()
+    STOP = auto()
 
 
 class LinkAge(Detail, frozen=True):
@@ -45,3 +56,13 @@ class LinkAges(Detail, frozen=True):
     """The parts in maintenance whose paths have gone down and returned, each with the `since` of its maintenance."""
     full_request: int | UnsetType = UNSET
     """Set if `request` is that of a trial, which needs only some facts: the number of the latest request that needs all, or 0."""
+    requests: tuple[int, int, int] | UnsetType = UNSET
+    """Set once this node has asked for `ok-to-stop`: the latest such request, the latest other one, and the latest other full one.
+
+    It then replaces `request` and `full_request`, in which older nodes find those of `ok-to-stop` as full requests.
+    """
+
+    def answer_to(self, asker: str, purpose: Purpose) -> int:
+        """Return the latest request of a node that this report answers. A node that knows `STOP_PREFIX` lists 0 until its first answer."""
+        other = self.answered.get(asker, 0)
+        return self.answered.get(STOP_PREFIX + asker, other) if purpose is Purpose.STOP else other

@@ -72,7 +72,14 @@ from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files
 from scripts.golden.host.disks import disk_files
-from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files, trial_request_files
+from scripts.golden.host.link_ages import (
+    acceptance_files,
+    link_age_files,
+    restart_files,
+    return_time_files,
+    stop_request_files,
+    trial_request_files,
+)
 from scripts.golden.host.map_settings import map_settings_files
 from scripts.golden.host.namespaces import (
     namespace_device_files,
@@ -173,7 +180,11 @@ def main(arguments: Sequence[str]) -> None:
                 directory,
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
-            create_files(directory, {"return_times-1": return_time_files, "trial_requests-1": trial_request_files})
+            create_files(directory, {"stop_requests-1": stop_request_files})
+            create_files(
+                directory,
+                {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},
+            )
             create_files(directory, {"path_reasons-1": path_reason_files, "audit_faults-1": fault_files})
         case ["usable"] | ["usable", _]:
             create_files(

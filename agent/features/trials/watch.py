@@ -18,6 +18,7 @@ from agent.features.trials.verdict import Assessment, Observation, TrialState, a
 from agent.host.loops import Host
 from agent.host.new_polls import poll_all_nodes
 from agent.responses.trials import TrialRecoveryJson, TrialVerdictJson
+from apply.cells.link_ages import Purpose
 from store.codes.finding import Finding
 from store.codes.finding_json import FindingJson
 from store.document import Document, changed_keys
@@ -85,7 +86,7 @@ class TrialWatch:
         return is_new and assessment.verdict is TrialState.SOAKING
 
     async def _observe(self, *, confirm: bool = False) -> Observation:
-        silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host, for_trial=True) if confirm else ()
+        silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host, purpose=Purpose.TRIAL) if confirm else ()
         await self._view.prepare_diagnosis()
         seen, config = observe(self._problems, self.coverage, self._before), self._view.config
         if config.hold is not None and config.hold.in_conflict:

@@ -1,27 +1,17 @@
-"""Tracking of when this node's links last changed, and the requests for a new poll. `pathmesh san ok-to-stop` needs both.
+"""Tracking of when this node's links last changed, for `pathmesh san ok-to-stop`.
 
-The node that has a path measures its age, so the age does not depend on which agent is asked. A request and its answer travel in
-the health reports: the answer arrives together with the cells of a poll that began after the request.
-
-    a request is    when
-    received        a peer's report has a new number, or this node asks
-    open            a full scan of the disks' users has finished that began after the request was received
-    answered        a health poll is published that began after the request became open
-
-The request of a trial needs only some of the slow readers. An answer also answers all earlier requests of its node, and a peer may
-never see their numbers. A node therefore also reports its latest *full* request, and a scan is full while one of those is unserved.
+The node that has a path measures its age, so the age does not depend on which agent is asked. The same cell carries the requests for a
+new poll and their answers (see `agent.host.health.poll_requests`).
 """
 
-import asyncio
-import secrets
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 
-import structlog
 from msgspec import UNSET
 
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.ports import path_ends
+from agent.host.health.poll_requests import PollRequests
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAge, LinkAges
 from apply.cells.multipath_map import BLOCKED, ListedPath
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -32,8 +22,6 @@ from store.health.detail import Detail
 from store.health.streams import HealthStream
 
 _USABLE_ANA_STATES = frozenset({"none", "optimized", "non-optimized"})
-
-log = structlog.get_logger("host")
 
 
 class _PathList(Detail, frozen=True):
@@ -47,9 +35,7 @@ class LinkAgeTracker:
 
     def __init__(self, max_poll_gap: float) -> None:
         """Create the tracker. If two polls are more than `max_poll_gap` seconds apart, a path may have failed and returned between them."""
-        self.request = 0
-        """The number of this node's latest request for a new poll."""
-        self._full_request = 0
+        self.requests = PollRequests()
         self._max_poll_gap = max_poll_gap
         self._polled_at = -inf
         self._cells: Sequence[Cell] = ()
@@ -59,60 +45,16 @@ class LinkAgeTracker:
         """The links that have had a usable path."""
         self._new_links: set[tuple[str, str]] = set()
         """Those that have not changed since they appeared."""
-        self._requests: Mapping[str, int] = {}
-        self._full_requests: Mapping[str, int] = {}
-        self._open_requests: tuple[Mapping[str, int], int] = ({}, 0)
-        """The open requests of the peers, and that of this node."""
-        self._received = asyncio.Event()
         self._published: tuple[object, Cell] | None = None
         """The last cell, and the inputs that it was built from."""
 
-    def new_request(self, *, for_trial: bool = False) -> int:
-        """Ask all nodes for a new poll, and return the request's number. It starts at random, so that no old answer matches it."""
-        self.request = (self.request or secrets.randbelow(2**48)) + 1
-        if not for_trial:
-            self._full_request = self.request
-        self._received.set()
-        return self.request
-
     def read_requests(self, streams: Mapping[str, HealthStream], names: Iterable[str]) -> bool:
         """Record the requests of these peers, and return whether one of them is new."""
-        before = self._requests
+        has_new = False
         for name in names:
-            entry = streams[name].entries.get(LINK_AGES_CELL) if name in streams else None
-            ages = entry.cell.read(LinkAges) if entry is not None else LinkAges()
-            if not ages.request or ages.request == self._requests.get(name):
-                continue
-            full = ages.request if ages.full_request is UNSET else ages.full_request
-            self._requests = {peer: number for peer, number in self._requests.items() if peer in streams} | {name: ages.request}
-            self._full_requests = {peer: number for peer, number in self._full_requests.items() if peer in streams} | {name: full}
-            self._received.set()
-        return self._requests is not before
-
-    def open_requests(self, own_name: str) -> dict[str, int]:
-        """Return the requests that a poll answers if it begins now."""
-        of_peers, own = self._open_requests
-        return {**of_peers, **({own_name: own} if own else {})}
-
-    async def serve_requests(self, scans: Sequence[Callable[[bool], Awaitable[None]]], poll_now: Callable[[], None]) -> None:
-        """Run the scans of users after each request, until cancelled. If one fails, the request gets no answer.
-
-        The argument of a scan is true if only trials are waiting for it.
-        """
-        served: Mapping[str, int] = {}
-        while True:
-            await self._received.wait()
-            self._received.clear()
-            received = (self._requests, self.request)
-            full_requests = {**self._full_requests, "": self._full_request}
-            for_trial = all(number in (0, served.get(name)) for name, number in full_requests.items())
-            results = await asyncio.gather(*(scan(for_trial) for scan in scans), return_exceptions=True)
-            # Only the type is logged, because a message about storage.cfg may contain a password.
-            if errors := [type(result).__name__ for result in results if result is not None]:
-                log.error("failed to scan the users of disks", why=", ".join(errors))
-            else:
-                self._open_requests, served = received, full_requests
-                poll_now()
+            if name in streams and (entry := streams[name].entries.get(LINK_AGES_CELL)) is not None:
+                has_new |= self.requests.receive(name, entry.cell.read(LinkAges), streams)
+        return has_new
 
     def record_poll(self, cells: Sequence[Cell] | None, now: float) -> None:
         """Record the cells of a poll. None means that the poll could not observe the paths."""
@@ -136,14 +78,14 @@ class LinkAgeTracker:
         self, answered: Mapping[str, int], now: float, wall: float, *, simulated: bool = False, returned: Mapping[str, int] | None = None
     ) -> Cell:
         """Return the cell to publish. Time alone does not change it, so an idle node sends nothing."""
-        inputs = (self._observed_since, self._changed_at, self.request, answered, simulated, returned)
+        inputs = (self._observed_since, self._changed_at, self.requests.last, answered, simulated, returned)
         if self._published is None or self._published[0] != inputs:
             since = self._observed_since
             changed = [LinkAge(*link, now - at, link in self._new_links or UNSET) for link, at in sorted(self._changed_at.items())]
             last_change = max([since or 0.0, *self._changed_at.values()])
             others = 0.0 if since is None else now - since
-            full = UNSET if self._full_request == self.request else self._full_request
-            plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET, full).to_plain()
+            ages = LinkAges(changed, others, answered=answered, last_change=last_change, simulated=simulated, returned=returned or UNSET)
+            plain = self.requests.added_to(ages).to_plain()
             self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
         return self._published[1]
 

@@ -27,6 +27,7 @@ from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
 from apply.cells.apply_outcome import ApplyState, apply_cell
+from apply.cells.link_ages import Purpose
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.path_reasons import PATH_REASONS_CELL
 from apply.health.collect import HealthCollector
@@ -169,10 +170,10 @@ class PollLoop:
         if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):
             self._state.poll.set()
 
-    def request_polls(self, *, for_trial: bool = False) -> int:
+    def request_polls(self, purpose: Purpose = Purpose.FULL) -> int:
         """Ask all nodes, including this one, for a new poll. Return the number with which their reports answer the request."""
         self._state.poll.set()
-        return self.link_ages.new_request(for_trial=for_trial)
+        return self.link_ages.requests.new(purpose)
 
     def report_outcome(self, config: ConfigView) -> None:
         """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""
@@ -256,7 +257,7 @@ class PollLoop:
         corrected_by = self._clock_corrections.reported()  # before `wall`, or peers could take an old time for the corrected one
         started, wall, config = time.perf_counter(), time.time(), self._view.host_config
         await self._baselines.recover()
-        requests = self.link_ages.open_requests(self._state.name)
+        requests = self.link_ages.requests.open(self._state.name)
         if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route or WWID
             self._last_requests = requests
             self.collector.expire_port_facts()

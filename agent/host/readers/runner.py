@@ -26,6 +26,7 @@ from typing import NamedTuple
 import structlog
 
 from agent.base.debounce import Debouncer
+from apply.cells.link_ages import Purpose
 from store.errors import PathmeshError
 
 ANSWER_SECONDS = 7.0
@@ -51,6 +52,8 @@ class Job(NamedTuple):
     """Whether a requested poll, such as that of `ok-to-stop`, needs a reading that begins after the request."""
     for_trials: bool = True
     """Whether that also applies to the poll that confirms the verdict on a trial."""
+    for_stops: bool = True
+    """Whether it applies to the poll that confirms an answer of `ok-to-stop`."""
     on_failure: Callable[[Exception], None] | None = None
     """Publishes an exception or a TimeoutError. Without it, a request waits for the reading, and gets no answer if that fails."""
     after_first_poll: bool = False
@@ -66,6 +69,10 @@ class Job(NamedTuple):
     """The seconds between a change and the reading, if they differ from `CHANGE_DELAY_SECONDS`."""
     busy_interval: Callable[[], float] = lambda: math.inf
     """Returns a shorter interval while the job has something to watch. Call `ReaderRunner.wake` when that begins."""
+
+    def is_needed_for(self, purpose: Purpose) -> bool:
+        """Return whether a requested poll waits for a new reading."""
+        return self.on_request and {Purpose.FULL: True, Purpose.TRIAL: self.for_trials, Purpose.STOP: self.for_stops}[purpose]
 
 
 class ReaderRunner:
@@ -98,9 +105,9 @@ class ReaderRunner:
             if loop.job is job:
                 loop.due.trigger()
 
-    async def refresh(self, seconds: float = ANSWER_SECONDS, *, for_trial: bool = False) -> None:
+    async def refresh(self, seconds: float = ANSWER_SECONDS, *, purpose: Purpose = Purpose.FULL) -> None:
         """Run the jobs that a request needs. When all have ended, raise the first failure that no job has published."""
-        loops = [loop for loop in self._loops if loop.job.on_request and (loop.job.for_trials or not for_trial)]
+        loops = [loop for loop in self._loops if loop.job.is_needed_for(purpose)]
         errors = await asyncio.gather(*(loop.read(seconds, requested=True) for loop in loops))
         for loop, error in zip(loops, errors, strict=True):
             if error is not None and loop.job.on_failure is None:

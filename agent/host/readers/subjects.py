@@ -8,8 +8,11 @@ from typing import cast
 from agent.host.readers.runner import Job
 from agent.host.readers.source import AuditHost, Source
 from apply.cells.audit.facts import Facts, FactsT, Reading, facts_cell
+from apply.cells.audit.iscsid import IscsidFacts
+from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.usable import UsableFacts
+from apply.cells.connections import ConnectionFacts
 from store.errors import PathmeshError
 from store.health.cells import Cell
 
@@ -20,6 +23,8 @@ _JUST_STARTED, _TOO_SLOW = STILL_READING = ("the agent has just started", "readi
 _MAX_ERROR_CHARS = 300
 _USED_BY_TRIALS = (PeerFacts, UsableFacts)
 """The facts that a change of the multipath options can affect, and that the verdict on a trial reads."""
+USED_BY_STOPS = (ConnectionFacts, IscsidFacts, PathFacts, UsableFacts)
+"""The facts that an answer of `ok-to-stop` reads. A test compares them with the cells that it looks up."""
 
 
 class SubjectReader:
@@ -42,6 +47,7 @@ class SubjectReader:
             source.interval,
             on_request=True,
             for_trials=source.facts in _USED_BY_TRIALS,
+            for_stops=source.facts in USED_BY_STOPS,
             on_failure=self._fail,
             after_first_poll=True,
             follows_maps=source.follows_maps,

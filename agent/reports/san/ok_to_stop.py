@@ -33,6 +33,7 @@ from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.connections import ConnectionFacts
+from apply.cells.link_ages import Purpose
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
@@ -65,7 +66,7 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> OkToStopJson:
     await view.matrix.refresh_in_batches()  # the names of LUNs are read from the rows
     body, losses = evaluate(view, await view.prepare_san(), request, None)
     if request.confirm:  # the first evaluation has rejected unknown parts
-        confirmed_by = await poll_all_nodes(node.view, node.host)
+        confirmed_by = await poll_all_nodes(node.view, node.host, purpose=Purpose.STOP)
         body, losses = evaluate(view, await view.prepare_san(), request, confirmed_by)
     return body | {"would_lose": await _losses_json(view, losses)}
 

@@ -27,6 +27,14 @@ def trial_request_files() -> Iterator[tuple[str, bytes]]:
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), LinkAges(request=42, full_request=40).to_plain()))
 
 
+STOP_REQUEST = LinkAges([], request=43, answered={"n2": 7, "stop/n2": 8}, requests=(43, 42, 40))
+
+
+def stop_request_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a node that has asked for `ok-to-stop`, and has answered such a request."""
+    yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), STOP_REQUEST.to_plain()))
+
+
 def restart_files() -> Iterator[tuple[str, bytes]]:
     """Yield the record and the cell that say that a part in maintenance has returned."""
     window, link = Window("controller:CT0", 1_800_000_000), Link("n1", "fc:2100000e1e000101", "fc:524a937000bb0201")

@@ -1,15 +1,13 @@
 """The ages of a node's links: what restarts them, and what leaves the report unchanged."""
 
-import asyncio
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 import pytest
 
 from agent.host.health.link_ages import LinkAgeTracker
-from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
+from apply.cells.link_ages import MAX_CHANGED_LINKS, LinkAges
 from scripts.golden.host.link_ages import AGES
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, content_hash
 
@@ -89,49 +87,6 @@ def test_time_alone_changes_no_report_but_a_request_updates_the_ages() -> None:
 def test_the_released_format_is_readable() -> None:
     cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/links-1/ages.cell").read_bytes(), type=Cell)
     assert cell.read(LinkAges).to_plain() == AGES.to_plain()
-
-
-@pytest.mark.anyio
-async def test_a_request_is_answered_only_after_a_successful_scan_that_began_after_it() -> None:
-    tracker, scans, poll = LinkAgeTracker(40), asyncio.Queue[asyncio.Future[None]](), asyncio.Event()
-
-    async def scan(_: bool) -> None:
-        result = asyncio.Future[None]()
-        scans.put_nowait(result)
-        await result
-
-    async with asyncio.timeout(20), asyncio.TaskGroup() as group:
-        task = group.create_task(tracker.serve_requests([scan], poll.set))
-        tracker.new_request()
-        (await scans.get()).set_exception(OSError())
-        second = tracker.new_request()
-        running = await scans.get()
-        assert tracker.open_requests("n1") == {}
-        tracker.new_request()
-        running.set_result(None)
-        await poll.wait()
-        assert tracker.open_requests("n1") == {"n1": second}
-        task.cancel()
-
-
-@pytest.mark.anyio
-async def test_a_trial_gets_a_short_scan_unless_it_hides_a_full_request() -> None:
-    asker, peer = LinkAgeTracker(40), LinkAgeTracker(40)
-    scans: dict[LinkAgeTracker, asyncio.Queue[bool]] = {asker: asyncio.Queue(), peer: asyncio.Queue()}
-
-    async def is_short(*for_trials: bool) -> set[bool]:
-        for for_trial in for_trials:
-            asker.new_request(for_trial=for_trial)
-        stream: Any = SimpleNamespace(entries={LINK_AGES_CELL: SimpleNamespace(cell=asker.cell({}, 0, 0))})
-        peer.read_requests({"n1": stream}, ["n1"])
-        return {await queue.get() for queue in scans.values()}
-
-    async with asyncio.timeout(10), asyncio.TaskGroup() as group:
-        tasks = [group.create_task(tracker.serve_requests([queue.put], lambda: None)) for tracker, queue in scans.items()]
-        seen = [await is_short(True), await is_short(False), await is_short(True), await is_short(False, True), await is_short(True)]
-        for task in tasks:
-            task.cancel()
-    assert seen == [{True}, {False}, {True}, {False}, {True}]
 
 
 def test_the_golden_request_of_a_trial_is_read() -> None:

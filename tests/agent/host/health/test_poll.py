@@ -520,7 +520,7 @@ async def test_the_check_interval_is_read_on_request_and_when_old(
     assert [await reported(20), await reported(120)] == [20, 20]
     node.loop.request_polls()
     scanned = asyncio.Event()
-    serving = asyncio.create_task(node.loop.link_ages.serve_requests([], scanned.set))
+    serving = asyncio.create_task(node.loop.link_ages.requests.serve([], scanned.set))
     await scanned.wait()
     serving.cancel()
     assert [await reported(None), await reported(120), await reported(40)] == [msgspec.UNSET, 120, 120]

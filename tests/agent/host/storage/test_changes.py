@@ -11,6 +11,7 @@ import pytest
 
 from agent.host.loops import Host
 from agent.host.storage import poll
+from apply.cells.link_ages import Purpose
 from apply.volumes.inventory.reader import Inventory
 from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.host.storage.test_poll import A, Rig
@@ -84,11 +85,11 @@ async def test_a_request_reads_all_devices(rig: Rig) -> None:
 async def test_the_slow_readers_of_a_request_see_no_cached_device(rig: Rig) -> None:
     holders = []
 
-    async def refresh(for_trial: bool) -> None:
+    async def refresh(purpose: Purpose) -> None:
         holders.extend(Inventory(rig.root, rig.loop.users.devices).device("dm-0").holders)
 
     add_silent_holder(rig)
-    await Host._refresh_readers(SimpleNamespace(_storage_loop=rig.loop, _readers=SimpleNamespace(refresh=refresh)), False)
+    await Host._refresh_readers(SimpleNamespace(_storage_loop=rig.loop, _readers=SimpleNamespace(refresh=refresh)), Purpose.FULL)
     assert holders == ["dm-9"]
 
 

@@ -1,0 +1,104 @@
+"""Complete agents in virtual time, on a host whose namespaces are unmounted, detached and lost."""
+
+from pathlib import Path
+
+import pytest
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.host.readers.subjects import USED_BY_STOPS, SubjectReader
+from agent.reports.san import ok_to_stop
+from apply.cells.audit.proxmox import ProxmoxFacts
+from scripts.benchmarks.load.namespaces import write_subsystem
+from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
+from store.codes.maps import DETACHING, NAMESPACE_LOST
+from store.health.cells import AUDIT_FACTS
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+
+pytestmark = pytest.mark.slow
+
+SOURCE = "dev/disk/by-label/books"
+
+
+def mount(root: Path, *nsids: int) -> None:
+    lines = (f"7{nsid} 1 259:{nsid} / /srv/{nsid} rw - ext4 /dev/nvme0n{nsid} rw" for nsid in nsids)
+    (root / "proc/self/mountinfo").write_text("\n".join(lines))
+
+
+@pytest.fixture
+def cluster():
+    with virtual_nodes(1, {"multipath": {"mode": "monitor"}}) as cluster:
+        cluster.nodes[0].luns.write_text("")
+        cluster.root = root = cluster.nodes[0].luns.parent / "multipathd.sock.host"
+        write_subsystem(root, 3)
+        with cluster.running():
+            files = {"run/open-counts": "", "proc/swaps": "", "etc/fstab": f"/{SOURCE} /srv/2 ext4 _netdev"}
+            for name in (*files, SOURCE, "proc/self/ns/pid"):
+                (root / name).parent.mkdir(parents=True, exist_ok=True)
+            for name, text in files.items():
+                (root / name).write_text(text)
+            (root / SOURCE).symlink_to(root / "dev/nvme0n2")
+            mount(root, 1, 2, 3)
+            cluster.wait(25)
+            yield cluster
+
+
+def test_a_quick_detach_is_quiet_and_an_outage_leaves_a_missing_mount(cluster):
+    root, [node] = cluster.root, cluster.nodes
+
+    def codes():
+        return [problem["code"] for problem in node.get("/v1/status")["problems"]]
+
+    mount(root, 1, 2)
+    cluster.wait(1.1)
+    write_subsystem(root, 2)
+    for _ in range(4):
+        cluster.wait(4)
+        assert codes() == []
+
+    write_subsystem(root, 1)
+    mount(root, 1)
+    cluster.wait_for("the namespace is lost", codes)
+    cluster.wait(10)
+    assert len(codes()) == 1 and NAMESPACE_LOST in node.run("status").stdout
+    write_subsystem(root, 2)
+    cluster.wait_for("only the mount is missing", lambda: codes() == [MOUNT_MISSING_AFTER_BOOT])
+    mount(root, 1, 2)
+    cluster.wait(4)
+    assert codes() == []
+
+
+def test_an_unused_subsystem_that_is_being_disconnected_is_no_problem_and_gives_no_yes(cluster):
+    [node] = cluster.nodes
+    node.run("defaults", "set", "learn-window=0")
+    mount(cluster.root)
+    cluster.wait(20)
+    for number in (1, 2, 3):
+        (cluster.root / f"sys/class/nvme-subsystem/nvme-subsys0/nvme{number}").unlink()
+    cluster.wait(15)
+    status = node.get("/v1/status")
+    assert DETACHING in str(status["subsystems"]) and status["problems"] == []
+    assert node.run("san", "ok-to-stop", "10.0.0.10:4420", "--settle", "0", check=False).returncode != 0
+
+
+def test_ok_to_stop_refreshes_exactly_the_facts_that_it_reads(cluster, monkeypatch):
+    refreshed, looked_up = set(), set()
+    read, cell, evaluate = SubjectReader._read_and_publish, ClusterView.cell, ok_to_stop.evaluate
+
+    def record_reading(reader, requested):
+        refreshed.update([reader._name] * requested)
+        return read(reader, requested)
+
+    def record_lookup(view, node, kind, name):
+        looked_up.update([name] * (kind == AUDIT_FACTS))
+        return cell(view, node, kind, name)
+
+    def recording_evaluate(*arguments):
+        with monkeypatch.context() as patch:
+            patch.setattr(ClusterView, "cell", record_lookup)
+            return evaluate(*arguments)
+
+    monkeypatch.setattr(SubjectReader, "_read_and_publish", record_reading)
+    monkeypatch.setattr(ok_to_stop, "evaluate", recording_evaluate)
+    assert cluster.nodes[0].get("/v1/san/ok-to-stop?parts=10.0.0.10:4420&confirm=true")["confirmed"]
+    # The facts of Proxmox VE come from the job that reads storage.cfg.
+    assert refreshed == looked_up - {ProxmoxFacts.SUBJECT} == {facts.SUBJECT for facts in USED_BY_STOPS}
