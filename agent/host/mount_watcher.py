@@ -19,7 +19,7 @@ import structlog
 from agent.base.debounce import Debouncer
 from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from gossip.runner import aligned_delay
 from store.threads import run_in_thread
 

@@ -10,7 +10,7 @@ from agent.host.readers.access import AuditAccess
 from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from store.document import Options
 from store.kv import Records
 

@@ -44,8 +44,8 @@ from apply.options.option import Scope
 from apply.tasks.storage_lock import read_storage_lock
 from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
-from apply.volumes.inventory.unmounts import Unmounts
 from apply.volumes.lvm import Lvm
+from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import HostUsage, with_groups
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT

@@ -20,7 +20,7 @@ from apply.health.maps.inputs import MapUsage
 from apply.host.kernel import disks
 from apply.volumes.inventory.model import BlockDevice, whole_disk
 from apply.volumes.inventory.open_files import OpenFiles, OpenFileScanner
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import HostUsage
 
 

@@ -30,7 +30,7 @@ from apply.host.device_mapper import read_open_counts
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.open_files import OpenFileScanner
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
 from store.errors import UnavailableError
 from store.threads import WorkerThread, run_in_thread

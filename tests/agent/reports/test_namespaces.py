@@ -171,7 +171,7 @@ def test_a_port_is_refused_only_if_its_subsystems_have_all_their_controllers(rea
 
 
 def test_two_removed_namespaces_are_listed_once():
-    with running() as night:
+    with running(storages=True) as night:  # Without a storage, each node would lose only the namespace that its guest uses.
         night.fail("vm-02", "vm-03", seconds=60, vanish=True)
         [problem] = problems(night)
         assert harm(problem) == {102: "no-disk", 103: "no-disk"}

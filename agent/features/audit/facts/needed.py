@@ -36,7 +36,7 @@ from apply.volumes.boot.entries import present_device
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
 from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, decode_origins, updated_origins
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import AUDIT_FACTS

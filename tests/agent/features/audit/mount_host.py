@@ -9,7 +9,7 @@ from agent.features.audit.checks.mounts import CHECKS
 from agent.features.audit.model.check import Examined
 from apply.cells.multipath_map import no_paths
 from apply.host.run_command import HostProgramRunner, ProgramOutput
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from store.codes.maps import NO_PATHS
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.kv import MemoryRecords

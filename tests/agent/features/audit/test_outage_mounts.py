@@ -9,7 +9,7 @@ from apply.cells.audit.mounts import OUTAGE_MARK
 from apply.host.kernel.system import device_mounts
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.boot_mounts import decode_mounts
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from scripts.golden.host import after_boot
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
 from tests.agent.features.audit.layers.nvme_host import NAMESPACE, add_namespace

@@ -17,7 +17,7 @@ from apply.host.kernel.system import MOUNT_TABLE, device_mounts
 from apply.simulated.users import Users
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import Processes
-from apply.volumes.inventory.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts
 from scripts.golden.host.attachments import NAMESPACES
 from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
