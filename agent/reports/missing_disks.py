@@ -8,8 +8,9 @@ from agent.cluster.diagnosis.no_map import Entry, NoMap, explain_no_map
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.ports import path_ends, port_name
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.hosts_without_luns import gaps_without_luns
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns, sightings_on
-from agent.responses.luns import AbsenceJson, NoMapJson
+from agent.responses.luns import AbsenceJson, NoMapJson, PortGapJson
 from agent.responses.status import AffectedLunJson
 from apply.cells.audit.facts import read_facts
 from apply.cells.connections import ConnectionFacts
@@ -48,6 +49,23 @@ def no_map_json(view: ClusterView, luns: UnmappedLuns, wwid: str | None = None) 
     return [
         {"wwid": name, "nodes": names, "causes": list(found.causes), "message": found.why, "hint": found.step}
         for (name, found), names in sorted(nodes.items())
+    ]
+
+
+def port_gaps_json(view: ClusterView) -> list[PortGapJson]:
+    """Return how far the ports get on each node that sees no SAN LUN."""
+    return [
+        {
+            "node": node,
+            "protocol": reach.protocol,
+            "initiator": reach.initiator,
+            "gap": reach.gap,
+            "targets": list(reach.targets),
+            "message": message,
+            "hint": hint,
+        }
+        for node in view.fresh_nodes()
+        for reach, message, hint in gaps_without_luns(view, node)
     ]
 
 

@@ -52,12 +52,28 @@ class AbsenceJson(TypedDict):
     hint: str
 
 
+class PortGapJson(TypedDict):
+    """How far an initiator gets on a node that sees no SAN LUN. `gap` is the first stage that it lacks: link, target, login or lun.
+
+    `protocol` is fc, iscsi or nvme. With ip, `initiator` is a network interface.
+    """
+
+    node: str
+    protocol: str
+    initiator: str
+    gap: str
+    targets: list[str]
+    message: str
+    hint: str
+
+
 @final
 class ScanJson(TypedDict):
     """The LUNs that are visible but not configured. `no_map` covers all LUNs with several paths, even if they are blacklisted."""
 
     luns: list[VisibleLunJson]
     no_map: NotRequired[list[NoMapJson]]
+    without_luns: NotRequired[list[PortGapJson]]
 
 
 class ConfirmedDiskJson(RecordedJson):

@@ -51,6 +51,33 @@ class ReachedPort(Detail, frozen=True, omit_defaults=True):
     """The shortest `ctrl_loss_tmo` of the port's NVMe controllers, or `UNLIMITED`. Older versions do not report it."""
 
 
+class Protocol(StrEnum):
+    """The protocol of an initiator. `IP` stands for a network interface, which can serve iSCSI and NVMe."""
+
+    FC = "fc"
+    ISCSI = "iscsi"
+    NVME = "nvme"
+    IP = "ip"
+
+
+class Stage(StrEnum):
+    """The stages on the way from a port to a disk, in their order."""
+
+    LINK = "link"
+    TARGET = "target"
+    LOGIN = "login"
+    LUN = "lun"
+
+
+class Reach(Detail, frozen=True):
+    """The first `Stage` that an initiator does not reach, and the targets with which it stops there."""
+
+    protocol: str = ""
+    initiator: str = ""
+    gap: str = ""
+    targets: Sequence[str] = ()
+
+
 class ConnectionFacts(Facts, frozen=True):
     """The array ports that a node reaches, and the names by which arrays know the node."""
 
@@ -64,3 +91,5 @@ class ConnectionFacts(Facts, frozen=True):
     host_nqns: Sequence[str] = ()
     host_nqns_by_subsystem: Mapping[str, Sequence[str]] | UnsetType = UNSET
     """The host NQNs by lower-case subsystem, if the node uses several."""
+    reach: Sequence[Reach] | UnsetType = UNSET
+    """The Fibre Channel ports, sessions and controllers, if the node sees no SAN LUN. Older versions do not report them."""

@@ -12,7 +12,7 @@ from itertools import takewhile
 from operator import eq
 
 from apply.options.wwid import check_wwid, parse_wwid
-from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, strip_decoration
+from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, resembles_wwid, strip_decoration
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.limits import limit
@@ -125,14 +125,20 @@ class LunNames:
             return parsed.wwids[0]
         return self._by_notation(text, (text,)) or (text if parsed.error or not parsed.wwids else parsed.wwids[0])
 
-    def not_found_error(self, text: str) -> UsageError:
-        """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion."""
+    def not_found_error(self, text: str, *, may_be_new: bool = False) -> UsageError:
+        """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion.
+
+        With `may_be_new`, a WWID also gets the advice to scan for it. WWIDs of one array are similar, so a suggestion is not enough.
+        """
         if (wwid := self.find(text)) is not None and wwid not in self._stored:
             hint = f"Run `pathmesh lun scan` to list the nodes that see the LUN. {self.unconfigured_hint(wwid)}"
             return UsageError(f"LUN {wwid} is visible, but it is not configured and no node has a map for it", code="not-found", hint=hint)
         if not strip_decoration(text):
             return UsageError("the LUN name is empty", code="not-found", hint="Run `pathmesh lun ls` to list the LUNs")
-        return UsageError(f"LUN {text[:140]} is not configured and is not visible on any node", code="not-found", hint=self.hint(text))
+        hint = self.hint(text)
+        if may_be_new and resembles_wwid(text):
+            hint += f"{'' if hint.endswith('?') else '.'} If the array has just presented the LUN, run `pathmesh lun rescan`"
+        return UsageError(f"LUN {text[:140]} is not configured and is not visible on any node", code="not-found", hint=hint)
 
     def unconfigured_hint(self, wwid: str) -> str:
         """Return the next step for a LUN that is visible, but not configured."""

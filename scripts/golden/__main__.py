@@ -35,7 +35,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `alerts`: the record of the last alert.
 - `incidents`: the archive of incidents.
 - `health`: the stored health of another node, with plain and with grouped maps.
-- `direct`: the cell that lists the disks that a node uses without a map.
+- `direct`: the cell that lists the disks that a node uses without a map, and that of the ports of a node without LUNs.
 - `links`: the cells with the ages of a node's links and the reasons of its down paths, and the acceptance of a single point of failure.
 - `ports`: the cell and the record of a node's ports, the value of a port's labels, and the audit's facts of boots, mounts, paths and names.
 - `namespaces`: the records of the NVMe namespaces that a node expects and of their devices, and the cells with their users and timeouts.
@@ -90,6 +90,7 @@ from scripts.golden.host.namespaces import (
 )
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.path_reasons import path_reason_files
+from scripts.golden.host.port_reach import port_reach_files
 from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
@@ -192,6 +193,7 @@ def main(arguments: Sequence[str]) -> None:
             )
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files, "access_states-1": access_state_files})
+            create_files(directory, {"port_reach-1": port_reach_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
             create_files(

@@ -26,8 +26,8 @@ from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
-from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, unmapped_luns, with_disk_of_paths
 from agent.reports.nvme import subsystem_json
+from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, port_gaps_json, unmapped_luns, with_disk_of_paths
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
 from agent.responses.luns import (
@@ -120,6 +120,8 @@ async def get_scan(node: Node, _: Request) -> JsonResponse[ScanJson]:
     scan: ScanJson = {"luns": [luns[wwid] for wwid in sorted(luns)]}
     if no_map := no_map_json(node.view, unmapped_luns(node.view)):
         scan["no_map"] = no_map
+    if gaps := port_gaps_json(node.view):
+        scan["without_luns"] = gaps
     return json_response(scan)
 
 
@@ -152,7 +154,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
             raise UsageError(message, code="not-found", hint="Run `pathmesh lun scan` for the reason and the next step")
         row = Row(MULTIPATH_MAP, wwid, RollUp.UNUSED, {})
     if row is None:
-        raise lun_names(view).not_found_error(request.path_params["wwid"])
+        raise lun_names(view).not_found_error(request.path_params["wwid"], may_be_new=True)
     own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()

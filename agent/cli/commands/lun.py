@@ -13,7 +13,7 @@ from agent.cli.errors import ApiError
 from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.lun import show_lun
-from agent.cli.screens.missing_disks import no_map_lines
+from agent.cli.screens.missing_disks import no_map_lines, port_gap_lines
 from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
@@ -354,6 +354,7 @@ def scan(console: Console) -> None:
     A LUN is marked `retired` if a scan has found it again after `pathmesh lun retire`.
 
     For each LUN with several paths and no map, the reason and the next step follow. That includes blacklisted LUNs.
+    For a node that sees no SAN LUN, the output says how far each port gets: link, target, login or LUN.
     """
     body: ScanJson = console.get(f"{LUNS_ROUTE}/scan")
     if console.output == "json":
@@ -375,9 +376,12 @@ def scan(console: Console) -> None:
         )
     no_map = [entry for entry in body.get("no_map", ()) if entry["causes"] != ["retired"]]
     empty = "multipathd lists no LUN that is not configured" if no_map else "all visible LUNs are already configured"
+    gaps = body.get("without_luns", [])
+    if gaps and not no_map:
+        empty = "no node sees a LUN that is not configured"
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty=empty)
     if console.output != "tsv":
-        console.lines(no_map_lines(console, no_map, with_wwids=True))
+        console.lines([*no_map_lines(console, no_map, with_wwids=True), *port_gap_lines(console, gaps)])
     if console.output != "tsv" and any(entry.get("retired") for entry in body["luns"]):
         console.info("A retired LUN is back. Run `pathmesh lun retire WWID` again, and follow its advice on unmapping.")
 

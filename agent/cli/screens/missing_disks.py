@@ -9,7 +9,7 @@ from agent.cli.terminal.output import printable_line
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
-    from agent.responses.luns import AbsenceJson, NoMapJson
+    from agent.responses.luns import AbsenceJson, NoMapJson, PortGapJson
 
 _MAX_LISTED = 4
 
@@ -33,6 +33,11 @@ def absence_lines(console: Console, entries: "Sequence[AbsenceJson]", *, with_ww
         subject = f"{abbreviate_list(entry['wwids'], _MAX_LISTED)} on " if with_wwids else ""
         lines += _explanation(subject + entry["node"], entry["message"], entry["hint"])
     return _section(console, "NOT VISIBLE", lines)
+
+
+def port_gap_lines(console: Console, gaps: "Sequence[PortGapJson]") -> list[str]:
+    """Return a section with the ports of the nodes that see no SAN LUN."""
+    return _section(console, "NO SAN LUN", [line for gap in gaps for line in _explanation(gap["node"], gap["message"], gap["hint"])])
 
 
 def _explanation(subject: str, message: str, hint: str) -> Iterator[str]:

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 
+from agent.cluster.view.queries.hosts_without_luns import gaps_without_luns
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
 from agent.features.audit.checks.core.objects import ATTACHMENTS, HOSTS, attached_luns
 from agent.features.audit.checks.examined import examined_luns
-from agent.features.audit.model.check import Check, Examined, Result, Warn
+from agent.features.audit.model.check import Check, Examined, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Effect, Severity
@@ -29,6 +30,8 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
             if not is_initramfs_warning(evidence, node, problem.code):
                 yield warning._replace(node=node, failover=failover, reboot=reboot)
     for node in evidence.nodes:
+        for gap in gaps_without_luns(evidence.cells, node, has_agent=evidence.config is not None):
+            yield Note(node, f"no SAN LUN: {gap.message}. {gap.hint}")
         yield Examined(node, 1)
 
 

@@ -24,6 +24,7 @@ from agent.features.audit.report.local_problems import add_local_problems, expla
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.access import AuditAccess
+from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
@@ -76,7 +77,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     polled = await _with_users(await collector.poll(), access)
     direct = await _scan_direct_disks(access, collector)
     host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
-    subjects = subject_readers(SOURCES, host, lambda: None)
+    subjects = subject_readers((*SOURCES, CONNECTIONS), host, lambda: None)
     readers = ReaderRunner([subject.job for subject in subjects])
     _, reasons = await gather(readers.refresh(READ_TIMEOUT_SECONDS), read_reasons(host, polled))
 
