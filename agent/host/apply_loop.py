@@ -82,14 +82,16 @@ class ApplyLoop:
         find_multipaths: Callable[[str], FindMultipaths] = lambda _: FindMultipaths(),
         retirements: Callable[[ConfigView], Awaitable[Collection[Task]]] | None = None,
         report_outcome: Callable[[ConfigView], None],
+        on_host_changed: Callable[[], None] = lambda: None,
     ) -> None:
         """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
 
         `host_files()` reads the multipath configuration files that Pathmesh does not manage. `find_multipaths(overrides)` returns
         this host's choice for that keyword. Both are called in a worker thread. `retirements(config)` returns the unfinished
-        tasks that remove LUNs from this host.
+        tasks that remove LUNs from this host. `on_host_changed()` is called before an outcome that has changed the host is published.
         """
         self._report_outcome = report_outcome
+        self._on_host_changed = on_host_changed
         self._state = state
         self._reconciler = reconciler
         self._records = records
@@ -301,6 +303,8 @@ class ApplyLoop:
         """
         before = self._state.outcome
         self._state.outcome = outcome
+        if outcome.changed:
+            self._on_host_changed()
         if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
             log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])
         for note in outcome.notes:

@@ -253,6 +253,7 @@ class Host:
             find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
             retirements=self.tasks.open_retirements,
             report_outcome=self._poll_loop.report_outcome,
+            on_host_changed=self._read_again_after_apply,
         )
 
     def _reader_jobs(self) -> list[Job]:
@@ -269,6 +270,12 @@ class Host:
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()
         self._readers.on_mounts_changed()
+
+    def _read_again_after_apply(self) -> None:
+        for subject in self._subjects:
+            if subject.follows_apply:
+                subject.on_applied()
+                self._readers.wake(subject.job)
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information and the reasons of down paths."""

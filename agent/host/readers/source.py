@@ -76,5 +76,7 @@ class Source(NamedTuple):
     """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
     follows_mounts: bool = False
     """Whether to read again soon after a block device was mounted or unmounted (see `agent.host.mount_watcher`)."""
+    follows_apply: bool = False
+    """Whether the facts are out of date after an apply has changed the host, until they have been read again."""
     former: Callable[[Reader], Facts] | None = None
     """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""

@@ -20,6 +20,8 @@ PAUSE_FACTOR = 20
 RETRY_SECONDS = 30.0
 _JUST_STARTED, _TOO_SLOW = STILL_READING = ("the agent has just started", "reading the facts takes too long")
 """The errors that end when the reading in progress does. Peers recognize them, so they are part of the wire format."""
+REREADING = "the node is reading its settings again after a change"
+"""The error between an apply and the next reading. It is part of the wire format too."""
 _MAX_ERROR_CHARS = 300
 _USED_BY_TRIALS = (PeerFacts, UsableFacts)
 """The facts that a change of the multipath options can affect, and that the verdict on a trial reads."""
@@ -36,6 +38,8 @@ class SubjectReader:
         self._on_change = on_change
         self._lock = asyncio.Lock()
         self._serves_request = False
+        self.follows_apply = source.follows_apply
+        self._applies = 0
         self._reading: Reading[Facts] = Reading(None, _JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
         self._former = source.former
@@ -63,6 +67,12 @@ class SubjectReader:
             facts, error = self._reading
             return await self._read_and_publish(fresh) if must_read or facts is None or error else facts
 
+    def on_applied(self) -> None:
+        """Report that an apply has outdated the facts. The caller schedules the job."""
+        self._applies += 1
+        if not self._reading.error:
+            self._publish(Reading(self._reading.facts, REREADING))
+
     async def _read(self, requested: bool) -> None:
         async with self._lock:
             self._serves_request = requested
@@ -72,12 +82,13 @@ class SubjectReader:
                 self._serves_request = False
 
     async def _read_and_publish(self, requested: bool) -> Facts:
+        applies = self._applies
         try:
             facts = await self._reader.read(requested)
         except Exception as error:
             self._fail(error)  # before the lock is released, so that no other reader takes the last facts for current
             raise
-        self._publish(Reading(facts))
+        self._publish(Reading(facts, "" if applies == self._applies else REREADING))
         return facts
 
     def _fail(self, error: Exception) -> None:

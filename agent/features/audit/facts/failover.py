@@ -98,4 +98,4 @@ def _unmapped(sysfs: Path, daemon: DaemonSnapshot | None) -> Iterator[str]:
     return (sanitize(wwid) for wwid, count in Counter(wwids.values()).items() if count > 1 and wwid not in mapped)
 
 
-SOURCES: tuple[Source, ...] = (Source(FailoverFacts, FailoverReader),)
+SOURCES: tuple[Source, ...] = (Source(FailoverFacts, FailoverReader, follows_apply=True),)

@@ -67,4 +67,4 @@ def _ignores_alua(mpath: Map, configured: Mapping[str, str]) -> bool:
     return is_constant and "alua" in mpath.hwhandler.split()
 
 
-SOURCES: tuple[Source, ...] = (Source(PeerFacts, PeerReader),)
+SOURCES: tuple[Source, ...] = (Source(PeerFacts, PeerReader, follows_apply=True),)

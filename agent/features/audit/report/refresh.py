@@ -5,7 +5,7 @@ from typing import NamedTuple
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.loops import Host
 from agent.host.new_polls import CONFIRM_SECONDS, answers_to, wait_until
-from agent.host.readers.subjects import STILL_READING
+from agent.host.readers.subjects import REREADING, STILL_READING
 from store.health.cells import AUDIT_FACTS
 
 
@@ -35,4 +35,5 @@ async def await_facts(view: ClusterView, host: Host, request: int, including: st
 def _is_reading(view: ClusterView, node: str) -> bool:
     if not view.entries(node):  # its first poll has not ended
         return True
-    return any(cell.state != "healthy" and cell.detail.get("error") in STILL_READING for cell in view.cells_of(node, AUDIT_FACTS).values())
+    errors = (cell.detail.get("error") for cell in view.cells_of(node, AUDIT_FACTS).values() if cell.state != "healthy")
+    return any(error in (*STILL_READING, REREADING) for error in errors)

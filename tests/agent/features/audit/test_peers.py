@@ -11,6 +11,9 @@ from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.peers.table import CHECKS
 from agent.features.audit.facts.peers import peer_facts
 from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
+from agent.host.readers.subjects import REREADING
+from apply.cells.apply_outcome import BEHIND_SECONDS, ApplyOutcome, ApplyState, apply_cell
+from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.audit.peers import MapSettings, PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
@@ -20,7 +23,8 @@ from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup
 from apply.syntax.reader import read_conf
 from scripts.golden.host.map_settings import MAP_SETTINGS
 from scripts.golden.host.proxmox import MEMBERS
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from tests.agent.cluster.problems.site import running_site
 from tests.agent.features.audit.evidence import evidence_of
 
 A, B, C = (f"3600c0ff0003a1111222233330{number}000000" for number in (1, 2, 3))
@@ -95,6 +99,45 @@ def test_disabled_queueing_differs_unless_the_retries_may_have_run_out(retries, 
     conf = f"overrides {{\n no_path_retry {retries}\n}}\n"
     off = settings(conf, queueing="off", path_groups=(PathGroup(paths=(DaemonPath(dm_st=path),)),))
     assert results(n1=[SOUND, off], n2=[SOUND, settings(conf)]) == ({("map-settings-differ", "n1")} if warns else set())
+
+
+@pytest.mark.parametrize(
+    ("state", "seconds", "error", "is_compared"),
+    [
+        (ApplyState.PENDING, 1, "", False),
+        (ApplyState.IN_SYNC, 1, REREADING, False),
+        (ApplyState.PENDING, BEHIND_SECONDS, "", True),
+        (ApplyState.FAILED, 1, "", True),
+        (ApplyState.IN_SYNC, 1, "multipathd is busy", True),
+    ],
+)
+def test_a_node_is_left_out_only_while_it_applies_or_reads_again(state, seconds, error, is_compared):
+    other = settings("overrides {\n no_path_retry 18\n}\n")
+    changing = [SOUND, facts_cell(PeerFacts.SUBJECT, other, error), apply_cell(ApplyOutcome(state, "new", since=1.0), 1.0 + seconds)]
+    nodes = {"n1": [SOUND, settings()], "n2": [SOUND, settings()], "n3": changing, "n4": [SOUND, other], "n5": [SOUND, settings()]}
+    assert {node for _, node in results(**nodes)} == ({"n3", "n4"} if is_compared else {"n4"})
+    assert (("map-settings-differ", "n3") in results(NotChecked, **nodes)) == (not is_compared and not error)
+
+
+@pytest.mark.slow
+def test_the_audit_does_not_warn_after_a_change_that_all_nodes_apply():
+    with running_site() as site:
+        site.audit_warnings("--refresh")
+        site.cluster.stop("n2", "agent")  # its timers now differ from those of the others
+        site.cluster.start("n2", "agent")
+        site.cluster.wait(20)
+        site.cluster.run("lun", "set", "vm-01", "no-path-retry=24")
+        statuses = []
+        for _ in range(12):
+            site.cluster.wait(0.5)
+            statuses += [
+                item["status"] for item in site.cluster.get("/v1/audit?refresh=false")["checks"] if item["code"] == "map-settings-differ"
+            ]
+        assert set(statuses) == {"not-checked", "passed"} and statuses[-1] == "passed"
+        facts = [
+            read_facts(site.cluster._nodes["n1"].view.cell(node, AUDIT_FACTS, "peers"), PeerFacts).facts for node in ("n1", "n2", "n3")
+        ]
+        assert all("24" in {entry.values["no_path_retry"] for entry in own.settings} for own in facts)
 
 
 def test_without_a_majority_both_nodes_are_named():

@@ -7,7 +7,7 @@ import pytest
 
 from agent.host.readers.runner import ReaderRunner
 from agent.host.readers.source import AuditHost, Source
-from agent.host.readers.subjects import STILL_READING, SubjectReader, subject_readers
+from agent.host.readers.subjects import REREADING, STILL_READING, SubjectReader, subject_readers
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
@@ -33,6 +33,20 @@ async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_ha
     assert sent == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
     answers.put_nowait(FILE_FACTS)
     await eventually("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
+
+
+async def test_a_reading_that_began_before_an_apply_stays_out_of_date(eventually):
+    answers, calls = asyncio.Queue(), []
+    subject = subject_of(lambda requested: calls.append(requested) or answers.get())
+    reading = asyncio.create_task(subject.job.read(False))
+    await eventually("the reading has begun", lambda: calls)
+    subject.on_applied()
+    for _ in range(2):
+        answers.put_nowait(FILE_FACTS)
+    await reading
+    assert read_facts(subject.cell, FileFacts) == (FILE_FACTS, REREADING)
+    await subject.job.read(False)
+    assert read_facts(subject.cell, FileFacts) == (FILE_FACTS, "")
 
 
 async def test_older_agents_get_the_same_reading_under_their_subject():

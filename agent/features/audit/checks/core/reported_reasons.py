@@ -2,7 +2,7 @@
 
 from agent.features.audit.facts import hidden_groups, mounts, names, needed, usable
 from agent.features.audit.model import steps
-from agent.host.readers.subjects import STILL_READING
+from agent.host.readers.subjects import REREADING, STILL_READING
 from apply.cells.audit import facts
 from apply.cells.audit.mounts import OMITS_EXCLUSIVE, STARTING
 from apply.volumes.usable import failing_io, file_systems
@@ -16,6 +16,7 @@ _STEPS = {
     facts.TOO_LARGE: steps.REMOVE_UNNEEDED,
     _JUST_STARTED: steps.WAIT,
     _TOO_SLOW: "Check whether a dead LUN or mount blocks programs on that node, and repeat the audit",
+    REREADING: steps.WAIT,
     STARTING: steps.WAIT,
     OMITS_EXCLUSIVE: "Check that no other node mounts the file systems of this node",
     needed.IN_PROGRESS: steps.WAIT,

@@ -9,8 +9,11 @@ from agent.features.audit.checks.peers.compare import count_examined, has_map, o
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
+from agent.host.readers.subjects import REREADING
+from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState
 from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.cells.node_maps import NodeMaps
+from store.health.cells import MULTIPATH_APPLY
 
 _NOT_SET = "not set"
 _RESTORE_QUEUEING = "Unless you are removing a LUN from the node, run `multipathd restorequeueing maps`"
@@ -31,6 +34,11 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
     facts, mapped = evidence.facts(PeerFacts), values_by_node(evidence, has_map)
     columns = {}
     for node, own in facts.items():
+        if evidence.reading(node, PeerFacts).error == REREADING:  # `Check.needs` reports it
+            continue
+        if _is_applying(evidence, node):
+            yield NotChecked(node, "the node is applying a change", settle=steps.WAIT)
+            continue
         positions = settings_positions(own, evidence.cells.maps(node))
         columns[node] = {wwid: positions[wwid] for wwid in mapped[node]}
         if unread := [wwid for wwid, position in columns[node].items() if position is None]:
@@ -44,6 +52,12 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
         for node in entries:
             compared[node].update(luns)
     yield from count_examined(evidence, compared)
+
+
+def _is_applying(evidence: AuditEvidence, node: str) -> bool:
+    """Return whether an apply is under way. A node whose apply has failed, or is overdue, keeps settings that really differ."""
+    cell = evidence.cells.cell(node, MULTIPATH_APPLY, APPLY_ID)
+    return cell is not None and not cell.reasons and cell.read(ApplyDetail).state == ApplyState.PENDING
 
 
 def _comparable(entries: Mapping[str, MapSettings]) -> dict[str, dict[str, str]]:
