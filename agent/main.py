@@ -49,6 +49,7 @@ from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
 from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.repairs.reader import READ_SECONDS, RepairReader
+from agent.features.audit.report.double_mounts import DoubleMounts
 from agent.features.audit.report.status_problems import AuditProblems, san_problems
 from agent.features.incidents.archive import Archive
 from agent.features.incidents.recorder import IncidentRecorder
@@ -351,7 +352,7 @@ class _NodeBuilder:
 
 def problem_sources() -> list[ProblemSource]:
     """Return the features' sources of problems for one agent. Every interface shows what they find."""
-    return [AuditProblems(), san_problems, task_problems, ReturnedLuns()]
+    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns()]
 
 
 def _build_engine(settings: Settings, state: OpenedState, writing_checkpoint: Callable[[], bool]) -> tuple[Engine, Recording]:

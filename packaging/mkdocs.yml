@@ -67,6 +67,7 @@ nav:
       - troubleshooting/README.md
       - troubleshooting/paths-down.md
       - troubleshooting/lun-missing.md
+      - troubleshooting/mounted-twice.md
       - troubleshooting/change-not-applied.md
       - troubleshooting/node-offline.md
       - troubleshooting/disaster-recovery.md

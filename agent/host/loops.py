@@ -190,6 +190,7 @@ class Host:
             san_entries=lambda: view.config.san,
             retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
             unmounts=self._mounts.unmounts,
+            fresh_nodes=view.fresh_nodes,
         )
 
     def _create_poll_loop(
@@ -336,6 +337,9 @@ class Host:
         self.tasks.on_change(change)
         if self._state.name in change.health:
             self._follow_own_disks()
+        for subject in self._subjects if change.health or change.freshness else ():
+            if subject.is_due():
+                self._readers.wake(subject.job)
         if change.keys or change.settled:
             self.portals.on_change(change)
             self._wake_for_edit(change)

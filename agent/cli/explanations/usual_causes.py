@@ -37,6 +37,8 @@ USUAL_CAUSES: Mapping[str, str] = {
     "wrong-disk": "The LUN was unmapped while the host still had its devices, and the array gave its number to another disk.",
     "path-reassigned": "The array gave the LUN's number to another disk, on one port or on all of them.",
     "lun-shrunk": "The LUN was resized on the array, or was recreated with the same WWID and a smaller size.",
+    "mounted-twice": "A volume was detached by force or a failover did not fence the old node, fstab was copied, or an admin mounted it.",
+    "mounted-beside-writer": "A backup or an admin has mounted the original in place of a snapshot, or a writer has become read-only.",
     "product-differs": "The array changed the LUN's product name, for example after a move, and some paths still have the old name cached.",
     "path-sizes-differ": "Only some paths were rescanned after a resize. A rescan of a failed path succeeds without updating its size.",
     "map-not-resized": "The paths were rescanned after a resize on the array. By default, multipathd does not resize maps automatically.",

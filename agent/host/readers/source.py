@@ -1,5 +1,6 @@
 """The shape of a source of the audit's facts. The agent and `pathmesh audit --local` use the same sources."""
 
+import math
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
@@ -46,6 +47,8 @@ class AuditHost(NamedTuple):
     """Returns the configuration's entries about the SAN, which include the acceptances."""
     retired: Callable[[], Collection[str]] = tuple
     """Returns the WWIDs of the LUNs that were retired on this host, or are being retired."""
+    fresh_nodes: Callable[[], Collection[str]] = tuple
+    """Returns the nodes whose reports are current."""
     facts_of: OtherFacts | None = None
     """Set by `subject_readers`."""
     unmounts: Unmounts | None = None
@@ -78,5 +81,9 @@ class Source(NamedTuple):
     """Whether to read again soon after a block device was mounted or unmounted (see `agent.host.mount_watcher`)."""
     follows_apply: bool = False
     """Whether the facts are out of date after an apply has changed the host, until they have been read again."""
+    is_due: Callable[[Reader], bool] = lambda _: False
+    """Returns whether the nodes' reports call for a reading. It is called after every new report, so it must be cheap."""
+    busy_interval: Callable[[Reader], float] = lambda _: math.inf
+    """Returns a shorter interval while the reader has something to watch."""
     former: Callable[[Reader], Facts] | None = None
     """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import cast
 
 from agent.host.readers.runner import Job
@@ -39,6 +40,7 @@ class SubjectReader:
         self._lock = asyncio.Lock()
         self._serves_request = False
         self.follows_apply = source.follows_apply
+        self.is_due = partial(source.is_due, self._reader)
         self._applies = 0
         self._reading: Reading[Facts] = Reading(None, _JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
@@ -58,6 +60,7 @@ class SubjectReader:
             follows_mounts=source.follows_mounts,
             retry_seconds=RETRY_SECONDS,
             pause_factor=PAUSE_FACTOR,
+            busy_interval=partial(source.busy_interval, self._reader),
         )
 
     async def facts(self, *, fresh: bool) -> Facts:

@@ -217,13 +217,26 @@ class Inventory:
         sources = {}
         for mount in self._mounts:
             if mount.source.startswith("/dev/"):
-                # The source's name is outdated after a rename, but Btrfs has no device's number.
-                link = self.root / "sys/dev/block" / mount.number
-                sources[mount.where] = link.resolve().name if link.exists() else kernel_name(mount.source, self.root)
+                sources[mount.where] = self.source_of(mount)
         for device in self.mapper_devices() if self._pools else ():
             if self.pool(device):
                 sources |= dict.fromkeys(self.mount_points(device), device.kernel)
         return sources
+
+    def source_of(self, mount: Mount) -> str:
+        """Return the kernel name of a mount's block device, or an empty string."""
+        # The source's name is outdated after a rename, but Btrfs has no device's number.
+        link = self.root / "sys/dev/block" / mount.number
+        return link.resolve().name if link.exists() else kernel_name(mount.source, self.root)
+
+    def mount_instance(self, kernel: str, kind: str) -> int | None:
+        """Return a number that changes when a device is mounted again: the inode of its file system's entry in sysfs, if it has one."""
+        directory = self.root / "sys/fs" / ("ext4" if kind.startswith("ext") else kind)
+        entry = next(directory.glob(f"*/devices/{kernel}"), None) if kind == "btrfs" else directory / kernel
+        try:
+            return entry.lstat().st_ino if entry is not None else None
+        except OSError:
+            return None
 
     @property
     def mounted(self) -> frozenset[str]:

@@ -6,8 +6,10 @@ from agent.cluster.view.queries.hosts_without_luns import gaps_without_luns
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
 from agent.features.audit.checks.core.objects import ATTACHMENTS, HOSTS, attached_luns
 from agent.features.audit.checks.examined import examined_luns
-from agent.features.audit.model.check import Check, Examined, Note, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.current_mounts import CurrentMountFacts
+from apply.cells.audit.mounts import OMITS_EXCLUSIVE
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject
@@ -32,7 +34,19 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
     for node in evidence.nodes:
         for gap in gaps_without_luns(evidence.cells, node, has_agent=evidence.config is not None):
             yield Note(node, f"no SAN LUN: {gap.message}. {gap.hint}")
+        yield from _uncompared_mounts(evidence, node)
         yield Examined(node, 1)
+
+
+def _uncompared_mounts(evidence: AuditEvidence, node: str) -> Iterator[NotChecked]:
+    """Yield the reason why the status may miss a file system that this node and another one have mounted."""
+    facts, error = evidence.reading(node, CurrentMountFacts)
+    if facts is None or len(evidence.cells.node_names()) < 2:
+        return
+    if error:
+        yield NotChecked(node, error)
+    elif facts.omitted:
+        yield NotChecked(node, OMITS_EXCLUSIVE)
 
 
 def problem_effects(code: Code) -> tuple[Effect, Effect]:

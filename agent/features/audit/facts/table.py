@@ -3,6 +3,7 @@
 from agent.features.audit.facts import (
     boot,
     boot_disks,
+    current_mounts,
     failover,
     files,
     hidden_groups,
@@ -24,6 +25,7 @@ SOURCES: tuple[Source, ...] = (
     *names.SOURCES,
     *boot.SOURCES,
     *mounts.SOURCES,
+    *current_mounts.SOURCES,
     *hidden_groups.SOURCES,
     *needed.SOURCES,
     *boot_disks.SOURCES,

@@ -23,7 +23,7 @@ from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 from store.shell import shell_command
 
-_ONLY_HERE = "An entry is wrong if a cluster manager or another node mounts this file system. Then accept this warning. Otherwise"
+_ONLY_HERE = "An entry is wrong if this file system moves between nodes, as under a cluster manager. Then accept this warning. Otherwise"
 _ADD_SWAP = "If the host needs it, add it to /etc/fstab without `noauto`, and unmask its unit"
 _MOVE_SWAP = (
     "Move it to a local disk. If a service enables it after the login, or the host can do without it, accept this warning. "

@@ -21,10 +21,13 @@ from agent.features.audit.model.check import Check
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.responses.audit import AuditReportJson, AuditWarningJson
 from agent.responses.problems import ListedProblemJson
+from apply.cells.audit.layers import Kind
+from store.codes.audit.boot import LAYER_NOT_PERSISTENT
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Source, Subject
 from store.codes.maps import ANA_INACCESSIBLE, NO_OPTIMIZED, PATH_USED_DIRECTLY, PRODUCT_DIFFERS, SINGLE_FAILURE_DOMAIN
+from store.codes.mounts import MOUNT_CODES
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.shell import shell_command
 
@@ -66,6 +69,12 @@ class ProblemLinks:
         if check.in_status:
             return self._with_source(check, set(_sources(item))) if item.warning.broken else []
         return [problem for problem in self._with_finding(check.code, item) if problem.code == check.code]
+
+    def double_mounts_of(self, check: Check, item: FoldedWarning) -> list[Problem]:
+        """Return the problems that overrule a warning about a mount's entry. Adding the entry or accepting its lack would both be wrong."""
+        if check.code != LAYER_NOT_PERSISTENT or item.warning.key.partition(" ")[0] != Kind.MOUNT:
+            return []
+        return [problem for code in MOUNT_CODES.entries for problem in self._with_finding(code, item)]
 
     def warnings_of(self, problem_id: str) -> list[tuple[Check, FoldedWarning]]:
         """Return the warnings that repeat a problem."""
@@ -122,6 +131,8 @@ def add_problems(report: AuditReportJson, links: ProblemLinks, problem_json: Cal
         check = outcome.check
         for item, warning in zip(outcome.warnings, warnings[check.code], strict=True):
             problems = links.problems_of(check, item)
+            if overruling := links.double_mounts_of(check, item):
+                warning["cure"], warning["accept_command"] = f"First end the double mount of problem {overruling[0].id}", ""
             if not problems:
                 continue
             warning["accept_command"] = _accept_command(check, item, problems)

@@ -1,0 +1,208 @@
+"""The volumes that a host has mounted now, and a double mount in a cluster. Time is virtual."""
+
+import json
+from pathlib import Path
+from unittest.mock import patch
+
+import msgspec
+import pytest
+
+from agent.features.audit.facts.current_mounts import decode_mounts
+from agent.features.audit.facts.exclusive_mounts import current_mounts
+from agent.features.audit.facts.table import SOURCES
+from apply.cells.audit.current_mounts import CurrentMountFacts
+from apply.cells.audit.facts import read_facts
+from scripts.golden.__main__ import DIRECTORY
+from scripts.golden.host.current_mounts import CURRENT_MOUNTS
+from store.errors import PathmeshError
+from store.health.cells import Cell
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.layers.nvme_host import NAMESPACE, add_namespace
+from tests.agent.features.audit.mount_host import GROUP_UUID, OTHER, MountHost
+
+POD = "/var/lib/kubelet/plugins/kubernetes.io/csi/globalmount"
+VOLUME, SNAPSHOT = (f"LVM-{GROUP_UUID}{letter * 32}" for letter in "bc")
+
+
+@pytest.fixture
+def host(tmp_path):
+    host = MountHost(tmp_path)
+    host.add_volume()
+    places = {
+        "sda": "platform/host1/session1/target1:0:0/1:0:0:0",
+        "sdb": "platform/host2/session2/target2:0:0/2:0:0:0",
+        "sdx": "pci0/host3",
+    }
+    for disk, place in places.items():
+        host.write(f"sys/block/{disk}").joinpath("device").symlink_to(
+            Path("../..", host.write(f"sys/devices/{place}").relative_to(host.root / "sys"))
+        )
+    add_namespace(host)
+    host.device(3, "vg-snap", SNAPSHOT, "dm-1")
+    host.device(4, "secret", "CRYPT-LUKS2-0123-secret", "dm-1")
+    host.device(5, "local", "mpath-3600508b1001c0000", "sdx")
+    host.device(6, "other", f"mpath-{OTHER}", "sdb")
+    host.device(7, "piece", "", "dm-0")
+    host.change({f"run/udev/data/b253:{number}": "E:ID_FS_TYPE=ext4\nE:ID_FS_UUID=u1" for number in (2, 3, 5, 6)})
+    return host
+
+
+@pytest.mark.parametrize(
+    ("kernel", "volume"),
+    [
+        ("dm-0", (WWID, "")),
+        ("sda", (WWID, "")),
+        ("dm-1", (WWID, "/part1")),
+        ("dm-4", (WWID, "/part1")),
+        ("dm-2", (WWID, VOLUME)),
+        ("dm-3", (WWID, SNAPSHOT)),
+        ("dm-6", (OTHER, "")),
+        ("dm-7", (WWID, "/piece")),
+        ("nvme0n1", (NAMESPACE, "")),
+        ("nvme0n1p1", (NAMESPACE, "/part1")),
+        ("dm-5", None),
+        ("sdz1", None),
+    ],
+)
+def test_a_mount_is_named_by_its_place_on_a_shared_lun_and_not_by_its_uuid(host, kernel, volume):
+    host.mount({POD: kernel, "/var/lib/kubelet/pods/1/mount": kernel})
+    assert [(mount.volumes, mount.target) for mount in current_mounts(host.root, "boot")] == ([([volume], POD)] if volume else [])
+
+
+def test_outside_a_fabric_the_uuid_must_be_equal_too(host):
+    host.change({"sys/block/dm-5/slaves/sdy": ""})
+    host.mount({"/srv": "dm-5"})
+    assert [mount.volumes for mount in current_mounts(host.root, "boot")] == [[("3600508b1001c0000", "u1")]]
+
+
+@pytest.mark.parametrize("kind", ["gfs2", "ocfs2", "vxfs"])
+def test_a_cluster_file_system_is_left_out(host, kind):
+    host.mount({"/srv": "dm-0"}, kind)
+    assert not current_mounts(host.root, "boot")
+
+
+def test_only_the_same_mount_has_the_same_identity(host):
+    def identity(options="rw", boot="boot", flags="rw"):
+        host.change({"proc/self/mountinfo": f"1 1 253:0 / /srv {flags} - ext4 /dev/dm-0 {options}"})
+        [mount] = current_mounts(host.root, boot)
+        assert mount.read_only == (options == "ro")
+        return mount.identity
+
+    entry = host.write("sys/fs/ext4/dm-0")
+    first = identity()
+    assert identity(flags="ro") == first, "the agent's unit shows every mount as read-only"
+    assert first not in (identity("ro"), identity(boot="next"))
+    entry.rename(host.root / "former")
+    entry.mkdir()
+    assert identity() != first
+
+
+def test_an_unreadable_table_is_no_unmount(host):
+    host.change({"proc/self/mountinfo": None})
+    with pytest.raises(PathmeshError):
+        current_mounts(host.root, "boot")
+
+
+def test_the_golden_files_are_readable():
+    folder = DIRECTORY / "current_mounts-1"
+    cell = msgspec.msgpack.decode((folder / "mounts.cell").read_bytes(), type=Cell)
+    assert read_facts(cell, CurrentMountFacts).facts == CURRENT_MOUNTS
+    assert decode_mounts((folder / "mounts.json").read_bytes()) == CURRENT_MOUNTS.mounts
+    assert decode_mounts(b"{") == []
+
+
+def describe(node, mount=""):
+    lines = [
+        "[[lun]]",
+        f'wwid = "{WWID}"',
+        "size_bytes = 67108864",
+        'vendor = "ACME"',
+        'product = "X"',
+        f'mount = "{mount}"' if mount else "open = false",
+    ]
+    for port in (1, 2):
+        lines += ["[[lun.path]]", f'dev = "sd{"ab"[port - 1]}"', f'target_wwpn = "0x2{port}7000c0ff3a0000"']
+        lines.append(f'host_wwpn = "0x2100000e1e000{node.name[1]}0{port}"')
+    node.luns.write_text("\n".join(lines) + "\n")
+    if node.is_running:
+        node.ask_host("show daemon")  # the simulator updates its files before each reply
+
+
+def shown(node):
+    return [item for item in node.get("/v1/status")["problems"] if item["code"].startswith("mounted-")]
+
+
+@pytest.fixture
+def cluster():
+    with virtual_nodes(2, {"multipath": {"mode": "monitor"}}) as cluster:
+        for node in cluster.nodes:
+            describe(node, POD if node.name == "n1" else "")
+            (node.etc / "wwids").write_text(f"/{WWID}/\n")
+        with cluster.running():
+            cluster.wait(15)
+            yield cluster
+
+
+def assert_for(cluster, seconds, viewer, ids):
+    for _ in range(seconds):
+        cluster.wait(1)
+        assert [item["id"] for item in shown(viewer)] == ids
+
+
+@pytest.mark.slow
+def test_a_moving_pod_and_a_failover_raise_nothing(cluster):
+    owner, other = cluster.nodes
+    for seconds in (1, 8, 3, 5):
+        describe(owner)
+        describe(other, POD)
+        assert_for(cluster, seconds, owner, [])
+        owner, other = other, owner
+    owner.stop()  # its last report has the mount
+    describe(other, POD)
+    assert_for(cluster, 20, other, [])
+    describe(owner)
+    owner.start_agent()
+    assert_for(cluster, 10, other, [])
+
+
+@pytest.mark.slow
+def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
+    n1, n2 = cluster.nodes
+    root = n2.luns.parent / "multipathd.sock.host"
+    for name in ("run", "etc"):  # with systemd, the audit also warns that the boot would not repeat the mount
+        (root / name / "systemd/system").mkdir(parents=True)
+    describe(n2, "/srv/data")
+    [problem] = cluster.wait_for("the error", lambda: shown(n1), 20, 1)
+    assert (problem["code"], problem["severity"], problem["nodes"], problem["acceptable"]) == (
+        "mounted-twice",
+        "error",
+        ["n1", "n2"],
+        False,
+    )
+    assert POD in problem["message"] and "/srv/data" in problem["message"]
+    assert n1.run("accept", problem["id"], "--reason", "x", check=False).returncode
+    warnings = [item for check in json.loads(n1.run("audit", "-o", "json", check=False).stdout)["checks"] for item in check["warnings"]]
+    assert [item["accept_command"] for item in warnings if "/srv/data" in item["evidence"]] == ["", ""]
+    assert not any("accept" in item["cure"] for item in warnings if "/srv/data" in item["evidence"])
+
+    cluster.wait(5)
+    n2.stop()
+    with patch("agent.main.SOURCES", [source for source in SOURCES if source.facts is not CurrentMountFacts]):
+        n2.start_agent()  # as an older version
+    assert_for(cluster, 5, n1, [problem["id"]])
+    n2.stop()
+    cluster.wait(60)
+    n1.stop()
+    n1.start_agent()
+    cluster.wait_for("the error has outlasted the restart", lambda: shown(n1), 5, 1)
+    n2.start_agent()
+    assert_for(cluster, 10, n1, [problem["id"]])
+
+    table = root / "proc/self/mountinfo"
+    table.write_text(table.read_text().replace("/dev/dm-0 rw", "/dev/dm-0 ro"))
+    cluster.wait_for(
+        "the warning", lambda: [(item["code"], item["severity"]) for item in shown(n1)] == [("mounted-beside-writer", "warning")], 20, 1
+    )
+    describe(n1)
+    cluster.wait_for("the end", lambda: not shown(n1) and not shown(n2), 10, 1)
