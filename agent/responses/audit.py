@@ -52,12 +52,16 @@ class AuditDoubtJson(TypedDict):
 
 
 class AuditGapJson(AuditPlaceJson):
-    """The reason why something was not checked. `cure` would settle it, and `accept` has the layers for which an admin can vouch."""
+    """The reason why something was not checked. `cure` would settle it, and `accept` has the layers for which an admin can vouch.
+
+    `problems` has the IDs of the report's problems that cause it.
+    """
 
     reason: str
     cure: NotRequired[str]
     accept: NotRequired[list[AuditDoubtJson]]
     needs_cluster: NotRequired[bool]
+    problems: NotRequired[list[str]]
 
 
 class AuditNoteJson(AuditPlaceJson):

@@ -143,14 +143,19 @@ def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]
     return [*texts, ("consequence", warning["consequence"]), ("cure", warning["cure"])]
 
 
-def gaps(report: AuditReportJson) -> list[Gap]:
-    """Return each reason once, except that of `cluster_checks`. If there is nothing to check, only the verdict matters."""
+def gaps(report: AuditReportJson, *, with_explained: bool = True) -> list[Gap]:
+    """Return each reason once, except that of `cluster_checks`. If there is nothing to check, only the verdict matters.
+
+    Without `with_explained`, omit the gaps that one of the report's findings explains.
+    """
     if verdict_of(report) == "nothing-to-check":
         return []
+    listed = set() if with_explained else {fault.problem["id"] for fault in faults(report, accepted=False) if fault.problem}
     by_text: dict[str, Gap] = {}
     for check in report["checks"]:
         for gap in check["not_checked"]:
-            if gap.get("needs_cluster"):
+            is_explained = "problems" in gap and listed.issuperset(gap["problems"])
+            if gap.get("needs_cluster") or is_explained:
                 continue
             text = located(gap["reason"], gap)
             entry = by_text.setdefault(text, Gap(text, gap.get("cure", ""), [], []))

@@ -73,7 +73,7 @@ def _other_problem_lines(report: AuditReportJson, console: Console) -> Iterator[
 
 
 def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    for gap in outline.gaps(report):
+    for gap in outline.gaps(report, with_explained=console.verbose):
         codes = abbreviate_list([check["code"] for check in gap.checks], len(gap.checks) if console.verbose else _MAX_LISTED_CHECKS)
         is_all = len(gap.checks) == len(report["checks"]) > _MAX_LISTED_CHECKS
         yield _labelled(console, "not-checked", f"{gap.text} ({'all checks' if is_all else codes})")

@@ -85,8 +85,13 @@ def _without_pass(outcome: Outcome, evidence: AuditEvidence) -> Outcome:
     """Return the outcome for nodes without storage, on which a passed check would mean nothing."""
     if status_of(outcome) != "passed":
         return outcome
-    everywhere = Place(tuple(evidence.nodes), ())
-    return outcome.with_gap(NO_STORAGE, "Attach the LUNs, and repeat the audit as root", everywhere)._replace(examined=0)
+    hidden = [node for node in evidence.map_gaps if not evidence.lacks_tools(node)]
+    for node in hidden:  # they may well have LUNs
+        outcome = outcome.with_gap(evidence.map_gaps[node].why, evidence.map_gaps[node].remedy, Place((node,), ()))
+    empty = tuple(node for node in evidence.nodes if node not in hidden)
+    if empty or not hidden:
+        outcome = outcome.with_gap(NO_STORAGE, "Attach the LUNs, and repeat the audit as root", Place(empty, ()))
+    return outcome._replace(examined=0)
 
 
 def _verdict(counts: Counter[CheckStatus], evidence: AuditEvidence, *, is_empty: bool) -> AuditVerdict:

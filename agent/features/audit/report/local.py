@@ -3,14 +3,11 @@
 import os
 import time
 from asyncio import gather, sleep
-from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 from agent.base.settings.schema import Settings
-from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_uses
 from agent.cluster.san.ports import path_ends
-from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances.covers import Acceptances, Place
 from agent.features.audit.checks.core.results import run_check
@@ -20,7 +17,7 @@ from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.model import steps
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.report.local_problems import add_local_problems, explain_hint, read_reasons
+from agent.features.audit.report.local_problems import add_local_problems, local_findings, read_reasons, status_evidence
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.access import AuditAccess
@@ -46,9 +43,6 @@ from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.kernel.system import shows_devices
 from apply.multipathd.client import MultipathdClient
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
-from store.codes.finding import Finding, Subject, decode_note, finding
-from store.codes.host import DAEMON_DOWN
-from store.codes.table import lookup_condition
 from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
@@ -89,7 +83,9 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     proxmox = [] if has_proxmox else [facts_cell(ProxmoxFacts.SUBJECT, ProxmoxFacts())]
     cells = GivenCells({name: [*polled, *disks, *proxmox, *(subject.cell for subject in subjects)]})
     aliases = {wwid: cell.inventory.alias for wwid, cell in cells.maps(name).cells.items()}
-    evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
+    facts = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid)
+    status = status_evidence(facts, direct.disks if direct is not None else (), reasons)
+    evidence = replace(facts, problems=list(local_findings(status)), cluster_san=lambda: facts.san)
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
         of_doctor = CHECKS.index(DOCTOR_CHECK)
@@ -99,7 +95,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
         outcomes = [item.with_gap(*gap)._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes]
     san, strict_node = evidence.san, name if strict else ""
     report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
-    add_local_problems(report, outcomes, evidence, reasons)
+    add_local_problems(report, outcomes, evidence, status)
     return report
 
 
@@ -137,20 +133,3 @@ async def _scan_direct_disks(access: AuditAccess, collector: HealthCollector) ->
     await sleep(_CONFIRM_SECONDS)
     second = await run_in_thread(scan)
     return second._replace(disks=confirm_uses(second.disks, first.disks))
-
-
-def _problems(cells: GivenCells, name: str, direct: DirectDiskReport | None) -> Iterator[Finding]:
-    """Yield the problems that one poll shows. A host without multipath-tools may not need them."""
-    facts = cells.node_facts(name)
-    if facts.daemon == "down":
-        yield finding(DAEMON_DOWN, nodes=[name])
-    for note in map(decode_note, facts.notes if facts.daemon != "not-installed" else ()):
-        if lookup_condition(note.code) is not None:
-            yield note._replace(nodes=(name,))
-    reported = [((*situation.fields.reasons, *situation.detail.flags), wwids) for situation, wwids in cells.maps(name).groups.items()]
-    reported += [(cell.reasons, [nqn]) for nqn, cell in cells.cells_of(name, NVME_SUBSYSTEM).items()]
-    for codes, luns in reported:
-        for code in filter(lookup_condition, codes):
-            yield finding(code, hint=explain_hint(code), about=Subject.LUN, ids=luns, nodes=[name])
-    if direct is not None:
-        yield from direct_use_findings(single_path_uses({name: direct.disks}), {kind: {} for kind in ROW_KINDS})

@@ -1,10 +1,11 @@
-"""The problems that `pathmesh status` would show for the LUNs of a host without an agent: their causes, and why paths are down."""
+"""The problems that `pathmesh status` would show for a host without an agent, with their causes, and why paths are down."""
 
 import time
 from asyncio import sleep, timeout
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
+from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence, all_findings
+from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_uses
 from agent.cluster.diagnosis.grouped.listing import ProblemList
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.reasons.lookup import Reasons
@@ -17,17 +18,22 @@ from agent.cluster.view.san.outages import build_outages
 from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.model.evidence import AuditEvidence
+from agent.features.audit.report.explained_gaps import link_gaps
 from agent.features.audit.report.linked_problems import ProblemLinks, add_problems
 from agent.host.health.path_reasons import examined_host
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS
 from agent.host.readers.source import AuditHost
 from agent.responses.audit import AuditReportJson
 from agent.responses.problems import ListedProblemJson
+from apply.cells.direct_disks import DirectDisk
 from apply.cells.path_reasons import PathReasons
 from apply.health.reasons.examiner import Examiner, Permissions
 from apply.health.reasons.history import BRIEF_SECONDS
 from apply.health.reasons.suspects import path_reasons, suspects_of
 from store.codes.entry import Code
+from store.codes.finding import Finding, Subject, finding
+from store.codes.host import DAEMON_DOWN
+from store.codes.maps import PATH_USED_DIRECTLY
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import Freshness, RowInputs
 from store.shell import shell_command
@@ -59,30 +65,55 @@ async def read_reasons(host: AuditHost, polled: Sequence[Cell]) -> PathReasons:
     return path_reasons(zip(suspects, results, strict=True), path_ends)
 
 
-def explain_hint(code: Code) -> str:
-    """Return the next step for a problem of a LUN. Its usual hint may name commands that need an agent."""
-    return f"Run `{shell_command('pathmesh', 'explain', code)}` for the usual causes"
-
-
-def add_local_problems(report: AuditReportJson, outcomes: Sequence[Outcome], evidence: AuditEvidence, reasons: PathReasons) -> None:
-    """Add the problems behind the report's warnings about LUNs. They add no warning, and change neither an answer nor the verdict."""
-    warnings = [item for outcome in outcomes if outcome.check is DOCTOR_CHECK for item in outcome.warnings]
-    if not any(place.luns for item in warnings for place in item.places):
-        return
-    links = ProblemLinks(ProblemList(_status_evidence(evidence, reasons)).problems, outcomes)
-    repeated = {problem for item in warnings for problem in links.problems_of(DOCTOR_CHECK, item)}
-    problems = [problem for problem in links.problems if problem in repeated]
-    add_problems(report, ProblemLinks(problems, outcomes), _problem_json)
-
-
-def _status_evidence(evidence: AuditEvidence, reasons: PathReasons) -> Evidence:
+def status_evidence(evidence: AuditEvidence, direct: Sequence[DirectDisk], reasons: PathReasons) -> Evidence:
+    """Return the input from which `pathmesh status` would list this host's problems. A host without multipath-tools may not need them."""
     [node], san = evidence.nodes, evidence.san
     reporters, rows = {node: Freshness.FRESH}, dict(NO_ROWS)
     for kind in _KINDS:
         inputs = RowInputs({node: evidence.cells.cells_of(node, kind)}, reporters)
         rows[kind] = {row.id: row for row in diagnosed_rows(kind, inputs, {})}
-    outages = build_outages(san, find_causes(san, evidence.name_of), (), rows)
-    return Evidence(rows, reporters, name_of=evidence.name_of, node_count=1, outages=outages, reasons=Reasons(san, {node: reasons}))
+    facts = evidence.cells.node_facts(node)
+    notes = [*([DAEMON_DOWN] if facts.daemon == "down" else []), *(facts.notes if facts.daemon != "not-installed" else [])]
+    return Evidence(
+        rows,
+        reporters,
+        notes={node: notes},
+        name_of=evidence.name_of,
+        node_count=1,
+        contributed=list(direct_use_findings(single_path_uses({node: direct}), NO_ROWS)),  # no later poll reports a pending map
+        outages=build_outages(san, find_causes(san, evidence.name_of), (), rows),
+        reasons=Reasons(san, {node: reasons}),
+    )
+
+
+def local_findings(status: Evidence) -> Iterator[Finding]:
+    """Yield the findings of the status for the check `host-problem`."""
+    for item in all_findings(status):
+        if _has_local_hint(item):
+            yield item
+        else:
+            yield finding(item.code, "", _explain_hint(item.code), item.severity, about=Subject.LUN, ids=item.ids, nodes=item.nodes)
+
+
+def _has_local_hint(item: Finding) -> bool:
+    """Return whether a finding's hint works without an agent. That of a LUN may name commands that need one."""
+    return not item.ids or item.code == PATH_USED_DIRECTLY
+
+
+def _explain_hint(code: Code) -> str:
+    return f"Run `{shell_command('pathmesh', 'explain', code)}` for the usual causes"
+
+
+def add_local_problems(report: AuditReportJson, outcomes: Sequence[Outcome], evidence: AuditEvidence, status: Evidence) -> None:
+    """Add the problems that the report's warnings repeat. They add no warning, and change neither an answer nor the verdict."""
+    warnings = [item for outcome in outcomes if outcome.check is DOCTOR_CHECK for item in outcome.warnings]
+    if not warnings:
+        return
+    links = ProblemLinks(ProblemList(status).problems, outcomes)
+    repeated = {problem for item in warnings for problem in links.problems_of(DOCTOR_CHECK, item)}
+    problems = [problem for problem in links.problems if problem in repeated]
+    add_problems(report, ProblemLinks(problems, outcomes), _problem_json)
+    link_gaps(report, problems, evidence)
 
 
 def _problem_json(problem: Problem) -> ListedProblemJson:
@@ -95,4 +126,6 @@ def _next_step(problem: Problem) -> str:
         return problem.reason_step.text_without_agent
     if problem.outage is not None and problem.outage.parts and not problem.outage.sick:
         return problem.outage.finding().hint
-    return explain_hint(problem.notable_codes[0] if problem.notable_codes else problem.code)
+    if problem.outage is None and _has_local_hint(problem.lead):
+        return problem.next_step
+    return _explain_hint(problem.notable_codes[0] if problem.notable_codes else problem.code)

@@ -1,6 +1,7 @@
 """The first audit of a host, beside the status of an agent on the same host. Time is virtual."""
 
 import json
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -8,14 +9,23 @@ import pytest
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import report_lines
 from agent.cli.terminal.console import Console
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
+from agent.features.audit.facts.mounts import MountReader
+from agent.features.audit.report.document import NO_STORAGE
+from agent.features.audit.report.explained_gaps import link_gaps
 from agent.features.audit.report.local import local_report_json
 from apply.health.reasons.examiner import Examiner
 from apply.multipathd.client import Conversation
 from scripts.cluster.san_sample import configure
+from store.codes.entry import Severity
+from store.health.cells import NODE_FACTS, Cell
 from tests.agent.cluster.problems.test_reasons import FaultyHosts
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
+from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.incidents.night import Night
+
+RUNNING = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
 
 
 @pytest.fixture
@@ -77,6 +87,44 @@ def test_the_port_is_named_even_if_the_reason_cannot_be_read(host):
     with patch.object(Examiner, "examine", side_effect=PermissionError):
         [problem] = audit(host)[0]["problems"]
     assert problem["cause"] and problem["reason"] is None and problem["hint"]
+
+
+def gaps(report, *, explained):
+    found = (gap for check in report["checks"] for gap in check["not_checked"] if not gap.get("needs_cluster"))
+    return [gap for gap in found if ("problems" in gap) == explained]
+
+
+def test_an_outage_is_one_problem_and_its_gaps_are_left_out_of_the_text_only(host):
+    host.fail("n1-hba0", "n1-hba1")
+    report, screen = audit(host)
+    assert [problem["severity"] for problem in report["problems"]] == ["error"]
+    assert all(warning["problems"] for check in report["checks"] if check["code"] == "host-problem" for warning in check["warnings"])
+    explained = gaps(report, explained=True)
+    assert explained and not any(gap["reason"] in screen for gap in explained)
+    assert all(gap["reason"] in report_page(report) for gap in explained)
+    assert report["answers"]["reboot"]["answer"] == "cannot-tell"
+
+
+def test_a_crashed_multipathd_explains_only_its_own_gaps(host):
+    host.cluster.nodes[0].stop("host")
+    host.cluster.nodes[0]._settings.multipath.program.touch()  # the simulator has removed it
+    with patch.object(MountReader, "read", side_effect=PermissionError(13, "Permission denied", "/etc/fstab")):
+        report, screen = audit(host)
+    assert "daemon-down" in [problem["code"] for problem in report["problems"]]
+    assert gaps(report, explained=True) and all("/etc/fstab" in gap["reason"] for gap in gaps(report, explained=False))
+    assert "/etc/fstab" in screen and NO_STORAGE not in json.dumps(report)
+
+
+def test_a_gap_of_another_lun_is_not_explained():
+    problem = SimpleNamespace(id="p", severity=Severity.ERROR, codes={"no-paths"}, places={"n1": ["a"]})
+    found = [
+        {"reason": NO_WORKING_PATH, "nodes": nodes, "luns": luns}
+        for nodes, luns in ((["n1"], ["a"]), (["n1"], ["a", "b"]), (["n1", "n2"], ["a"]))
+    ]
+    found.append({"reason": "cannot read /etc/fstab", "nodes": ["n1"], "luns": ["a"]})
+    evidence = evidence_of(n1=[RUNNING], n2=[RUNNING])
+    link_gaps({"checks": [{"not_checked": found}]}, [problem], evidence)
+    assert [gap.get("problems") for gap in found] == [["p"], None, None, None]
 
 
 def test_the_checks_that_need_a_cluster_are_one_line(host):

@@ -15,6 +15,7 @@ from store.codes.maps import DETACHING
 from store.health.cells import NVME_SUBSYSTEM
 
 NO_WORKING_PATH = "the LUN has no working path"
+JUST_BLOCKED = "the kernel has just blocked a path"
 
 
 def _maps(evidence: AuditEvidence, node: str) -> Collection[str]:
@@ -73,4 +74,4 @@ def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Doubt, S
         elif not has_path:
             yield Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS), luns
         elif situation.detail.has_new_block:
-            yield Doubt("the kernel has just blocked a path", steps.WAIT), luns
+            yield Doubt(JUST_BLOCKED, steps.WAIT), luns

@@ -11,6 +11,7 @@ from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
 from store.shell import shell_command
 
+UNKNOWN_QUEUEING = "multipathd does not report the queueing time yet, or all paths were down"
 _UNREADABLE = "the timeouts of a path cannot be read"
 _SET_FAST_FAIL = (
     "Set `fast_io_fail_tmo` to 5 for the array, remove other values from `overrides`, and keep `dev_loss_tmo` above it. "
@@ -131,9 +132,7 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
         return
     for seconds, wwids in _by_queueing(luns, queueing).items():
         if seconds is None:
-            yield NotChecked(
-                node, "multipathd does not report the queueing time yet, or all paths were down", wwids, settle=steps.WITH_ALL_PATHS
-            )
+            yield NotChecked(node, UNKNOWN_QUEUEING, wwids, settle=steps.WITH_ALL_PATHS)
             continue
         yield DetailNote(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
         if is_known or facts.simulated:

@@ -25,6 +25,7 @@ from apply.cells.situations import Situation
 from apply.health.classify import PathClass
 from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
 
+NO_PRIORITY = "a path is down or has no priority"
 _CONSTANT = frozenset({1})
 """The priorities of `prio const`."""
 
@@ -108,7 +109,7 @@ def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
         if is_working(situation) and not _has_priorities(situation):
             yield NotChecked(
                 node,
-                "a path is down or has no priority",
+                NO_PRIORITY,
                 luns,
                 settle="Restore the path. If it is up, check the array's `prio` in `multipathd show config`",
             )
