@@ -1,6 +1,6 @@
 """Acceptances of all kinds: what `pathmesh accept` silences, and those that are stored."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 
 class SilencedJson(TypedDict):
@@ -21,9 +21,13 @@ class SilencedJson(TypedDict):
 
 
 class RemainingJson(TypedDict):
-    """A warning that remains after an acceptance, or that it has `uncovered`. `id` is null unless `pathmesh accept` can end it."""
+    """A warning that remains after an acceptance, or that it has `uncovered`. `id` is null unless `pathmesh accept` can end it.
+
+    `problem` is the ID under which the status and the audit will show a warning that has an `id`. It is null if only the audit will.
+    """
 
     id: str | None
+    problem: NotRequired[str | None]
     message: str
     hint: str
     uncovered: bool

@@ -1,5 +1,6 @@
 """API operations on LUNs: scanning, showing a LUN and its paths, and accepting changed paths, serial numbers or sizes."""
 
+from collections.abc import Collection
 from typing import Annotated, Any
 
 import msgspec
@@ -26,8 +27,8 @@ from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
-from agent.reports.nvme import subsystem_json
 from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, port_gaps_json, unmapped_luns, with_disk_of_paths
+from agent.reports.nvme import subsystem_json
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
 from agent.responses.luns import (
@@ -45,7 +46,9 @@ from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.cells.situations import split_cell
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
-from store.codes.finding import Subject
+from store.codes.cluster import CONFLICTS
+from store.codes.finding import Finding, Subject, finding
+from store.document import DEFAULTS, WWID_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import EffectiveCell, RollUp, Row
@@ -159,7 +162,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()
     findings = problem_list(whole).with_reasons(evidence.with_problem_ids(findings))
-    problems = [finding.json() for finding in with_path_labels(findings, evidence.label_paths)]
+    findings += _conflicts_of(view.config.conflicts, wwid) if kind == MULTIPATH_MAP else ()
+    problems = [item.json() for item in with_path_labels(findings, evidence.label_paths)]
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         absent = namespace_absences(view, wwid, namespace)
@@ -172,6 +176,13 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     lun, no_map = with_disk_of_paths(lun_json(node, row), unmapped), no_map_json(view, unmapped, wwid)
     absent = lun_absences(view, unmapped, wwid)
     return json_response({**lun, "findings": problems, "path_labels": labels, "no_map": no_map, "not_visible": absent})
+
+
+def _conflicts_of(conflicts: Collection[str], wwid: str) -> list[Finding]:
+    """Return a finding if the LUN's options are in doubt, because its own section or the defaults have conflicting changes."""
+    keys = [key for key in (WWID_PREFIX + wwid, DEFAULTS) if key in conflicts]
+    message = f"{' and '.join(keys)} {'has' if len(keys) == 1 else 'have'} conflicting changes, and the nodes use one of the versions"
+    return [finding(CONFLICTS, message, about=Subject.LUN, ids=[wwid])] if keys else []
 
 
 async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:

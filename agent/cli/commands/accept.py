@@ -138,7 +138,10 @@ def _silenced_line(item: "SilencedJson") -> str:
 
 
 def _remaining_line(warning: "RemainingJson") -> str:
-    return ": ".join(filter(None, ("uncovers" if warning["uncovered"] else "remains", warning["id"], warning["message"])))
+    label = "uncovers" if warning["uncovered"] else "remains"
+    if "problem" in warning and warning["problem"] is None:
+        label += " in the audit"
+    return ": ".join(filter(None, (label, warning.get("problem") or warning["id"], warning["message"])))
 
 
 def _detail_lines(plan: "AcceptancePlanJson") -> Iterator[str]:

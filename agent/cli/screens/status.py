@@ -25,6 +25,7 @@ from agent.cli.terminal.output import (
 )
 from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
+from store.errors import amount
 
 if TYPE_CHECKING:
     from agent.responses.status import NodeJson
@@ -101,7 +102,10 @@ def _header_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str
     online = sum(node.get("state") == "online" for node in nodes)
     config = document.get("config") or {}
     cluster = printable(str(document.get("cluster", "")))
-    yield f"cluster {console.paint(cluster, 'bold')}  {console.paint(state, state)}"
+    verdict = console.paint(state, state)
+    if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
+        verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
+    yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"
     seen_from, version = printable(str(document.get("node", ""))), short_digest(config.get("digest"))
     yield f"{online} of {len(nodes)} nodes online, seen from {seen_from}; configuration version {version}"
     yield from map(printable_line, _silence_lines(console, document))
@@ -146,8 +150,9 @@ def _node_table(console: Console, nodes: "Collection[NodeJson]") -> list[str]:
 
 
 def _conflict_section(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the conflicts, unless they are among the problems. An older agent lists none, and neither does a filter by node."""
     count = (document.get("config") or {}).get("conflicts") or 0
-    if count:
+    if count and all(problem["code"] != CONFLICTS for problem in document.get("problems") or ()):
         yield ""
         noun = "conflict is" if count == 1 else "conflicts are"
         yield f"{console.paint('CONFLICTS', 'bold')}  {count} {noun} open: run `pathmesh conflicts`"
@@ -171,8 +176,7 @@ def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[
     findings = document.get("findings") or ()
     messages = list(_node_messages(console, document, {(item.get("code"), node) for item in findings for node in item.get("nodes") or ()}))
     if "problems" in document:
-        problems = [problem for problem in document["problems"] if problem["code"] != CONFLICTS]
-        lines = [*problem_lines(console, problems, document["generated"]), *messages]
+        lines = [*problem_lines(console, document["problems"], document["generated"]), *messages]
     else:
         from agent.cli.screens.status_findings import finding_lines
 

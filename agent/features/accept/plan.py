@@ -81,7 +81,7 @@ async def accept(
         hint = "Repeat the command, and check what it would silence now"
         raise ConflictError("the problem has changed since it was shown, so nothing was accepted", code="accept-changed", hint=hint)
     remaining = remaining_warnings(view, evidence, targets, paths)
-    further = [item["id"] for item in remaining if item["id"]]
+    further = list(dict.fromkeys(item.get("problem") or item["id"] for item in remaining if item["id"]))
     changes = dict(_changes(view, targets, paths, namespaces, reason, expires_seconds))
     edits = await writer.record_parts(list(acceptance_batches(changes)), reason=reason, dry_run=dry_run) if changes else ()
     if edits and further:

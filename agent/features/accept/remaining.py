@@ -18,6 +18,7 @@ from agent.cluster.san.paths import Group, PathState, SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import cell_with_paths
 from agent.features.accept.paths import PathChange
+from agent.features.accept.status_ids import weaknesses_by_problem
 from agent.features.accept.targets import Targets
 from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
@@ -55,15 +56,29 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
     known = {weakness.id for weakness in current_audit(view).weaknesses if weakness.is_warning} | set(evidence.setups.ids.values())
     after = _san_after(view.san(), changes) if changes else San(())
     in_effect = accepted_in_effect(view)
+    announced = {}
     for weakness in _weaknesses_after(view, evidence, changes, after) if changes else ():
         is_accepted = weakness.id in targets.weaknesses or weakness.accepted_reason(in_effect) is not None
         if weakness.is_warning and not is_accepted and not weakness.remedy:
-            remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
+            announced[weakness.id] = weakness
+    for weakness, problem in _with_problem_ids(announced, targets):
+        uncovered = weakness.id in announced and weakness.id not in known
+        remaining.append({"id": weakness.id, "problem": problem, "message": weakness.message, "hint": "", "uncovered": uncovered})
     if changes:
         accepted = {name for name, _ in targets.warnings}
         remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in accepted)
     texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
+
+
+def _with_problem_ids(announced: Mapping[str, Weakness], targets: Targets) -> Iterator[tuple[Weakness, str | None]]:
+    """Yield the weaknesses, each with the ID that the status will show for it. Any other weakness that such an ID covers is added."""
+    others = (item for item in targets.open_weaknesses if item.id not in announced and item.id not in targets.weaknesses)
+    problem_of: dict[Weakness, str | None] = dict.fromkeys(announced.values())
+    for name, members in weaknesses_by_problem([*announced.values(), *others]).items() if announced else ():
+        if any(item.id in announced for item in members):
+            problem_of |= dict.fromkeys(members, name)
+    yield from problem_of.items()
 
 
 def _without_id(message: str, hint: str) -> RemainingJson:
@@ -90,7 +105,7 @@ def _shared_links_after(view: ClusterView, evidence: Evidence, changes: Sequence
         places = {(node, lun) for place in item.places for node in place.nodes for lun in place.luns}
         if not places.isdisjoint(changed):
             message = f"{abbreviate_list(sorted({node for node, _ in places}), 6)}: {item.warning.evidence}"
-            yield {"id": name, "message": message, "hint": "", "uncovered": name not in known}
+            yield {"id": name, "problem": None, "message": message, "hint": "", "uncovered": name not in known}
 
 
 def _weaknesses_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange], after: San) -> Iterator[Weakness]:

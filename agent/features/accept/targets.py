@@ -22,6 +22,8 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.diagnosis.removed_paths import LOSS_CODES
 from agent.cluster.view.cluster_view import ClusterView
+from agent.features.accept.status_ids import weaknesses_by_problem
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.checks.core.results import FoldedWarning
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.san_report import all_weaknesses
@@ -69,6 +71,8 @@ class Targets:
     warnings: dict[tuple[str, str | None], tuple[Code, FoldedWarning]] = field(default_factory=dict)
     """By their ID and their kinds of fault."""
     problems: list[Problem] = field(default_factory=list)
+    open_weaknesses: list[Weakness] = field(default_factory=list)
+    """All weaknesses that are not accepted yet, whether or not the IDs name them."""
 
 
 def refusal(message: str, hint: str) -> UsageError:
@@ -91,6 +95,8 @@ class _Resolver:
         self._evidence = evidence
         self._problems = problem_list(evidence)
         self._weaknesses = {weakness.id: weakness for weakness in weaknesses}
+        in_effect = accepted_in_effect(view)
+        self.targets.open_weaknesses = [item for item in self._weaknesses.values() if item.accepted_reason(in_effect) is None]
         self._links: ProblemLinks | None = None
 
     async def add(self, name: str) -> None:
@@ -99,6 +105,10 @@ class _Resolver:
             return
         if name in self._weaknesses:
             self._add_weakness(self._weaknesses[name])
+            return
+        if announced := weaknesses_by_problem(self.targets.open_weaknesses).get(name):
+            for weakness in announced:
+                self._add_weakness(weakness)
             return
         links = await self._audit_links()
         warnings = [(outcome.check, item) for outcome in links.outcomes for item in outcome.acceptable if item.id == name]

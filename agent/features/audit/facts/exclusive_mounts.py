@@ -18,7 +18,7 @@ from apply.volumes.boot.backing import Backings, native_wwid
 from apply.volumes.boot.entries import BootEntry, present_device
 from apply.volumes.inventory.model import whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from store.errors import UnavailableError
+from store.errors import UsageError
 
 _FOR_ONE_HOST = frozenset({"btrfs", "exfat", "ext2", "ext3", "ext4", "f2fs", "jfs", "ntfs", "ntfs3", "vfat", "xfs"})
 """Any other type may be a cluster file system."""
@@ -57,7 +57,7 @@ def file_system_uuid(backings: Backings, kernel: str) -> str:
 
 
 def current_mounts(root: Path, boot_id: str) -> list[CurrentMount]:
-    """Return what is mounted now, also by plugins, without tokens. Raises UnavailableError, because a gap would look like an unmount.
+    """Return what is mounted now, also by plugins, without tokens. Raises UsageError, because a gap would look like an unmount.
 
     The type is that of the mount, and the UUID is not compared. udev does not notice when another node formats a LUN.
     """
@@ -77,7 +77,7 @@ def current_mounts(root: Path, boot_id: str) -> list[CurrentMount]:
             identity = hashlib.sha256(repr((boot_id, mount.number, instance, read_only)).encode()).hexdigest()[:12]
             mounts.append(CurrentMount(volumes, sanitize(mount.where), read_only, identity))
     if inventory.unread:
-        raise UnavailableError(describe_unread(inventory.unread)[0], code="cell-unknown")
+        raise UsageError(describe_unread(inventory.unread)[0])
     return mounts
 
 

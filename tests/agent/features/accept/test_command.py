@@ -88,6 +88,11 @@ def test_two_commands_accept_a_removed_cable_and_a_later_failure_is_reported(set
         assert first["remaining"] == preview["remaining"] and first["edit"]
         uncovered = {item["id"] for code, item in audit_warnings(night) if code != "host-problem"}  # the LUNs are still recovering
         assert uncovered == {item["id"] for item in first["remaining"]}
+        announced = [item["problem"] or item["id"] for item in first["remaining"]]
+        assert shlex.split(first["next_command"])[2:-2] == announced
+        assert night.json(*shlex.split(first["next_command"])[1:], "--dry-run")["silenced"], "the IDs work while the LUNs are recovering"
+        night.cluster.wait(SETTLED)
+        assert {item["id"] for item in problems(night)} == {item["problem"] for item in first["remaining"]} - {None} != set()
         night.cluster.run(*shlex.split(first["next_command"])[1:])
         assert_clean(night)
         admin.list_parts()
