@@ -13,6 +13,8 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, Literal, NamedTuple, NewType
 
+from store.codes.advice import NO_ADVICE, Advice, Hint, as_advice
+
 Code = NewType("Code", str)
 MaybeCode = Code | Literal[""]
 """A code, or "" if there is nothing to report."""
@@ -42,7 +44,7 @@ class Effect(StrEnum):
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 
-    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` explains
+    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `advice` explains
     what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
     Only conditions (see `store.codes.table`) have a hint and a translation.
 
@@ -52,7 +54,7 @@ class CodeEntry(NamedTuple):
 
     severity: Severity
     description: str
-    hint: str = ""
+    advice: Advice = NO_ADVICE
     german: str = ""
 
     # The harm that the problem does.
@@ -99,6 +101,11 @@ class CodeEntry(NamedTuple):
     failover: Effect = Effect.NONE
     reboot: Effect = Effect.NONE
 
+    @property
+    def hint(self) -> str:
+        """The advice as text."""
+        return self.advice.text
+
 
 class CodeGroup:
     """A group of related codes, which is also one section of the reference page. `about` is that section's introduction.
@@ -112,22 +119,23 @@ class CodeGroup:
         self._default_traits = traits
         self.entries: dict[Code, CodeEntry] = {}
 
-    def error(self, name: str, description: str, german: str, hint: str, **traits: Any) -> Code:
+    def error(self, name: str, description: str, german: str, hint: Hint, **traits: Any) -> Code:
         """Add a code with the severity `error`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.ERROR, description, hint, german, **self._default_traits | traits))
+        return self._add(name, Severity.ERROR, description, german, hint, traits)
 
-    def warning(self, name: str, description: str, german: str, hint: str, **traits: Any) -> Code:
+    def warning(self, name: str, description: str, german: str, hint: Hint, **traits: Any) -> Code:
         """Add a code with the severity `warning`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.WARNING, description, hint, german, **self._default_traits | traits))
+        return self._add(name, Severity.WARNING, description, german, hint, traits)
 
-    def info(self, name: str, description: str, german: str, hint: str = "", **traits: Any) -> Code:
+    def info(self, name: str, description: str, german: str, hint: Hint = "", **traits: Any) -> Code:
         """Add a code with the severity `info`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.INFO, description, hint, german, **self._default_traits | traits))
+        return self._add(name, Severity.INFO, description, german, hint, traits)
 
-    def _add(self, name: str, entry: CodeEntry) -> Code:
+    def _add(self, name: str, severity: Severity, description: str, german: str, hint: Hint, traits: dict[str, Any]) -> Code:
         code = Code(name)
         assert code not in self.entries, f"{name} is defined twice"
-        self.entries[code] = entry
+        advice = as_advice(hint)._replace(default_of=code)
+        self.entries[code] = CodeEntry(severity, description, advice, german, **self._default_traits | traits)
         return code
 
 

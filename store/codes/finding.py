@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
+from store.codes.advice import Hint, text_of
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders, without_pointers
 from store.codes.table import CODE_TABLE, lookup_condition
@@ -43,7 +44,8 @@ class Finding(NamedTuple):
 
     code: Code
     message: str
-    hint: str = ""
+    advice: Hint = ""
+    """What to do. Change it with `Advice.of`, and not through `hint`, which would drop the roles of its steps."""
     severity: Severity = Severity.ERROR
     about: Subject = Subject.NODE
     ids: tuple[str, ...] = ()
@@ -73,6 +75,11 @@ class Finding(NamedTuple):
     """Of a validation result: the item of the option's value that causes it, if it is a single one."""
     sources: tuple[Source, ...] = ()
     """Of a finding that repeats warnings of the audit: their places."""
+
+    @property
+    def hint(self) -> str:
+        """The advice as text, with its placeholders."""
+        return text_of(self.advice)
 
     @property
     def wwid(self) -> str:
@@ -168,7 +175,7 @@ def _other_commands(variants: Mapping[tuple[str, ...], Sequence[str]]) -> Iterat
 def finding(
     code: Code,
     message: str = "",
-    hint: str = "",
+    hint: Hint = "",
     severity: Severity | None = None,
     *,
     about: Subject = Subject.NODE,
@@ -180,7 +187,7 @@ def finding(
     Pass `message` and `hint` to give case-specific details, and `severity` if the case is more or less severe than usual.
     """
     entry = CODE_TABLE[code]
-    return Finding(code, message or entry.description, hint or entry.hint, severity or entry.severity, about, tuple(ids), tuple(nodes))
+    return Finding(code, message or entry.description, hint or entry.advice, severity or entry.severity, about, tuple(ids), tuple(nodes))
 
 
 def finding_at(

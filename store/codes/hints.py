@@ -68,6 +68,15 @@ def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> 
     return _COMMAND_OR_NODE.sub(replace_part, hint)
 
 
+def fill_problem_ids(hint: str, ids: Sequence[str]) -> str:
+    """Return the hint with these IDs in place of the placeholder ID."""
+
+    def replace_word(word: re.Match[str]) -> str:
+        return " ".join(ids) if word[1] == "ID" else word[0]
+
+    return _COMMAND_OR_NODE.sub(lambda part: _PLACEHOLDER.sub(replace_word, part[0]), hint)
+
+
 def name_host(hint: str, hosts: str) -> str:
     """Return the hint with the hosts named after its first host-specific command, unless the hint already names a host."""
     if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):

@@ -1,5 +1,6 @@
 """Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
+from store.codes.advice import Advice, Role, Step
 from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
 from store.codes.entry import CodeGroup, Effect
 
@@ -166,8 +167,11 @@ WAITING_IO = APPLY_CODES.error(
     "waiting-io",
     "the apply is postponed because it would fail queued I/O",
     "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
-    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire WWID --dead`. "
-    "To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`",
+    Advice.of(
+        "Restore a path",
+        Step("If the array has removed the LUN, run `pathmesh lun retire WWID --dead`", Role.LOSES_DATA),
+        Step("To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`", Role.LOSES_DATA),
+    ),
     harmless_in_trial=True,
 )
 MAP_AT_RISK = APPLY_CODES.warning(

@@ -1,5 +1,6 @@
 """Problem codes that explain a LUN's state on a node, and flags for LUNs that work but need attention."""
 
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import CodeGroup, Effect
 
 CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
@@ -12,7 +13,7 @@ PATH_FAILED = MAP_CODES.warning(
     "path-failed",
     "a path has failed",
     "ein Pfad ist ausgefallen",
-    "Check the fabric, the array port and the cable. `pathmesh node maps NODE` shows the failed path",
+    Advice.of("Check the fabric, the array port and the cable", Step("`pathmesh node maps NODE` shows the failed path", Role.DETAILS)),
     follows_path_loss=True,
     names_path_fault=True,
 )
@@ -27,7 +28,7 @@ PATH_LOST = MAP_CODES.warning(
     "path-lost",
     "an expected path is lost",
     "ein erwarteter Pfad ist verloren",
-    "Restore the path. If it was removed on purpose, run `pathmesh accept ID --reason TEXT`",
+    Advice.of("Restore the path", Step("If it was removed on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)),
     follows_path_loss=True,
     names_path_fault=True,
 )
@@ -35,8 +36,11 @@ PATH_REASSIGNED = MAP_CODES.warning(
     "path-reassigned",
     "multipathd has dropped a path because it now leads to another disk",
     "multipathd hat einen Pfad entfernt, weil er jetzt zu einer anderen Platte führt",
-    "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of NODE, and only then "
-    "rescan the dropped device. If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`",
+    Advice.of(
+        "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of "
+        "NODE, and only then rescan the dropped device",
+        Step("If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+    ),
     overrules_paths=True,
 )
 PATH_SUSPECT = MAP_CODES.warning(
@@ -89,9 +93,14 @@ WRONG_DISK = MAP_CODES.error(
     "wrong-disk",
     "data at risk: the map leads to a disk with another WWID",
     "Daten in Gefahr: die Map führt zu einer Platte mit einer anderen WWID",
-    "First unmap the other disk from NODE on the array, unless it is the array's stand-in for an unmapped LUN 0. Until then, do not "
-    "rescan, restore paths or unmount, because every write can damage that disk. Then map this LUN under its old number, or run "
-    "`pathmesh lun retire LUN --dead` if it was removed on purpose. Check the data of both disks",
+    Advice.of(
+        "First unmap the other disk from NODE on the array, unless it is the array's stand-in for an unmapped LUN 0. "
+        "Until then, do not rescan, restore paths or unmount, because every write can damage that disk",
+        Step(
+            "Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose", Role.LOSES_DATA
+        ),
+        "Check the data of both disks",
+    ),
     risks_data=True,
     overrules_paths=True,
 )
@@ -114,20 +123,28 @@ PATH_SIZES_DIFFER = MAP_CODES.warning(
     "path-sizes-differ",
     "the LUN has grown, but some paths still report the old size",
     "die LUN wurde vergrößert, aber einige Pfade melden noch die alte Größe",
-    "Run `pathmesh lun resize LUN`. By hand: rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`",
+    Advice.of(
+        "Run `pathmesh lun resize LUN`", Step("rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`", Role.BY_HAND)
+    ),
 )
 MAP_NOT_RESIZED = MAP_CODES.warning(
     "map-not-resized",
     "the LUN has grown, but its map was not resized",
     "die LUN wurde vergrößert, ihre Map aber nicht",
-    "Run `pathmesh lun resize LUN`. By hand: run `multipathd resize map MAP` on NODE",
+    Advice.of("Run `pathmesh lun resize LUN`", Step("run `multipathd resize map MAP` on NODE", Role.BY_HAND)),
 )
 SIZES_DIFFER = MAP_CODES.warning(
     "sizes-differ",
     "the LUN is larger on other nodes",
     "die LUN ist auf anderen Knoten größer",
-    "Run `pathmesh lun resize LUN`. By hand: rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`. "
-    "If the rescan finds no larger size, the LUN may have shrunk: rescan it on the other nodes too",
+    Advice.of(
+        "Run `pathmesh lun resize LUN`",
+        Step(
+            "rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`. If the rescan finds no larger size, "
+            "the LUN may have shrunk: rescan it on the other nodes too",
+            Role.BY_HAND,
+        ),
+    ),
     harmless_in_trial=True,
 )
 SINGLE_PATH = MAP_CODES.warning(
@@ -158,7 +175,10 @@ FEWER_THAN_PEERS = MAP_CODES.warning(
     "fewer-than-peers",
     "fewer paths than on most other nodes",
     "weniger Pfade als auf den meisten anderen Knoten",
-    "Check the zoning and the LUN masking of this node. If they are correct, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Check the zoning and the LUN masking of this node",
+        Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
     too_few_paths=True,
 )
 PATHS_NOT_LEARNED = MAP_CODES.info(
@@ -175,7 +195,10 @@ NO_OPTIMIZED = MAP_CODES.warning(
     "no-optimized",
     "only non-optimized paths are usable",
     "nur nicht optimierte Pfade sind nutzbar",
-    "Restore the paths to the controller that owns the LUN. If the current paths are correct, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Restore the paths to the controller that owns the LUN",
+        Step("If the current paths are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
     follows_path_loss=True,
 )
 NON_OPTIMIZED_GROUP = MAP_CODES.warning(
@@ -201,16 +224,20 @@ ALL_PATHS_FAILED = MAP_CODES.error(
     "all-paths-failed",
     "all paths have failed",
     "alle Pfade sind ausgefallen",
-    "Restore at least one path. Check the fabric, the array ports and the cables. "
-    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
+    Advice.of(
+        "Restore at least one path. Check the fabric, the array ports and the cables",
+        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+    ),
     stops_io=True,
 )
 NO_PATHS = MAP_CODES.error(
     "no-paths",
     "the map has no paths",
     "die Map hat keine Pfade",
-    "Check the LUN masking, and the zoning or the logins of this node, then run `pathmesh lun rescan`. "
-    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
+    Advice.of(
+        "Check the LUN masking, and the zoning or the logins of this node, then run `pathmesh lun rescan`",
+        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+    ),
     stops_io=True,
 )
 SUSPENDED = MAP_CODES.error(
@@ -230,8 +257,12 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "controller-lost",
     "the connection to an NVMe controller is lost",
     "die Verbindung zu einem NVMe-Controller ist verloren",
-    "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again. "
-    "If the connection is no longer needed, disconnect its controller and then run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again",
+        Step(
+            "If the connection is no longer needed, disconnect its controller and then run `pathmesh accept ID --reason TEXT`", Role.ACCEPT
+        ),
+    ),
     follows_path_loss=True,
     names_path_fault=True,
 )
@@ -408,9 +439,12 @@ IO_HANGS = FLAG_CODES.error(
     "io-hangs",
     "I/O hangs because no path is usable or the map is suspended",
     "I/O hängt, weil kein Pfad nutzbar oder die Map angehalten ist",
-    "Restore a path (`pathmesh lun show LUN` lists the failed ones). "
-    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`. To fail the queued I/O instead, which loses its data, run "
-    "`multipathd disablequeueing map MAP` on NODE. The option `no-path-retry` limits how long I/O is queued",
+    Advice.of(
+        "Restore a path (`pathmesh lun show LUN` lists the failed ones)",
+        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+        Step("To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP` on NODE", Role.LOSES_DATA),
+        "The option `no-path-retry` limits how long I/O is queued",
+    ),
     hangs_io=True,
     describes_map=True,
     follows_lun=True,
@@ -454,14 +488,20 @@ MORE_THAN_PEERS = FLAG_CODES.warning(
     "more-than-peers",
     "more paths than on most other nodes",
     "mehr Pfade als auf den meisten anderen Knoten",
-    "Check the zoning and the LUN masking of this node. If they are correct, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Check the zoning and the LUN masking of this node",
+        Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
     harmless_in_trial=True,
 )
 UNLIKE_PEER = FLAG_CODES.warning(
     "unlike-peer",
     "the number of paths differs between nodes",
     "die Zahl der Pfade unterscheidet sich zwischen den Knoten",
-    "Compare the zoning and the LUN masking of the nodes. If they are correct, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Compare the zoning and the LUN masking of the nodes",
+        Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
     harmless_in_trial=True,
 )
 SINGLE_FAILURE_DOMAIN = FLAG_CODES.warning(
@@ -475,7 +515,10 @@ SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
     "single-point-of-failure",
     "a node depends on one controller or fabric, unlike other nodes",
     "ein Knoten hängt anders als andere Knoten von einem einzigen Controller oder einer einzigen Fabric ab",
-    "Compare the node's cabling and zoning with those of the other nodes. If they are intended, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Compare the node's cabling and zoning with those of the other nodes",
+        Step("If they are intended, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
     harmless_in_trial=True,
 )
 PATHS_UNVERIFIED = FLAG_CODES.info(

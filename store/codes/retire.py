@@ -1,5 +1,6 @@
 """Problem codes of `lun retire`."""
 
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import CodeGroup
 
 RETIRE_CODES = CodeGroup(
@@ -14,7 +15,10 @@ RETIRE_UNKNOWN = RETIRE_CODES.warning(
     "retire-unknown",
     "the node cannot determine whether the LUN can be retired",
     "der Knoten kann nicht feststellen, ob die LUN stillgelegt werden kann",
-    "Fix the cause that the message names. If the array has already removed the LUN, run `pathmesh lun retire LUN --dead`",
+    Advice.of(
+        "Fix the cause that the message names",
+        Step("If the array has already removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+    ),
 )
 RETIRE_BOOT_DISK = RETIRE_CODES.error(
     "retire-boot-disk",
@@ -45,13 +49,19 @@ RETIRE_HAS_VOLUMES = RETIRE_CODES.error(
     "retire-has-volumes",
     "the LUN contains logical volumes or other data whose loss was not confirmed",
     "die LUN enthält logische Volumes oder andere Daten, deren Verlust nicht bestätigt wurde",
-    "Move the data that you need, such as the disks of stopped guests. To give up the rest, run `pathmesh lun retire LUN --with-volumes`",
+    Advice.of(
+        "Move the data that you need, such as the disks of stopped guests",
+        Step("To give up the rest, run `pathmesh lun retire LUN --with-volumes`", Role.LOSES_DATA),
+    ),
 )
 RETIRE_MAP_RESTORED = RETIRE_CODES.error(
     "retire-map-restored",
     "another program would create the LUN's map again",
     "ein anderes Programm würde die Map der LUN wieder anlegen",
-    "First end the queueing of its map on every node. Then unmap the LUN on the array, and run `pathmesh lun retire LUN --dead`",
+    Advice.of(
+        "First end the queueing of its map on every node",
+        Step("Then unmap the LUN on the array, and run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+    ),
 )
 RETIRE_NOT_DEAD = RETIRE_CODES.error(
     "retire-not-dead",
@@ -63,7 +73,10 @@ RETIRE_MAYBE_OUTAGE = RETIRE_CODES.error(
     "retire-maybe-outage",
     "the array does not confirm that the LUN was removed, so this may be an outage",
     "das Array bestätigt nicht, dass die LUN entfernt wurde, es kann also ein Ausfall sein",
-    "Check the fabric and the array. If the LUN is permanently gone, run `pathmesh lun retire LUN --dead --lose-queued-writes`",
+    Advice.of(
+        "Check the fabric and the array",
+        Step("If the LUN is permanently gone, run `pathmesh lun retire LUN --dead --lose-queued-writes`", Role.LOSES_DATA),
+    ),
 )
 RETIRE_USERS_REMAIN = RETIRE_CODES.warning(
     "retire-users-remain",

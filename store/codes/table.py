@@ -10,6 +10,7 @@ a usual severity. They are written as string literals, so that a successful comm
 
 from collections.abc import Callable, Mapping
 
+from store.codes.advice import NO_ADVICE, Advice
 from store.codes.audit.boot import AUDIT_BOOT_CODES
 from store.codes.audit.failover import AUDIT_FAILOVER_CODES
 from store.codes.audit.files import AUDIT_FILES_CODES
@@ -125,10 +126,17 @@ def describe_code(code: str) -> str:
     return f"{code}: {entry.description}" if entry is not None else code
 
 
-def hint_for(code: str, **values: str) -> str:
-    """Return the code's hint with placeholders filled, as in `hint_for(VG_MISSING, ID="guests")`. Empty if no action is needed."""
+def advice_for(code: str, **values: str) -> Advice:
+    """Return the code's advice with placeholders filled, as in `advice_for(VG_MISSING, ID="guests")`. Empty if no action is needed."""
     entry = lookup_condition(code)
-    return fill_placeholders(entry.hint, values) if entry is not None else ""
+    if entry is None:
+        return NO_ADVICE
+    return entry.advice.rewritten(lambda template: fill_placeholders(template, values)) if values else entry.advice
+
+
+def hint_for(code: str, **values: str) -> str:
+    """Return the text of `advice_for`, to show or to publish it. A finding needs the advice, because text has no roles."""
+    return advice_for(code, **values).text
 
 
 def worst_first(code: str) -> tuple[int, int, str]:

@@ -40,7 +40,7 @@ class Setups(NamedTuple):
             if faulty := tuple(node for node in ids if not ids[node]):
                 yield problem._replace(nodes=faulty)
             if acceptable := tuple(node for node in ids if ids[node] and ids[node] not in self.accepted):
-                yield problem._replace(nodes=acceptable, hint=f"{problem.hint}. {_ACCEPT_HINT}")
+                yield problem._replace(nodes=acceptable, advice=f"{problem.hint}. {_ACCEPT_HINT}")
 
     def rows(self, rows: Mapping[str, Row]) -> Mapping[str, Row]:
         """Return the rows with `findings` applied. These warnings have no effect on the state of a row."""

@@ -237,4 +237,4 @@ def _note_findings(evidence: Evidence) -> Iterator[Finding]:
     for node, notes in sorted(evidence.notes.items()):
         for note in map(decode_note, notes):
             if lookup_condition(note.code) is not None and needs_action(note.code):
-                yield note._replace(hint=with_initramfs_command(note.hint, note.message), nodes=(node,))
+                yield note._replace(advice=with_initramfs_command(note.hint, note.message), nodes=(node,))

@@ -45,11 +45,11 @@ def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]],
         if row is None or not _is_reported(row, node, disks, rows[STORAGE].values()):
             problem = finding(PATH_USED_DIRECTLY, _describe(disks), about=Subject.LUN, ids=(wwid,), nodes=(node,))
             if wwid in retired:
-                problem = problem._replace(hint=_RETIRED_HINT)
+                problem = problem._replace(advice=_RETIRED_HINT)
             elif disks[0].has_map:
-                problem = problem._replace(hint=_bypass_hint(disks))
+                problem = problem._replace(advice=_bypass_hint(disks))
             elif disks[0].dev.startswith("nvme"):
-                problem = problem._replace(hint=f"{_NOT_NATIVE}. {problem.hint}")
+                problem = problem._replace(advice=f"{_NOT_NATIVE}. {problem.hint}")
             yield problem
 
 
@@ -75,7 +75,7 @@ def with_direct_use(problem: Finding, uses: DirectUses) -> list[Finding]:
     hint = f"{first_step}. Then run `multipathd add map WWID`" if problem.code == NOT_ASSEMBLED else f"{first_step}. {problem.hint}"
     explained = [
         problem._replace(
-            message=f"{problem.message}; {_describe(disks)}", hint=hint, nodes=(node,), arguments=((node, "WWID", disks[0].wwid),)
+            message=f"{problem.message}; {_describe(disks)}", advice=hint, nodes=(node,), arguments=((node, "WWID", disks[0].wwid),)
         )
         for node, disks in used.items()
     ]

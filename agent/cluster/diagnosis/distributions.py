@@ -19,4 +19,4 @@ def with_host_commands(findings: Iterable[Finding], distributions: Mapping[str, 
         for node in problem.nodes:
             nodes_by_hint.setdefault(adapt_hint(problem.hint, distributions.get(node, Distribution.DEBIAN)), []).append(node)
         for hint, nodes in nodes_by_hint.items():
-            yield problem._replace(hint=hint, nodes=tuple(nodes))
+            yield problem._replace(advice=hint, nodes=tuple(nodes))

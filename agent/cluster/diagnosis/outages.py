@@ -213,7 +213,7 @@ class Outages:
             return
         part_hint = BEHIND_FAILED_PART.get(problem.code, problem.hint)
         if problem.cause:
-            yield problem._replace(hint=part_hint)
+            yield problem._replace(advice=part_hint)
             return
         wwid, nodes_by_hint = problem.wwid, defaultdict(list)
         for node in problem.nodes:
@@ -223,7 +223,7 @@ class Outages:
                 nodes_by_hint[part_hint].append(node)
             else:
                 nodes_by_hint[problem.hint].append(node)
-        yield from (problem._replace(hint=hint, nodes=tuple(nodes)) for hint, nodes in nodes_by_hint.items())
+        yield from (problem._replace(advice=hint, nodes=tuple(nodes)) for hint, nodes in nodes_by_hint.items())
 
     def affecting(self, ids: Set[str], nodes: Set[str]) -> Iterator[Outage]:
         """Yield the unplanned causes that affect these resources and nodes, whether or not they explain a finding."""

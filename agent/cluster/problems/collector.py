@@ -233,7 +233,7 @@ def _merge(rows: Mapping[str, Row], contributions: Sequence[Contribution]) -> tu
                 without_row.append(problem)
     changed = {}
     for wwid in (added.keys() | hints.keys()) & rows.keys():
-        own = [problem._replace(hint=hints.get(wwid, problem.hint)) for problem in rows[wwid].findings]
+        own = [problem._replace(advice=hints.get(wwid, problem.hint)) for problem in rows[wwid].findings]
         changed[wwid] = with_rank(msgspec.structs.replace(rows[wwid], findings=(*own, *added[wwid])))
     return {**rows, **changed} if changed else rows, without_row
 

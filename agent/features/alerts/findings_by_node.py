@@ -155,7 +155,7 @@ def _restrict_to_node(shared: Finding, node: str) -> Finding:
 def _agent_finding(code: Code, node: str) -> Finding:
     """Agents share only the codes of their own problems. A hint whose arguments are unknown is replaced by the general one."""
     agent_finding = finding(code, nodes=[node])
-    return agent_finding._replace(hint="") if placeholders(agent_finding.hint) else agent_finding
+    return agent_finding._replace(advice="") if placeholders(agent_finding.hint) else agent_finding
 
 
 def _strip_node_prefix(original: Finding) -> Finding:

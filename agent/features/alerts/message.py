@@ -115,7 +115,7 @@ def compose_large_test(cluster: str, node: str, wall: float) -> AlertMessage:
         for wwid in aliases
         for code in (PATH_FAILED, SINGLE_PATH)
     ]
-    problems = [problem._replace(finding=problem.finding._replace(hint="Nothing. This is an example")) for problem in problems]
+    problems = [problem._replace(finding=problem.finding._replace(advice="Nothing. This is an example")) for problem in problems]
     origin = Origin(cluster, node, name_of=lambda wwid: f"{aliases[wwid]} ({wwid})", short_name_of=aliases.__getitem__)
     return compose(DueAlert(AlertKind.TEST, {}, problems), origin, wall) | {"severity": "ok"}
 
@@ -181,7 +181,7 @@ def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
 def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
     grouped = _grouped(problems, origin)
     findings = map(origin.problems.with_ids, grouped) if origin.problems else grouped
-    return [finding._replace(hint=finding.hint or GENERAL_HINT).json() for finding in findings]
+    return [finding._replace(advice=finding.hint or GENERAL_HINT).json() for finding in findings]
 
 
 def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:

@@ -146,7 +146,7 @@ def _with_steps_last(problems: Sequence[Finding]) -> list[Finding]:
     if any(problem.code not in (RETIRE_MAP_RESTORED, RETIRE_HAS_VOLUMES) for problem in problems):
         return [problem for problem in problems if problem.code != RETIRE_MAP_RESTORED]
     hint = "Move the data that you need before you unmap the LUN"
-    return [problem._replace(hint=hint) if problem.code == RETIRE_HAS_VOLUMES else problem for problem in problems]
+    return [problem._replace(advice=hint) if problem.code == RETIRE_HAS_VOLUMES else problem for problem in problems]
 
 
 def _map_detail(view: ClusterView, node: str, wwid: str) -> MapDetail:

@@ -119,7 +119,7 @@ def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Finding]:
                 if oldest != oldest_for_any_level(option.keyword):
                     message = f"node {node} has {option.name} only as a back-port, so the option is omitted there"
                     hint = f"To apply the option, run `pathmesh cluster level --raise {BACKPORTS_LEVEL}`"
-                problems.append(_warning("unsupported-option", key, message, option.name)._replace(hint=hint))
+                problems.append(_warning("unsupported-option", key, message, option.name)._replace(advice=hint))
     return problems
 
 

@@ -56,7 +56,7 @@ def with_suggestions(problems: Iterable[Finding], hosts: HostFacts) -> Iterator[
         if problem.value and problem.code in ("unknown-wwid", "broken-base") and not problem.hint:
             digits = digits or WwidDigits(hosts.visible_wwids() or ())
             suggestion = digits.contained_in(problem.value)
-        yield problem._replace(hint=f"Did you mean {suggestion}?") if suggestion else problem
+        yield problem._replace(advice=f"Did you mean {suggestion}?") if suggestion else problem
 
 
 def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:

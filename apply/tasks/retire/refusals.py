@@ -51,7 +51,7 @@ def may_be_dead(inspection: LunInspection) -> bool:
 def with_dead_hint(task: Task, refusal: Finding) -> Finding:
     """Return the refusal of a plain retirement with `--dead` as its first advice. The users of such a LUN cannot be stopped."""
     command = shell_command("pathmesh", "lun", "retire", task.wwid, "--dead")
-    return refusal._replace(hint=f"If the array has removed the LUN, run `{command}`. Otherwise: {refusal.hint}")
+    return refusal._replace(advice=f"If the array has removed the LUN, run `{command}`. Otherwise: {refusal.hint}")
 
 
 def rescan_advice(task: Task, storages: Sequence[str]) -> str:
@@ -86,7 +86,7 @@ def _map_restored(task: Task, inspection: LunInspection) -> Finding:
         f"First end the queueing of its map on every node, there with `{end_queueing_command(inspection.map_name)}`. "
         f"Then unmap the LUN on the array, and run `{shell_command('pathmesh', 'lun', 'retire', task.wwid, '--dead')}`"
     )
-    return refusal._replace(hint=hint)
+    return refusal._replace(advice=hint)
 
 
 def _reasons(task: Task, inspection: LunInspection) -> Iterator[tuple[Code, str]]:

@@ -1,5 +1,6 @@
 """The codes of the checks that file systems and volume groups return after a reboot."""
 
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import CodeGroup
 
 AUDIT_MOUNTS_CODES = CodeGroup("Audit: file systems and volume groups return after a reboot")
@@ -45,8 +46,10 @@ LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "lun-missing-after-boot",
     "a LUN that the host needs did not come back after the boot",
     "eine LUN, die der Host benötigt, ist nach dem Booten nicht zurückgekehrt",
-    "Check the host's logins or links, the LUN masking on the array, and multipath's allow-list and blacklist. "
-    "If the LUN was removed on purpose, run `pathmesh accept ID --reason TEXT`",
+    Advice.of(
+        "Check the host's logins or links, the LUN masking on the array, and multipath's allow-list and blacklist",
+        Step("If the LUN was removed on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
+    ),
 )
 MOUNT_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "mount-missing-after-boot",

@@ -24,7 +24,7 @@ def returning(change: Callable[[Any], Any]) -> Mutation:
 
 
 def other_hints(findings: Any) -> list[Any]:
-    return [item._replace(hint="Reboot") for item in findings]
+    return [item._replace(advice="Reboot") for item in findings]
 
 
 def critical(result: Any) -> Any:

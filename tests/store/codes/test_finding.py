@@ -15,7 +15,7 @@ def test_both_forms_of_a_finding_have_the_same_content() -> None:
 
 def test_a_finding_defaults_to_the_table_entry_unless_overridden() -> None:
     entry = CODE_TABLE[DIVERGED]
-    assert finding(DIVERGED) == Finding(DIVERGED, entry.description, entry.hint, entry.severity, Subject.NODE, (), (), ())
+    assert finding(DIVERGED) == Finding(DIVERGED, entry.description, entry.advice, entry.severity, Subject.NODE, (), (), ())
     specific = finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")
     assert specific == Finding(DIVERGED, "n1 and n2", "look", Severity.INFO, Subject.NODE, ("a",), ("b",), ())
 

@@ -3,6 +3,7 @@
 import pytest
 
 from store.codes import table
+from store.codes.advice import NO_ADVICE, Advice
 from store.codes.entry import CodeEntry, CodeGroup, Severity
 from store.codes.maps import FLAG_CODES, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
 from store.codes.storages import VG_LUN_LOST, VG_MISSING
@@ -70,8 +71,9 @@ def test_codes_of_rejections_and_validation_have_a_description_and_do_not_affect
 def test_a_group_gives_default_traits_that_a_code_can_override() -> None:
     group = CodeGroup("x", no_incident=True)
     usual, special = group.warning("a", "a", "a", "a", stops_io=True), group.info("b", "b", "b", no_incident=False)
-    assert group.entries[usual] == CodeEntry(Severity.WARNING, "a", "a", "a", stops_io=True, no_incident=True)
-    assert group.entries[special] == CodeEntry(Severity.INFO, "b", "", "b")
+    advice = Advice.of("a")._replace(default_of=usual)
+    assert group.entries[usual] == CodeEntry(Severity.WARNING, "a", advice, "a", stops_io=True, no_incident=True)
+    assert group.entries[special] == CodeEntry(Severity.INFO, "b", NO_ADVICE._replace(default_of=special), "b")
     with pytest.raises(TypeError, match="stop_io"):
         group.error("c", "c", "c", "c", stop_io=True)
 

@@ -99,7 +99,7 @@ class ProblemList:
             return item
         groups = dict.fromkeys(member.group for member in self._members(item)[0])
         ids = [group.id for group in groups if self._problem_of[group].may_accept(item.code)]
-        return item._replace(hint=with_problem_ids(item.hint, ids))
+        return item._replace(advice=with_problem_ids(item.hint, ids))
 
     def with_reasons(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the findings for display. One about down paths gets the next steps of its problems, if reasons have chosen them."""
@@ -118,7 +118,7 @@ class ProblemList:
             return item
         if item.code != COMMON_CAUSE and item.cause in listed_causes:  # the cause has the step
             return without_guesses(item)
-        return item._replace(hint=". ".join(dict.fromkeys(problem.next_step for problem in problems)))
+        return item._replace(advice=". ".join(dict.fromkeys(problem.next_step for problem in problems)))
 
     @cached_property
     def _problem_of(self) -> dict[Group, Problem]:

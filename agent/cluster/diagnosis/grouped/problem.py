@@ -167,7 +167,7 @@ class Problem(ProblemExtent):
             "reason": (self.reason_step.reason or None) if self.reason_step else None,
             "ids": self.ids,
             "nodes": self.nodes,
-            "last_reported": [item._replace(hint="").json() for item in self.grouped(self.last_errors)],
+            "last_reported": [item._replace(advice="").json() for item in self.grouped(self.last_errors)],
             **self.impact(),
         }
 
@@ -178,4 +178,4 @@ class Problem(ProblemExtent):
     def _with_id(self, item: Finding) -> Finding:
         if not needs_problem_id(item.hint):
             return item
-        return item._replace(hint=with_problem_ids(item.hint, [self.id] if self.may_accept(item.code) else []))
+        return item._replace(advice=with_problem_ids(item.hint, [self.id] if self.may_accept(item.code) else []))

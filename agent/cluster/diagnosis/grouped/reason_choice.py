@@ -69,7 +69,7 @@ def planned_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Rea
 
 def without_guesses(item: Finding) -> Finding:
     """Return a symptom without the parts that its usual hint suspects, because more is known."""
-    return item._replace(hint=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
+    return item._replace(advice=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
 
 
 def _explains_flapping(entry: DownPaths) -> bool:

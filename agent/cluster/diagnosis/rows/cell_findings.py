@@ -80,7 +80,7 @@ def with_monitor_hints(findings: Iterable[Finding], cells: Mapping[str, Effectiv
         if managing := tuple(node for node in problem.nodes if node not in monitoring):
             yield problem._replace(nodes=managing, arguments=tuple(item for item in problem.arguments if item[0] in managing))
         nodes = tuple(sorted(monitoring))
-        yield problem._replace(hint=_CREATE_MAP_BY_HAND, nodes=nodes, arguments=tuple((node, "WWID", problem.ids[0]) for node in nodes))
+        yield problem._replace(advice=_CREATE_MAP_BY_HAND, nodes=nodes, arguments=tuple((node, "WWID", problem.ids[0]) for node in nodes))
 
 
 def _is_monitoring(effective: EffectiveCell) -> bool:

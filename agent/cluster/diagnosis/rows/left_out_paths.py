@@ -51,4 +51,4 @@ def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDe
             nodes_by_step[step_on(node, problem)].append(node)
         for step, nodes in nodes_by_step.items():
             arguments = tuple(item for item in (left_out if step else problem).arguments if item[0] in nodes)
-            yield problem._replace(hint=step or problem.hint, nodes=tuple(nodes), arguments=arguments)
+            yield problem._replace(advice=step or problem.hint, nodes=tuple(nodes), arguments=arguments)

@@ -196,16 +196,16 @@ def _with_shrink_advice(finding: Finding, reports: Mapping[str, DiskReport], *, 
     """Return the finding of a shrunk LUN. Its usual hint offers to accept the new size, which may be done already or impossible."""
     if all(reports[node].disk.accepted_size for node in finding.nodes):
         return _not_resized(finding, reports)
-    return finding if can_accept_size else finding._replace(hint=_SHRUNK_AND_NOT_ENABLED)
+    return finding if can_accept_size else finding._replace(advice=_SHRUNK_AND_NOT_ENABLED)
 
 
 def _advise_on_unwanted_lun(findings: dict[Code, Finding], expectation: Expectation) -> None:
     """Replace the hints that assume that the LUN is configured, or that some node needs it."""
     if expectation.stray:
         for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS}:
-            findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
+            findings[code] = findings[code]._replace(advice=_FEW_PATHS_AND_NOT_CONFIGURED)
     if IO_HANGS in findings and not expectation.nodes:
-        findings[IO_HANGS] = findings[IO_HANGS]._replace(hint=_HANGS_AND_NOT_WANTED)
+        findings[IO_HANGS] = findings[IO_HANGS]._replace(advice=_HANGS_AND_NOT_WANTED)
 
 
 def _drop_implied_path_failure(findings: dict[Code, Finding]) -> None:
@@ -259,7 +259,7 @@ def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding
     size = format_precise_size(reports[finding.nodes[0]].disk.accepted_size)
     message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
-    return finding._replace(message=message, hint=hint)
+    return finding._replace(message=message, advice=hint)
 
 
 def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
@@ -271,7 +271,7 @@ def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, 
             continue
         if others := tuple(node for node in problem.nodes if node not in refused):
             yield problem._replace(nodes=others)
-        yield problem._replace(nodes=tuple(refused), hint=_RESTORE_PATHS)
+        yield problem._replace(nodes=tuple(refused), advice=_RESTORE_PATHS)
 
 
 def _without_giving_up(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
@@ -285,7 +285,7 @@ def _without_giving_up(findings: Iterable[Finding], details: Mapping[str, MapDet
             continue
         if others := tuple(node for node in problem.nodes if node not in undecided):
             yield problem._replace(nodes=others, arguments=tuple(item for item in problem.arguments if item[0] in others))
-        yield problem._replace(nodes=undecided, hint=_MAY_STILL_RETURN, arguments=())
+        yield problem._replace(nodes=undecided, advice=_MAY_STILL_RETURN, arguments=())
 
 
 def _is_undecided(detail: MapDetail | None) -> bool:
@@ -318,7 +318,7 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetai
                 subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
                 message = f"{subject} {condition}"
             nodes_by_text.setdefault((message, hint), []).append(node)
-        yield from (problem._replace(message=message, hint=hint, nodes=tuple(nodes)) for (message, hint), nodes in nodes_by_text.items())
+        yield from (problem._replace(message=message, advice=hint, nodes=tuple(nodes)) for (message, hint), nodes in nodes_by_text.items())
 
 
 def _is_used(detail: MapDetail) -> bool:
@@ -399,4 +399,4 @@ def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, E
 def _with_sizes(finding: Finding, sizes: _SizeMismatch) -> Finding:
     compared = {node: detail.size_bytes for node, detail in sizes.compared.items()}
     message = f"nodes see different sizes: {describe_sizes(compared, sizes.behind)}"
-    return finding._replace(message=message, hint=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.hint)
+    return finding._replace(message=message, advice=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.hint)

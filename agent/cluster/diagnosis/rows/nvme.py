@@ -84,7 +84,7 @@ def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str], effectiv
         commands = [shell_command("nvme", "ns-rescan", f"/dev/{device}") for device in sorted(live)]
     rescan = f"Run `{'; '.join(commands)}` on NODE" if commands else "Rescan the subsystem's controllers on NODE"
     hint = f"{rescan}. If the size stays smaller, check that all controllers of the array report the same size"
-    return finding._replace(message=_with_names("nodes see different sizes", namespaces), hint=hint, nodes=(node,))
+    return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
 
 
 def lacking_namespaces(cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail]) -> dict[str, set[str]]:
@@ -133,7 +133,7 @@ def _add_specifics(finding: Finding, details: Mapping[str, SubsystemDetail]) -> 
     for node in finding.nodes:
         groups.setdefault(describe(details.get(node, SubsystemDetail()), finding.message), []).append(node)
     for (message, hint), nodes in groups.items():
-        yield finding._replace(message=message, hint=hint, nodes=tuple(nodes))
+        yield finding._replace(message=message, advice=hint, nodes=tuple(nodes))
 
 
 def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:

@@ -61,7 +61,7 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
         title = f"volume group {group.vg}: " if group.vg else ""
         nodes_by_text.setdefault((f"{title}{text}", hint or problem.hint), []).append(node)
     for (message, hint), nodes in nodes_by_text.items():
-        yield problem._replace(message=message, hint=change_hint(problem.code, name, nodes, groups) or hint, nodes=tuple(nodes))
+        yield problem._replace(message=message, advice=change_hint(problem.code, name, nodes, groups) or hint, nodes=tuple(nodes))
 
 
 def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:

@@ -28,7 +28,7 @@ def with_wrong_disk_advice(findings: Sequence[Finding], reports: Mapping[str, Di
             continue
         if others := set(problem.nodes) - overruled:
             yield _on_nodes(problem, others)
-        yield _on_nodes(problem, overruled)._replace(hint=CHECK_MAPPING_FIRST)
+        yield _on_nodes(problem, overruled)._replace(advice=CHECK_MAPPING_FIRST)
 
 
 def _with_devices(problem: Finding, reports: Mapping[str, DiskReport]) -> Finding:

@@ -142,14 +142,14 @@ def test_a_part_of_the_cluster_has_the_ids_of_the_whole():
 
 
 def test_a_hint_that_offers_an_acceptance_has_the_id_of_its_problem():
-    offers = [of_lun(PATH_LOST, wwid, "n1", "n2")._replace(hint="Run `pathmesh accept ID --reason TEXT`") for wwid in "ab"]
+    offers = [of_lun(PATH_LOST, wwid, "n1", "n2")._replace(advice="Run `pathmesh accept ID --reason TEXT`") for wwid in "ab"]
     whole = with_problem_list(Evidence(NO_ROWS, {"n1": Freshness.FRESH, "n2": Freshness.FRESH}, contributed=offers))
     [problem], [shown] = whole.whole.problems, diagnose_cluster(scope_to_node(whole, "n2")).findings
     assert problem.next_step == shown.instructions() == f"Run `pathmesh accept {problem.id} --reason TEXT`"
 
 
 def test_a_finding_that_has_ended_offers_no_acceptance():
-    ended = of_lun(PATH_LOST)._replace(hint="Restore the path. If that is intended, run `pathmesh accept ID --reason TEXT`")
+    ended = of_lun(PATH_LOST)._replace(advice="Restore the path. If that is intended, run `pathmesh accept ID --reason TEXT`")
     assert ProblemList(Evidence(NO_ROWS, {})).with_ids(ended).hint == "Restore the path"
 
 

@@ -11,6 +11,7 @@ from agent.features.audit.facts.usable import UsableReader
 from agent.features.trials.evidence import health_snapshot
 from apply.cells.audit.usable import WRITES, UsableFacts
 from scripts.cluster.san_sample import configure
+from store.codes.advice import Advice
 from store.codes.entry import Code, CodeEntry, Severity
 from store.codes.finding import Subject, finding
 from store.codes.table import _TABLE_POSITIONS, CODE_TABLE, CONDITIONS
@@ -108,7 +109,7 @@ def test_a_path_that_is_used_directly():
 
 
 def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
-    entry, warm = CodeEntry(Severity.ERROR, "the LUN is too warm", "Open a window", "die LUN ist zu warm"), []
+    entry, warm = CodeEntry(Severity.ERROR, "the LUN is too warm", Advice.of("Open a window"), "die LUN ist zu warm"), []
 
     def source(scope):
         return Contribution([finding(NEW_CODE, about=Subject.LUN, ids=[wwid], nodes=scope.nodes) for wwid in warm])

@@ -1,0 +1,100 @@
+"""Advice: a hint as a record of steps. Decisions read the roles and traits of the record, so any step can be reworded.
+
+The text is derived from the steps, and only `Advice.of` joins them. Nodes publish that text, and `store.codes.published` reads it back.
+"""
+
+from collections.abc import Callable, Sequence
+from enum import StrEnum
+from itertools import takewhile
+from typing import NamedTuple
+
+from store.codes.hints import fill_problem_ids
+
+BY_HAND_MARKER = "By hand: "
+"""Part of the wire format: every released agent recognizes the alternative in a published hint by these words."""
+
+
+class Role(StrEnum):
+    """The purpose of a step, which decides where it is shown."""
+
+    FIRST = "first"  # a part of the next step
+    DETAILS = "details"  # the same, but its commands only show details, so they are not repeated for each node
+    ACCEPT = "accept"  # offers `pathmesh accept ID`; it gets the problem's ID, or is left out if the command would refuse
+    BY_HAND = "by-hand"  # another way to do the same; the next step ends before it
+    LOSES_DATA = "loses-data"  # discards data or writes; the next step omits it
+
+
+class Step(NamedTuple):
+    """One or more sentences without the last full stop. They can have placeholders (see `store.codes.hints`)."""
+
+    template: str
+    role: Role = Role.FIRST
+
+    @property
+    def text(self) -> str:
+        """The step as it is shown."""
+        return BY_HAND_MARKER + self.template if self.role is Role.BY_HAND else self.template
+
+
+class Advice(NamedTuple):
+    """The steps of a hint. Create it with `Advice.of`, and share it as a constant, because findings are built for thousands of rows."""
+
+    steps: tuple[Step, ...]
+    text: str
+    """Derived from the steps, as is `offers_acceptance`."""
+    offers_acceptance: bool
+    """Whether a step offers `pathmesh accept` and still lacks the ID."""
+    key: str = ""
+    """The key of the web page's translation. The page shows a hint without a key in English, so that it never gives other advice."""
+    is_general: bool = False
+    """Whether the advice only guesses at the fault, so that a known reason may replace it."""
+    default_of: str = ""
+    """The code whose entry in the table has this advice. For a finding with that code it counts as general too."""
+
+    @staticmethod
+    def of(*parts: "Advice | Step | str", key: str = "", is_general: bool = False) -> "Advice":
+        """Return the advice with the steps of all parts. A string is one `FIRST` step. The traits of a part are not inherited."""
+        steps: list[Step] = []
+        for part in parts:
+            if isinstance(part, Advice):
+                steps += part.steps
+            elif part:
+                steps.append(part if isinstance(part, Step) else Step(part))
+        offers_acceptance = any(step.role is Role.ACCEPT for step in steps)
+        return Advice(tuple(steps), ". ".join(step.text for step in steps), offers_acceptance, key, is_general)
+
+    def __bool__(self) -> bool:
+        return bool(self.steps)
+
+    def rewritten(self, rewrite: Callable[[str], str]) -> "Advice":
+        """Return the advice with a function applied to each template. The roles and the traits stay."""
+        steps = tuple(Step(rewrite(step.template), step.role) for step in self.steps)
+        return self if steps == self.steps else self._replace(steps=steps, text=Advice.of(*steps).text)
+
+    def with_problem_ids(self, ids: Sequence[str]) -> "Advice":
+        """Return the advice with these IDs in its `pathmesh accept`. Without any, nothing can be accepted, so that step is removed."""
+        if not self.offers_acceptance:
+            return self
+        if not ids:
+            return Advice.of(*(step for step in self.steps if step.role is not Role.ACCEPT))
+        return Advice.of(*(fill_problem_ids(step.template, ids) if step.role is Role.ACCEPT else step for step in self.steps))
+
+    def first_steps(self) -> "Advice":
+        """Return the advice without the steps that lose data, and without the way to do the same by hand, unless nothing else is left."""
+        usual = takewhile(lambda step: step.role is not Role.BY_HAND, self.steps)
+        return Advice.of(*(step for step in usual if step.role is not Role.LOSES_DATA), key=self.key) or self
+
+
+NO_ADVICE = Advice.of()
+Hint = Advice | str
+"""What to do. A string is one `FIRST` step, whatever its words."""
+
+
+def as_advice(hint: Hint) -> Advice:
+    """Return a hint as a record."""
+    return Advice.of(hint) if isinstance(hint, str) else hint
+
+
+def text_of(hint: Hint) -> str:
+    """Return a hint as text, to show or to publish it."""
+    return hint if isinstance(hint, str) else hint.text
