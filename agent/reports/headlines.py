@@ -3,7 +3,6 @@
 import time
 from collections import Counter
 
-from agent.cluster.diagnosis.cause_hints import FLAPPING_HINT, FLAPPING_IP_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
@@ -18,9 +17,7 @@ from agent.reports.watched import watched_json
 from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson, ReasonStepJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.hints import first_step
-from store.codes.maps import ALL_PATHS_FAILED, COMMON_CAUSE
-from store.codes.table import HANGS_IO, hint_for
+from store.codes.table import HANGS_IO
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import RollUp
 
@@ -28,16 +25,6 @@ MAX_ERRORS = 20
 MAX_PROBLEMS = 50
 """How many problems are listed. The others are counted."""
 MAX_NAMES = 4
-_STANDARD_STEPS = {
-    hint_for(COMMON_CAUSE): "down",
-    SICK_HINT: "sick",
-    FLAPPING_HINT: "flapping",
-    FLAPPING_IP_HINT: "flapping.ip",
-    MAPPING_HINT: "lun",
-    f"Other LUNs work through the same ports. {first_step(ON_WORKING_LINKS[ALL_PATHS_FAILED])}": "lun",
-    PLANNED_HINT: "planned",
-}
-"""The next steps that the web page translates. It shows any other step in English, so that it never gives different advice."""
 
 
 async def headlines_json(node: Node) -> HeadlinesJson:
@@ -74,14 +61,14 @@ def headline_problem(node: Node, evidence: Evidence, problem: Problem) -> Headli
         "count": len(resources),
         "paths_left": outage.own_paths_left if outage else None,
         "io_waits": not HANGS_IO.isdisjoint(problem.codes),
-        "standard_step": _STANDARD_STEPS.get(problem.next_step),
+        "standard_step": problem.advice.key or None,
         "reason_step": _reason_step(problem),
     }
 
 
 def _reason_step(problem: Problem) -> ReasonStepJson | None:
     step = problem.reason_step
-    if step is None or step.text != problem.next_step:
+    if step is None or not problem.is_advised_by_reason_alone:
         return None
     return {"key": step.key, "values": dict(step.values), "candidates": list(step.candidates), "has_others": step.has_others}
 

@@ -7,6 +7,7 @@ from apply.config.model import Model, Storage
 from apply.volumes.vg_health import LvmState, group_cell, is_on_base, is_single_path
 from apply.volumes.vg_messages import describe_vg_problem
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
+from store.codes.advice import text_of
 from store.codes.storages import COPIED_LUN, DUPLICATE_PV, DUPLICATE_VG, PV_MISSING, PV_ON_PATH, VG_MISSING, VG_NOT_ON_BASE
 from store.errors import UnavailableError, abbreviate_list
 from store.shell import shell_command
@@ -26,7 +27,7 @@ def check_activation(
     if not groups:
         cell = group_cell(storage, model, LvmState(report, readable=readable), 0.0, remote_luns)
         description, hint = describe_vg_problem(cell.reasons[0], storage.id, cell.read(VolumeGroupDetail))
-        raise UnavailableError(f"LVM cannot find volume group {name} on this node: {description}", code=VG_MISSING, hint=hint)
+        raise UnavailableError(f"LVM cannot find volume group {name} on this node: {description}", code=VG_MISSING, hint=text_of(hint))
     if len(groups) > 1:
         raise UnavailableError(f"LVM found {len(groups)} volume groups named {name}", code=DUPLICATE_VG)
     if groups[0].missing:

@@ -8,6 +8,7 @@ from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.cells.storage_lock import StorageLock
 from apply.options.wwid import device_path
 from apply.volumes.vg_commands import Locks, change_advice, separate_copy, stop_autoactivation
+from store.codes.advice import Hint
 from store.codes.entry import Code
 from store.codes.maps import IO_HANGS
 from store.codes.storages import (
@@ -21,7 +22,7 @@ from store.codes.storages import (
     VG_LUN_LOST,
     VG_ON_TWO_LUNS,
 )
-from store.codes.table import hint_for, lookup_condition
+from store.codes.table import advice_for, lookup_condition
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
@@ -30,7 +31,7 @@ _CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, VG_ON_TWO_LUNS, PROX
 """The codes whose message lists the affected LUNs."""
 
 
-def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> tuple[str, str]:
+def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> tuple[str, Hint]:
     """Return the description of a problem and its hint, both filled in from the group's detail."""
     if code == IO_HANGS:
         # Any map of the node can be the cause, so the code's own hint could retire a LUN that works.
@@ -50,7 +51,7 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
         "STORAGE": storage.removeprefix(PROXMOX_PREFIX),
         **({"LUN": detail.luns[0], "DEVICE": device_path(detail.luns[0])} if detail.luns else {}),
     }
-    return description, hint_for(code, **placeholders)
+    return description, advice_for(code, **placeholders)
 
 
 def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mapping[str, VolumeGroupDetail]) -> str:

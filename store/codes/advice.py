@@ -82,7 +82,11 @@ class Advice(NamedTuple):
     def first_steps(self) -> "Advice":
         """Return the advice without the steps that lose data, and without the way to do the same by hand, unless nothing else is left."""
         usual = takewhile(lambda step: step.role is not Role.BY_HAND, self.steps)
-        return Advice.of(*(step for step in usual if step.role is not Role.LOSES_DATA), key=self.key) or self
+        safe = [step for step in usual if step.role is not Role.LOSES_DATA]
+        if not safe:
+            return self
+        last = Step(safe[-1].template.rstrip(". "), safe[-1].role)  # a reported hint can end with a full stop
+        return Advice.of(*safe[:-1], last, key=self.key)
 
 
 NO_ADVICE = Advice.of()

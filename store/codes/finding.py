@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from store.codes.advice import Hint, text_of
+from store.codes.advice import Advice, Hint, Role, Step, as_advice, text_of
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders, without_pointers
+from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders
 from store.codes.table import CODE_TABLE, lookup_condition
 
 if TYPE_CHECKING:
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 _MAX_NAMED_HOSTS = 3
 _MAX_COMMAND_VARIANTS = 8
 """For how many further groups of nodes a hint prints their own commands."""
+
+_Commands = tuple[tuple[str, Role], ...]
+"""The commands of a hint on one node, each with the role of its step."""
 
 
 class Subject(StrEnum):
@@ -86,41 +89,74 @@ class Finding(NamedTuple):
         """Of an apply error: the affected LUN, or empty if there is none or more than one."""
         return self.ids[0] if len(self.ids) == 1 else ""
 
+    @property
+    def offers_acceptance(self) -> bool:
+        """Whether a step offers `pathmesh accept` and still lacks the problem's ID."""
+        return isinstance(self.advice, Advice) and self.advice.offers_acceptance
+
+    @property
+    def has_default_advice(self) -> bool:
+        """Whether the advice is the one that the table has for this code."""
+        return isinstance(self.advice, Advice) and self.advice.default_of == self.code
+
+    @property
+    def has_general_advice(self) -> bool:
+        """Whether a known reason may replace the advice. Other advice, such as that of a retirement, may warn against the usual steps."""
+        return isinstance(self.advice, Advice) and (self.advice.is_general or self.has_default_advice)
+
+    def with_problem_ids(self, ids: Sequence[str]) -> "Finding":
+        """Return the finding with these IDs in its offer of an acceptance, or without that offer if there are none."""
+        return self._replace(advice=as_advice(self.advice).with_problem_ids(ids)) if self.offers_acceptance else self
+
     def instructions(self) -> str:
-        """Return the hint for display, with its nodes. Call this once, on a hint that is still a template.
+        """Return all steps for display, with their nodes. Call this once, on a hint that is still a template."""
+        return self._completed().text if self.nodes else self.hint
+
+    def first_steps(self) -> Advice:
+        """Return the part of `instructions` that is safe to do first."""
+        return self._completed().first_steps()
+
+    def _completed(self) -> Advice:
+        """Return the advice with its placeholders filled. It loses its translation if it gets further steps.
 
         The commands are those of the first LUN. A map or a device can have another name on each node, and the same name can mean
         another LUN there. A node that has other names than the first node therefore gets its own commands.
         """
+        advice = as_advice(self.advice)
         if not self.nodes:
-            return self.hint
+            return advice
         first, *others = self.nodes
-        used = placeholders(self.hint) & self._values(first).keys()
+        values = self._values(first)
+        used = placeholders(advice.text) & values.keys()
         hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
         if not used:
-            return name_host(self.hint, hosts)
-        variants = self._nodes_by_commands()
+            return _with_hosts(advice, hosts)
+        variants = self._nodes_by_commands(advice)
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
-        where, own_commands = hosts, []
+        where, further = hosts, []
         if len(variants) > 1 and self._has_local_names(used):
-            where, own_commands = ", ".join(next(iter(variants.values()))), list(_other_commands(variants))
+            where, further = ", ".join(next(iter(variants.values()))), list(_other_commands(variants))
         elif len(variants) > 1:
             where = first
             repeats.append(", ".join(others) if len(others) <= _MAX_NAMED_HOSTS else "the other nodes")
-        hint = ". ".join([fill_placeholders(name_host(self.hint, where), self._values(first), where), *own_commands])
-        return f"{hint}. Do the same for {', and for '.join(repeats)}" if repeats else hint
+        if repeats:
+            further.append(Step(f"Do the same for {', and for '.join(repeats)}"))
+        filled = _with_hosts(advice, where).rewritten(lambda template: fill_placeholders(template, values, where))
+        return Advice.of(filled, *further) if further else filled
 
     def _has_local_names(self, used: Set[str]) -> bool:
         """Return whether the nodes differ in more than their own names."""
         values = map(self._values, self.nodes)
         return len({tuple(own.get(placeholder) for placeholder in sorted(used - {NODE})) for own in values}) > 1
 
-    def _nodes_by_commands(self) -> dict[tuple[str, ...], list[str]]:
+    def _nodes_by_commands(self, advice: Advice) -> dict[_Commands, list[str]]:
         """Return the nodes that have the same commands, beginning with those of the first node."""
-        steps = without_pointers(self.hint)
-        variants: dict[tuple[str, ...], list[str]] = {}
+        steps = [step for step in advice.steps if step.role is not Role.DETAILS and "`" in step.template]
+        variants: dict[_Commands, list[str]] = {}
         for node in self.nodes:
-            variants.setdefault(tuple(commands_in(fill_placeholders(steps, self._values(node)))), []).append(node)
+            values = self._values(node)
+            commands = tuple((command, step.role) for step in steps for command in commands_in(fill_placeholders(step.template, values)))
+            variants.setdefault(commands, []).append(node)
         return variants
 
     def _values(self, node: str) -> dict[str, str]:
@@ -162,14 +198,28 @@ class Finding(NamedTuple):
         return document
 
 
-def _other_commands(variants: Mapping[tuple[str, ...], Sequence[str]]) -> Iterator[str]:
-    """Yield a sentence for each variant but the first, with the commands in which it differs from the first."""
-    (usual, _), *others = variants.items()
+def _with_hosts(advice: Advice, hosts: str) -> Advice:
+    """Return the advice with the hosts named after its first host-specific command, unless a step already names a host."""
+    if names_host(advice.text, hosts):
+        return advice
+    for index, step in enumerate(advice.steps):
+        named = Step(name_host(step.template, hosts), step.role)
+        if named != step:
+            return Advice.of(*advice.steps[:index], named, *advice.steps[index + 1 :], key=advice.key)
+    return advice
+
+
+def _other_commands(variants: Mapping[_Commands, Sequence[str]]) -> Iterator[Step]:
+    """Yield a step for each variant but the first, with the commands in which it differs from the first."""
+    (first, _), *others = variants.items()
+    usual = {command for command, _ in first}
     for commands, nodes in others[:_MAX_COMMAND_VARIANTS]:
-        own = dict.fromkeys(f"`{command}`" for command in commands if command not in usual)
-        yield f"On {', '.join(nodes)}, use {' and '.join(own)} instead"
+        own = [(command, role) for command, role in commands if command not in usual]
+        listed = " and ".join(dict.fromkeys(f"`{command}`" for command, _ in own))
+        loses_data = any(role is Role.LOSES_DATA for _, role in own)
+        yield Step(f"On {', '.join(nodes)}, use {listed} instead", Role.LOSES_DATA if loses_data else Role.FIRST)
     if len(others) > _MAX_COMMAND_VARIANTS:
-        yield "The names differ on the other nodes too. Look them up with `pathmesh node maps` on each node"
+        yield Step("The names differ on the other nodes too. Look them up with `pathmesh node maps` on each node")
 
 
 def finding(

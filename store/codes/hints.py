@@ -21,14 +21,6 @@ _HOST_COMMAND = re.compile(
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
 _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on th(?:is|at) (?:node|host))\b)?")
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
-_ACCEPT = "`pathmesh accept ID "
-_SENTENCE = re.compile(r"(?:`[^`]*`|[^`])+?(?:\. (?=[A-Z`])|$)")
-LOSES_DATA = re.compile(
-    r"`(?:pathmesh (?:lun retire [^`]*--(?:dead|with-volumes)|apply [^`]*--force)|multipathd disablequeueing |dmsetup message"
-    r"|fuser --kill |virsh (?:--connect \S+ )?(?:destroy|detach-disk) )"
-)
-"""The commands that discard data or writes. `tests/store/codes/test_hint_programs.py` lists all other commands as harmless."""
-_ALTERNATIVE = " By hand: "
 
 
 def placeholders(hint: str) -> set[str]:
@@ -39,11 +31,6 @@ def placeholders(hint: str) -> set[str]:
 def commands_in(hint: str) -> list[str]:
     """Return the commands of a hint."""
     return hint.split("`")[1::2]
-
-
-def without_pointers(hint: str) -> str:
-    """Return a hint without the commands that it only mentions for details. They are no step to repeat on each node."""
-    return hint.replace("`pathmesh node maps NODE` shows", "")
 
 
 def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> str:
@@ -77,28 +64,24 @@ def fill_problem_ids(hint: str, ids: Sequence[str]) -> str:
     return _COMMAND_OR_NODE.sub(lambda part: _PLACEHOLDER.sub(replace_word, part[0]), hint)
 
 
+def fill_alternatives(hint: str, placeholder: str, values: Sequence[str]) -> str:
+    """Return the hint with each command that has this placeholder repeated for all values, as a choice."""
+
+    def replace_part(part: re.Match[str]) -> str:
+        if placeholder not in placeholders(part[0]):
+            return part[0]
+        return " or ".join(fill_placeholders(part[0], {placeholder: value}) for value in values)
+
+    return _COMMAND_OR_NODE.sub(replace_part, hint)
+
+
+def names_host(hint: str, hosts: str) -> bool:
+    """Return whether a hint says on which host to run its commands."""
+    return re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint) is not None
+
+
 def name_host(hint: str, hosts: str) -> str:
     """Return the hint with the hosts named after its first host-specific command, unless the hint already names a host."""
-    if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):
+    if names_host(hint, hosts):
         return hint
     return _HOST_COMMAND_AND_PLACE.sub(lambda command: f"{command[1]} (on {hosts})", hint, count=1)
-
-
-def needs_problem_id(hint: str) -> bool:
-    """Return whether a hint offers `pathmesh accept` and still lacks the ID."""
-    return _ACCEPT in hint
-
-
-def with_problem_ids(hint: str, ids: Sequence[str]) -> str:
-    """Return the hint with these IDs in its `pathmesh accept`. Without any, nothing can be accepted, so that sentence is removed."""
-    if ids or not needs_problem_id(hint):
-        return hint.replace(_ACCEPT, _ACCEPT.replace("ID", " ".join(ids)))
-    return "".join(sentence for sentence in _SENTENCE.findall(hint) if _ACCEPT not in sentence).rstrip(". ")
-
-
-def first_step(hint: str) -> str:
-    """Return a hint without the commands that give up data, and without the way to do the same by hand."""
-    usual = hint.partition(_ALTERNATIVE)[0]
-    if LOSES_DATA.search(usual):
-        usual = "".join(sentence for sentence in _SENTENCE.findall(usual) if not LOSES_DATA.search(sentence))
-    return usual.rstrip(". ") or hint

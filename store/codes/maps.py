@@ -300,12 +300,13 @@ RECOVERING = MAP_CODES.info(
     "the state has just improved, and the other problems refer to the previous state",
     "der Zustand hat sich gerade gebessert, die übrigen Probleme betreffen den vorherigen Zustand",
 )
+CHECK_FLAPPING_PATH = "Unless `pathmesh incidents` shows another reason, check the cable, the optics and the ports of this path"
+FLAPPING_ENDS = "The warning ends after ten minutes without a failure"
 FLAPPING = MAP_CODES.warning(
     "flapping",
     "a path is flapping (repeated failures within ten minutes)",
     "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
-    "Unless `pathmesh incidents` shows another reason, check the cable, the optics and the ports of this path. "
-    "The warning ends after ten minutes without a failure",
+    Advice.of(CHECK_FLAPPING_PATH, FLAPPING_ENDS),
     names_path_fault=True,
 )
 
@@ -467,7 +468,7 @@ COMMON_CAUSE = FLAG_CODES.warning(
     "common-cause",
     "paths through one part of the SAN, or to one LUN, are down or unreliable",
     "Pfade über einen Teil des SAN oder zu einer LUN sind ausgefallen oder unzuverlässig",
-    "Check this part of the SAN, its cables and its switch ports",
+    Advice.of("Check this part of the SAN, its cables and its switch ports", key="down"),
 )
 MAP_DIFFERS = FLAG_CODES.warning(
     "map-differs",

@@ -12,7 +12,6 @@ from agent.cli.root import root
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from apply.cells.storage import PROXMOX_PREFIX
-from store.codes.hints import with_problem_ids
 from store.codes.host import DAEMON_CODES
 from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, PATH_USED_DIRECTLY, SINGLE_POINT_OF_FAILURE, UNKNOWN_STATE_CODES
 from store.codes.storages import COPIED_LUN, PROXMOX_CODES, SESSION_MISSING, STORAGE_CODES, VG_ON_TWO_LUNS
@@ -113,7 +112,7 @@ def hint_for(kind, name, code):
 @pytest.mark.usefixtures("real_fault")
 def test_the_commands_of_a_hint_work_as_pasted(nodes, kind, name, code):
     hint = hint_for(kind, name, code)
-    for program, *words in commands_in(with_problem_ids(hint, ["5f0c2a91"]).replace("--reason TEXT", "--reason intended")):
+    for program, *words in commands_in(hint.replace("accept ID", "accept 5f0c2a91").replace("--reason TEXT", "--reason intended")):
         names_host = "on n2" in hint
         if program == "pathmesh":
             command = parse(words)

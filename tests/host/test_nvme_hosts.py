@@ -226,7 +226,7 @@ def test_an_inaccessible_port_is_one_problem_that_points_to_the_array(bench):
     wait_state(bench, "refused", "healthy", paths=2)
     bench.array.change(subsystem, lambda target: target.set_ana_state(2, "inaccessible"))
     try:
-        wait_step(bench.host, REFUSED_HINT)
+        wait_step(bench.host, REFUSED_HINT.text)
         assert len([problem for problem in bench.host.get("/v1/status")["problems"] if subsystem.nqn in problem["ids"]]) == 1
     finally:
         bench.array.change(subsystem, lambda target: target.set_ana_state(2, "optimized"))

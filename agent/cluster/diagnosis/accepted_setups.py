@@ -7,11 +7,12 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.redundancy import with_rank
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.health.matrix import Row
 
-_ACCEPT_HINT = "If this setup is intended, run `pathmesh accept ID --reason TEXT`"
+_ACCEPT = Step("If this setup is intended, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)
 
 
 class Setups(NamedTuple):
@@ -40,7 +41,7 @@ class Setups(NamedTuple):
             if faulty := tuple(node for node in ids if not ids[node]):
                 yield problem._replace(nodes=faulty)
             if acceptable := tuple(node for node in ids if ids[node] and ids[node] not in self.accepted):
-                yield problem._replace(nodes=acceptable, advice=f"{problem.hint}. {_ACCEPT_HINT}")
+                yield problem._replace(nodes=acceptable, advice=Advice.of(problem.advice, _ACCEPT))
 
     def rows(self, rows: Mapping[str, Row]) -> Mapping[str, Row]:
         """Return the rows with `findings` applied. These warnings have no effect on the state of a row."""

@@ -5,7 +5,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain
 from typing import Protocol
 
@@ -18,6 +18,7 @@ from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
+from store.codes.advice import as_advice
 from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import SEVERITY_RANK, Code, Severity
@@ -237,4 +238,5 @@ def _note_findings(evidence: Evidence) -> Iterator[Finding]:
     for node, notes in sorted(evidence.notes.items()):
         for note in map(decode_note, notes):
             if lookup_condition(note.code) is not None and needs_action(note.code):
-                yield note._replace(advice=with_initramfs_command(note.hint, note.message), nodes=(node,))
+                advice = as_advice(note.advice).rewritten(partial(with_initramfs_command, message=note.message))
+                yield note._replace(advice=advice, nodes=(node,))

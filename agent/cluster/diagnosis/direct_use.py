@@ -7,6 +7,7 @@ problem is reported.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from apply.cells.direct_disks import DirectDisk
+from store.codes.advice import Advice
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import BLACKLISTED, CREATE_FAILED, NOT_ASSEMBLED, NOT_VISIBLE, PATH_USED_DIRECTLY
 from store.codes.storages import LV_ON_PATH
@@ -49,7 +50,7 @@ def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]],
             elif disks[0].has_map:
                 problem = problem._replace(advice=_bypass_hint(disks))
             elif disks[0].dev.startswith("nvme"):
-                problem = problem._replace(advice=f"{_NOT_NATIVE}. {problem.hint}")
+                problem = problem._replace(advice=Advice.of(_NOT_NATIVE, problem.advice))
             yield problem
 
 
@@ -72,7 +73,7 @@ def with_direct_use(problem: Finding, uses: DirectUses) -> list[Finding]:
     used = {node: disks for node in problem.nodes if (disks := uses.get((problem.ids[0], node)))}
     others = tuple(node for node in problem.nodes if node not in used)
     first_step = "Stop using the path device on NODE before the map is created"
-    hint = f"{first_step}. Then run `multipathd add map WWID`" if problem.code == NOT_ASSEMBLED else f"{first_step}. {problem.hint}"
+    hint = Advice.of(first_step, "Then run `multipathd add map WWID`" if problem.code == NOT_ASSEMBLED else problem.advice)
     explained = [
         problem._replace(
             message=f"{problem.message}; {_describe(disks)}", advice=hint, nodes=(node,), arguments=((node, "WWID", disks[0].wwid),)

@@ -1,7 +1,9 @@
 """Adaptation of hints to the distributions of the nodes that they are about. This module does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 
+from store.codes.advice import Advice, Hint, as_advice
 from store.codes.distributions import Distribution, adapt_hint
 from store.codes.finding import Finding
 
@@ -15,8 +17,14 @@ def with_host_commands(findings: Iterable[Finding], distributions: Mapping[str, 
         if distributions.keys().isdisjoint(problem.nodes):
             yield problem
             continue
-        nodes_by_hint: dict[str, list[str]] = {}
+        nodes_by_hint: dict[Advice, list[str]] = {}
         for node in problem.nodes:
-            nodes_by_hint.setdefault(adapt_hint(problem.hint, distributions.get(node, Distribution.DEBIAN)), []).append(node)
+            nodes_by_hint.setdefault(_adapted(problem.advice, distributions.get(node, Distribution.DEBIAN)), []).append(node)
         for hint, nodes in nodes_by_hint.items():
             yield problem._replace(advice=hint, nodes=tuple(nodes))
+
+
+@lru_cache(maxsize=256)
+def _adapted(hint: Hint, distribution: Distribution) -> Advice:
+    """Adapt each step. The cache saves that work for the thousands of rows that share a hint."""
+    return as_advice(hint).rewritten(lambda template: adapt_hint(template, distribution))

@@ -23,7 +23,7 @@ def group_findings(
     """
     by_problem: dict[tuple[object, ...], list[Finding]] = {}
     for finding in findings:
-        key = (finding.code, finding.severity, finding.message, finding.hint, finding.about, finding.cause)
+        key = (finding.code, finding.severity, finding.message, finding.advice, finding.about, finding.cause)
         by_problem.setdefault(key, []).append(finding)
     return [merged for group in by_problem.values() for merged in _merge(group, name_of, aliases or {}, node_count)]
 

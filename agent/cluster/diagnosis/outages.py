@@ -23,16 +23,15 @@ from agent.cluster.diagnosis.cause_hints import (
 from agent.cluster.san.faults.remainder import Remainder
 from apply.cells.path_reasons import Reason
 from apply.host.identity.transports import Medium, medium_of
+from store.codes.advice import Hint
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import ANA_INACCESSIBLE, COMMON_CAUSE, FLAPPING
 from store.codes.storages import PROXMOX_LUN_DEGRADED
-from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, hint_for
+from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH
 from store.health.matrix import CellState, RollUp, Row
 
 EXPLAINABLE_CODES = FOLLOWS_PATH_LOSS | FOLLOWS_SICK_PATH | {FLAPPING, PROXMOX_LUN_DEGRADED, ANA_INACCESSIBLE}
-_GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
-"""The hints that list every part that can fail."""
 
 Rows = Mapping[str, Mapping[str, Row]]
 Location = tuple[str, str]
@@ -118,7 +117,7 @@ class Outage(NamedTuple):
         result = finding(COMMON_CAUSE, self.headline, self._hint(), severity, about=Subject.LUN, ids=self.luns, nodes=self.nodes)
         return result._replace(cause=self.id)
 
-    def _hint(self) -> str:
+    def _hint(self) -> Hint:
         if self.planned:
             return PLANNED_HINT
         if not self.parts:
@@ -208,21 +207,23 @@ class Outages:
 
     def with_hints(self, problem: Finding) -> Iterator[Finding]:
         """Yield an ungrouped finding, split by node so that no hint lists parts that are known to work. A special hint is kept."""
-        if problem.hint != _GENERAL_HINTS.get(problem.code) or not problem.nodes:
+        lists_every_part = problem.code in ON_WORKING_LINKS and problem.has_default_advice
+        if not lists_every_part or not problem.nodes:
             yield problem
             return
-        part_hint = BEHIND_FAILED_PART.get(problem.code, problem.hint)
+        part_hint = BEHIND_FAILED_PART.get(problem.code, problem.advice)
         if problem.cause:
             yield problem._replace(advice=part_hint)
             return
-        wwid, nodes_by_hint = problem.wwid, defaultdict(list)
+        wwid = problem.wwid
+        nodes_by_hint: dict[Hint, list[str]] = defaultdict(list)
         for node in problem.nodes:
             if wwid in self.on_working_links.get(node, ()):
                 nodes_by_hint[ON_WORKING_LINKS[problem.code]].append(node)
             elif wwid in self.behind_failed_parts.get(node, ()):
                 nodes_by_hint[part_hint].append(node)
             else:
-                nodes_by_hint[problem.hint].append(node)
+                nodes_by_hint[problem.advice].append(node)
         yield from (problem._replace(advice=hint, nodes=tuple(nodes)) for hint, nodes in nodes_by_hint.items())
 
     def affecting(self, ids: Set[str], nodes: Set[str]) -> Iterator[Outage]:

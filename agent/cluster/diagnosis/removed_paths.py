@@ -13,6 +13,7 @@ from agent.cluster.san.ports import path_ends
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import split_cell
 from apply.health.classify import USABLE
+from store.codes.advice import NO_ADVICE, Advice
 from store.codes.maps import CONTROLLER_LOST, PATH_LOST
 from store.health.matrix import CellState, EffectiveCell, Row
 from store.shell import shell_command
@@ -51,8 +52,8 @@ def forget_command(ports: Sequence[str]) -> str:
     return shell_command("pathmesh", "san", "forget", *ports, "--reason", "TEXT")
 
 
-def removal_hint(outage: Outage | None, places: Mapping[str, Sequence[str]], rows: Rows) -> str:
-    """Return what to run if the lost paths of a problem were removed on purpose, or "" if no command applies.
+def removal_hint(outage: Outage | None, places: Mapping[str, Sequence[str]], rows: Rows) -> Advice:
+    """Return what to run if the lost paths of a problem were removed on purpose. It is empty if no command applies.
 
     `places` are its LUNs by node. A problem without an `outage` covers all their paths on those nodes.
     """
@@ -65,13 +66,13 @@ def removal_hint(outage: Outage | None, places: Mapping[str, Sequence[str]], row
     ports: set[str] = set()
     for node, detail in _distinct_details(harmed):
         if any(is_covered(node, path) for path in unusable_paths(detail)):
-            return ""
+            return NO_ADVICE
         ports.update(path_ends(path)[1] for path in detail.missing_paths if is_covered(node, path))
     if dead := dead_array_ports(rows, ports):
         if outage is not None and outage.is_unplugged:  # nothing suggests that the array ports are gone, and `accept` would refuse
-            return ""
-        return f"If the {'port was' if len(dead) == 1 else 'ports were'} removed permanently, run `{forget_command(dead)}`"
-    return REMOVED_ON_PURPOSE if ports or outage is None else ""
+            return NO_ADVICE
+        return Advice.of(f"If the {'port was' if len(dead) == 1 else 'ports were'} removed permanently, run `{forget_command(dead)}`")
+    return REMOVED_ON_PURPOSE if ports or outage is None else NO_ADVICE
 
 
 def _distinct_details(rows: Iterable[Row]) -> Iterator[tuple[str, MapDetail]]:

@@ -40,6 +40,7 @@ from apply.config.checks.shadowed_options import check_ignored_options, defaults
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
+from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
@@ -221,7 +222,7 @@ def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:
 def _merge(rows: Mapping[str, Row], contributions: Sequence[Contribution]) -> tuple[Mapping[str, Row], list[Finding]]:
     """Return the rows of the maps with the sources' findings and hints, and the findings that fit no row. Other rows are not copied."""
     added: dict[str, list[Finding]] = defaultdict(list)
-    hints: dict[str, str] = {}
+    hints: dict[str, Hint] = {}
     without_row = []
     for contribution in contributions:
         hints.update(contribution.hints)
@@ -233,7 +234,7 @@ def _merge(rows: Mapping[str, Row], contributions: Sequence[Contribution]) -> tu
                 without_row.append(problem)
     changed = {}
     for wwid in (added.keys() | hints.keys()) & rows.keys():
-        own = [problem._replace(advice=hints.get(wwid, problem.hint)) for problem in rows[wwid].findings]
+        own = [problem._replace(advice=hints.get(wwid, problem.advice)) for problem in rows[wwid].findings]
         changed[wwid] = with_rank(msgspec.structs.replace(rows[wwid], findings=(*own, *added[wwid])))
     return {**rows, **changed} if changed else rows, without_row
 

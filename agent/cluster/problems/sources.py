@@ -7,6 +7,7 @@ from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.cluster.diagnosis.direct_use import DirectUses
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.view.cluster_view import ClusterView
+from store.codes.advice import Hint
 from store.codes.finding import Finding
 
 
@@ -28,7 +29,7 @@ class Contribution(NamedTuple):
     """The problems that the nodes' cells do not show. One with `ids` is about exactly one LUN. One without is shown as it is."""
     accepted: Setups = NO_SETUPS
     """The warnings that an admin can end, or has ended."""
-    hints: Mapping[str, str] = {}
+    hints: Mapping[str, Hint] = {}
     """By WWID, the hint that replaces those of the LUN's own findings, because following them would do harm."""
     weaknesses: Callable[[], Iterable[Finding]] = tuple
     """Returns lasting problems of the setup, which have no `ids`. It may be slow, because only the whole list includes them."""

@@ -32,6 +32,7 @@ from agent.features.audit.san.weaknesses import Weakness, audit
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts
+from store.codes.advice import text_of
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
 from store.codes.maps import (
@@ -184,4 +185,4 @@ def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[Path
             yield f"problem {problem.id}: {problem.message}", problem.next_step
     for code, item in targets.warnings.values():
         if code == HOST_PROBLEM:
-            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", item.warning.cure
+            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", text_of(item.warning.cure)

@@ -22,12 +22,12 @@ from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.replica.audit_user import audit_user_of
 from store.replica.replica import Replica
 
-_FORGOTTEN = "the nodes have already stopped expecting these {0}. Restore the {0}, and the nodes learn them again"
 _IRREVOCABLE = {
-    "paths": _FORGOTTEN.format("paths"),
-    "namespaces": _FORGOTTEN.format("namespaces"),
-    "size": "the nodes have already replaced the size that they remember. Grow the LUN, and they learn the larger size",
+    "paths": ("the nodes have already stopped expecting these paths", "Restore the paths, and the nodes learn them again"),
+    "namespaces": ("the nodes have already stopped expecting these namespaces", "Restore the namespaces, and the nodes learn them again"),
+    "size": ("the nodes have already replaced the size that they remember", "Grow the LUN, and they learn the larger size"),
 }
+"""By kind, why an acceptance cannot be revoked, and what to do instead."""
 _SUBJECTS = {
     "paths": "the paths of {}",
     "namespaces": "the lost namespaces of {}",
@@ -113,7 +113,7 @@ def acceptance_json(view: ClusterView, replica: Replica, acceptance: StoredAccep
         "reason": options.get("reason") or winner.reason,
         "since": format_timestamp(winner.wall),
         "expires": format_timestamp(acceptance.expires) if acceptance.expires else None,
-        "irrevocable": _IRREVOCABLE.get(acceptance.kind),
+        "irrevocable": ". ".join(_IRREVOCABLE.get(acceptance.kind, ())) or None,
     }
 
 
@@ -131,7 +131,7 @@ def find_revocable(view: ClusterView, weaknesses: Sequence[Weakness], ids: Seque
             raise UsageError(f"no acceptance has the ID {quote_for_message(name)}", code="not-found", hint=hint)
         for item in matches:
             if item.kind in _IRREVOCABLE:
-                why, _, hint = _IRREVOCABLE[item.kind].partition(". ")
+                why, hint = _IRREVOCABLE[item.kind]
                 expiry = f". The acceptance expires at {format_timestamp(item.expires)}" if item.expires else ""
                 raise UsageError(f"acceptance {item.id} cannot be revoked, because {why}", code="cannot-revoke", hint=hint + expiry)
             found[item.keys[0]] = item

@@ -181,7 +181,7 @@ def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
 def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
     grouped = _grouped(problems, origin)
     findings = map(origin.problems.with_ids, grouped) if origin.problems else grouped
-    return [finding._replace(advice=finding.hint or GENERAL_HINT).json() for finding in findings]
+    return [finding._replace(advice=finding.advice or GENERAL_HINT).json() for finding in findings]
 
 
 def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:

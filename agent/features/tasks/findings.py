@@ -7,8 +7,10 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.features.tasks.report import task_report
 from apply.cells.tasks import StepState
 from apply.tasks.task import Operation
+from store.codes.advice import Advice, Hint, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
+from store.codes.published import advice_from_text, step_with_commands
 from store.codes.table import lookup_condition
 from store.shell import shell_command
 
@@ -31,9 +33,10 @@ def _dead_lun_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Fi
             waits = part["state"] in (StepState.WAITING, StepState.MANUAL)
             if not waits or part["node"] not in nodes or lookup_condition(part["code"]) is None:
                 continue
-            steps = [part["hint"]] if part["hint"] else []
+            steps: list[Hint | Step] = [advice_from_text(part["code"], part["hint"])] if part["hint"] else []
             if part["commands"]:
-                steps.append(f"On {part['node']}, run " + ", then ".join(f"`{command}`" for command in part["commands"]))
+                commands = ", then ".join(f"`{command}`" for command in part["commands"])
+                steps.append(step_with_commands(f"On {part['node']}, run {commands}"))
             steps.append(f"For details, run `{shell_command('pathmesh', 'task', 'show', task.id)}`")
             message = f"task {task.id} (`lun retire --dead`) is waiting: {part['message']}"
-            yield finding(Code(part["code"]), message, ". ".join(steps), about=Subject.LUN, ids=(task.wwid,), nodes=(part["node"],))
+            yield finding(Code(part["code"]), message, Advice.of(*steps), about=Subject.LUN, ids=(task.wwid,), nodes=(part["node"],))

@@ -9,6 +9,7 @@ from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, is_wanted_again, retired_luns_on
 from apply.cells.tasks import TASK_PROGRESS, TaskProgress
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN
@@ -18,7 +19,9 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | {NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN}
-_MAY_BE_UNMAPPED = "If you have unmapped the LUN, do not map it again, and run `pathmesh lun retire LUN --dead`"
+_MAY_BE_UNMAPPED = Advice.of(
+    Step("If you have unmapped the LUN, do not map it again, and run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA)
+)
 
 
 class ReturnedLuns:
@@ -38,7 +41,7 @@ class ReturnedLuns:
             if retired and has_current_maps(view, node):
                 findings += _findings_on(scope, node, retired)
         mapped = (item for item in findings if item.code == RETIRED_MAP_BACK)
-        return Contribution(findings, hints={item.wwid: item.hint for item in mapped if _only_lacks_paths(scope, item.wwid)})
+        return Contribution(findings, hints={item.wwid: item.advice for item in mapped if _only_lacks_paths(scope, item.wwid)})
 
 
 def _only_lacks_paths(scope: Scope, wwid: str) -> bool:

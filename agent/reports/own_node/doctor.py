@@ -35,8 +35,9 @@ from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTI
 from store.codes.maps import FLAPPING
 from store.codes.multipath_options import RECHECK_WWID_OFF
 from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
+from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
-from store.codes.table import RISKS_DATA, hint_for
+from store.codes.table import RISKS_DATA, advice_for
 from store.errors import PathmeshError, UsageError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
@@ -254,7 +255,7 @@ def _check_resources(node: Node) -> Iterator[Finding]:
     try:
         check_file_limit(len(node.runner.engine.replica.registry.active))
     except PathmeshError as error:
-        yield finding(FILE_LIMIT, error.message, error.hint)
+        yield finding(FILE_LIMIT, error.message, advice_from_text(FILE_LIMIT, error.hint))
 
 
 def _check_directories(node: Node) -> Iterator[Finding]:
@@ -285,7 +286,7 @@ def _check_endpoint(node: Node) -> Iterator[Finding]:
     address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
     if member.active and member.endpoint != address:
         message = f"this node is registered at {member.endpoint} but now advertises {address}, so other nodes may be unable to reach it"
-        yield finding(ENDPOINT_DIFFERS, message, hint_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
+        yield finding(ENDPOINT_DIFFERS, message, advice_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
     others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
     if others and _is_loopback(member.endpoint):
         message = f"this node is registered at the loopback address {member.endpoint}, which {list_names(others)} cannot reach"

@@ -1,6 +1,7 @@
 """Findings about this node's membership, identity and configuration. They persist until an admin acts or the cause goes away."""
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 
 from agent.base.statedir.node_identity import rejoin_steps
 from agent.cluster.problems.collector import OwnFindings
@@ -9,6 +10,7 @@ from agent.features.membership.admins import admin_names
 from agent.node import Node
 from gossip.sync import quotas
 from gossip.sync.actor_choice import Continuity
+from store.codes.advice import Advice
 from store.codes.cluster import (
     CATCHING_UP,
     CONFIG_BEHIND,
@@ -25,9 +27,11 @@ from store.codes.cluster import (
 )
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
+from store.codes.hints import NODE, fill_alternatives
 from store.codes.node_lifecycle import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
+from store.codes.published import advice_from_text
 from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
-from store.codes.table import CODE_TABLE, hint_for
+from store.codes.table import CODE_TABLE, advice_for
 from store.errors import abbreviate_list
 from store.replica import feature_level
 from store.replica.auth.members import MemberState
@@ -78,7 +82,7 @@ def _check_membership(node: Node) -> Iterator[Finding]:
     engine, name = node.runner.engine, node.identity.name
     member = engine.member
     if (error := node.runner.refusal()) is not None:
-        yield finding(Code(error.code), error.message, error.hint)
+        yield finding(Code(error.code), error.message, advice_from_text(error.code, error.hint))
     elif engine.name_taken:
         hint = f"To join again, {rejoin_steps(node.settings.node, name, rename=True)}"
         yield finding(NAME_TAKEN, f"another node already has the name {name!r}, so this node is read-only", hint)
@@ -114,7 +118,7 @@ def _check_trust(node: Node) -> Iterator[Finding]:
             f"this node and {list_names(engine.split_sides)} have retired each other, so two clusters now use the same storage",
         )
     if not admin_names(engine):
-        yield finding(NO_ADMIN, hint=hint_for(NO_ADMIN, NODE=member.name))
+        yield finding(NO_ADMIN, hint=advice_for(NO_ADMIN, NODE=member.name))
     yield from _check_name_collisions(other.name for other in engine.replica.registry.active)
 
 
@@ -123,11 +127,11 @@ def _check_name_collisions(names: Iterable[str]) -> Iterator[Finding]:
     spellings: dict[str, list[str]] = {}
     for name in names:
         spellings.setdefault(name.lower(), []).append(name)
-    entry, retire = CODE_TABLE[NAMES_ALIKE], "`pathmesh node retire {}`".format
+    entry = CODE_TABLE[NAMES_ALIKE]
     for variants in spellings.values():
         if len(variants) > 1:
-            choice = " or ".join(map(retire, variants[:_MAX_LISTED]))
-            yield finding(NAMES_ALIKE, f"{entry.description}: {list_names(variants)}", entry.hint.replace(retire("NODE"), choice))
+            choice = entry.advice.rewritten(partial(fill_alternatives, placeholder=NODE, values=variants[:_MAX_LISTED]))
+            yield finding(NAMES_ALIKE, f"{entry.description}: {list_names(variants)}", choice)
 
 
 def _check_identity(node: Node) -> Iterator[Finding]:
@@ -143,8 +147,7 @@ def _check_identity(node: Node) -> Iterator[Finding]:
             f"this node knew {list_names(forgotten)} before it was restored, but no other node knows them, "
             "so this host keeps the settings that they may have made"
         )
-        hint = f"{CODE_TABLE[MEMBER_FORGOTTEN].hint}. This problem is shown until the agent restarts"
-        yield finding(MEMBER_FORGOTTEN, message, hint)
+        yield finding(MEMBER_FORGOTTEN, message, Advice.of(advice_for(MEMBER_FORGOTTEN), "This problem is shown until the agent restarts"))
 
 
 def _forgotten_members(node: Node) -> list[str]:
@@ -202,7 +205,7 @@ def _check_compaction(node: Node) -> Iterator[Finding]:
         others = "and others " if len(blocked) > _MAX_LISTED else ""
         verb = "has" if len(blocked) == 1 else "have"
         message = f"the change log is {fill:.0%} full, because {names} {others}{verb} not received all changes"
-        yield finding(FLOOR_BLOCKED, message, hint_for(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
+        yield finding(FLOOR_BLOCKED, message, advice_for(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
 
 
 def _name_with_age(node: Node, name: str) -> str:

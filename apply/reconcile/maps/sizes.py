@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.reconcile.plan import abbreviate_names
+from store.codes.advice import Advice, Role, Step
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
 from store.shell import shell_command
@@ -42,9 +43,9 @@ def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: st
         f"the apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {_smaller(state, paths)}. "
         "Applying would shrink the map"
     )
-    hint = (
-        f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically. "
-        f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}"
+    hint = Advice.of(
+        f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically",
+        Step(f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}", Role.LOSES_DATA),
     )
     return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
@@ -73,10 +74,10 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
         f"the apply is waiting for {map_title(wwid, state)}: its paths differ in size (old size on {abbreviate_names(stale)}). "
         "Applying would remove the map or disable its queueing"
     )
-    hint = (
-        f"Restore any failed paths and run `{shell_command('pathmesh', 'lun', 'resize', wwid)}`. "
-        f"By hand: {_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` there. "
-        "The apply continues automatically"
+    hint = Advice.of(
+        f"Restore any failed paths and run `{shell_command('pathmesh', 'lun', 'resize', wwid)}`",
+        Step(f"{_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` there", Role.BY_HAND),
+        "The apply continues automatically",
     )
     return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 

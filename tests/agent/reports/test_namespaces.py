@@ -143,7 +143,7 @@ def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_
             (subsystem / "nvme0/state").write_text("connecting")
         night.cluster.wait(60)
         [problem] = problems(night)
-        assert problem["cause"] and problem["hint"].startswith(REFUSED_HINT) != has_lost_controller
+        assert problem["cause"] and problem["hint"].startswith(REFUSED_HINT.text) != has_lost_controller
         assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"}
 
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 
 from store.codes.finding import Finding
-from store.codes.hints import with_problem_ids
+from store.codes.published import advice_from_text
 from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
@@ -52,7 +52,7 @@ def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> Non
             # Nothing can be accepted in maintenance, nor in a problem in which the paths of any LUN have just returned.
             is_passing = listed.has_returned_paths or listed.in_maintenance.intersection(shown["nodes"])
             if is_passing or (shown["code"] == "path-lost" and not listed.can_accept_losses(shown["nodes"])):
-                expected |= {with_problem_ids(text, ()) for text in expected}
+                expected |= {advice_from_text("", text).with_problem_ids(()).text for text in expected}
             assert hint in expected, f"{interface} disagrees with the list about the hint of {shown['code']}: {hint!r}, not {expected}"
 
 

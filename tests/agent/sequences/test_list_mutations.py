@@ -87,7 +87,12 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     (f"{GROUPED}.problem.Problem.code", lambda _: "no-paths", scenarios.shrunk_then_reboot, "a risk is only a symptom"),
     (f"{GROUPED}.problem.Problem.harmed", lambda _: {"n3": frozenset(LUNS[:1])}, PATH, "the harm of another"),
     (f"{GROUPED}.harm.MAX_GUESTS", lambda _: 0, RETIREMENT, "a problem omits a guest"),
-    (f"{GROUPED}.problem.with_problem_ids", lambda _: lambda hint, _ids: hint, scenarios.port_vanishes, "a hint has a placeholder"),
+    (
+        f"{GROUPED}.problem.Advice.with_problem_ids",
+        lambda _: lambda advice, _ids: advice,
+        scenarios.port_vanishes,
+        "a hint has a placeholder",
+    ),
     (f"{GROUPED}.listing.ProblemList._described", returning(lambda found: found * 2), FACTS, "IDs are not unique"),
     ("cluster.problems.collector.Problems.snapshot", ids_of_this_node, PATH, "IDs differ between nodes"),
     (

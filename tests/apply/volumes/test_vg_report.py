@@ -12,6 +12,7 @@ from apply.config.model import Model, build_model
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from apply.volumes.vg_report import PVS_FIELDS, LvmReport, parse_report
+from store.codes.advice import text_of
 from store.errors import UnavailableError
 from store.health.cells import Cell
 
@@ -162,7 +163,7 @@ def test_the_cause_of_a_missing_volume_group_is_reported(
     found = group_cell(made.storages["vm"], made, known, 1.0, elsewhere)
     assert (found.state, found.reasons, found.detail["luns"], found.detail["elsewhere"]) == ("missing", (reason,), luns, [*elsewhere])
     words, hint = describe_vg_problem(found.reasons[0], "vm", found.read(VolumeGroupDetail))
-    assert "create-vg" not in hint or not elsewhere
+    assert "create-vg" not in text_of(hint) or not elsewhere
     assert hint and all(NAMES[wwid] in words for wwid in luns)
 
 
@@ -207,7 +208,10 @@ def test_a_lun_is_called_the_copy_only_on_evidence(has_base: bool, history: Volu
     if copy is None:
         detail = found.read(VolumeGroupDetail)
         advice = " ".join(
-            [*describe_vg_problem(found.reasons[0], "vm", detail), change_hint(found.reasons[0], "vm", ["n1"], {"n1": detail})]
+            [
+                *map(text_of, describe_vg_problem(found.reasons[0], "vm", detail)),
+                change_hint(found.reasons[0], "vm", ["n1"], {"n1": detail}),
+            ]
         )
         assert "unmap" not in advice.lower() and "import" not in advice and "snap_tier1" in advice
 

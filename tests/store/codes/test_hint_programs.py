@@ -1,6 +1,6 @@
 """Every command that Pathmesh prints is classified as harmless or as losing data. The next step of a problem has only harmless ones.
 
-If this test fails for a new command, add it to `HARMLESS` here or to `LOSES_DATA` in `store.codes.hints`.
+If this test fails for a new command, add it to `HARMLESS` here or to `LOSES_DATA` in `store.codes.published`.
 """
 
 import ast
@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from store.codes.hints import LOSES_DATA, commands_in, first_step
+from store.codes.hints import commands_in
+from store.codes.published import LOSES_DATA, advice_from_text
 
 ROOT = Path(__file__).parents[3]
 HARMLESS = {
@@ -125,4 +126,4 @@ def test_an_unknown_command_has_no_class(command):
 
 @pytest.mark.parametrize("command", ["fuser --kill /dev/x", "virsh destroy a", "pathmesh lun retire a --with-volumes"])
 def test_the_next_step_omits_a_command_that_loses_data(command):
-    assert first_step(f"Stop the users. Then run `{command}`") == "Stop the users"
+    assert advice_from_text("", f"Stop the users. Then run `{command}`").first_steps().text == "Stop the users"

@@ -27,7 +27,6 @@ from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.hints import needs_problem_id
 from store.codes.maps import (
     ANA_INACCESSIBLE,
     CONTROLLER_LOST,
@@ -39,7 +38,15 @@ from store.codes.maps import (
     SUSPENDED,
 )
 from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED
-from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, HANGS_IO, HIDES_STATE, NAMES_PATH_FAULT, OVERRULES_PATHS
+from store.codes.table import (
+    FOLLOWS_LUN,
+    FOLLOWS_PATH_LOSS,
+    FOLLOWS_SICK_PATH,
+    HANGS_IO,
+    HIDES_STATE,
+    NAMES_PATH_FAULT,
+    OVERRULES_PATHS,
+)
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | FOLLOWS_LUN | NAMES_PATH_FAULT | NO_ACCESS
 
@@ -257,7 +264,7 @@ def _causes_of(findings: Sequence[Finding], node: str, outages: Outages) -> list
     if worst.code == NAMESPACE_LOST and all(item.code != CONTROLLER_LOST for item in findings):
         # The array has removed the namespaces, and every port works. Each has a cause, but one finding names them all.
         return harming(outages.lun_causes)[:1]
-    if worst.code == ANA_INACCESSIBLE and not needs_problem_id(worst.hint):  # the problem of a part could not be accepted
+    if worst.code == ANA_INACCESSIBLE and not worst.offers_acceptance:  # the problem of a part could not be accepted
         return harming(outage for outage in outages.causes if outage.is_refused and not outage.planned)
     if worst.code in NO_ACCESS:
         failed_parts = (outage for outage in outages.causes if not outage.sick)

@@ -14,8 +14,8 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
 from agent.cluster.diagnosis.outages import Outage, Rows
+from store.codes.advice import Advice
 from store.codes.finding import Finding
-from store.codes.hints import needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE
 from store.codes.storages import LVM_BLOCKED
 
@@ -95,11 +95,11 @@ class ProblemList:
 
     def with_ids(self, item: Finding) -> Finding:
         """Return a finding, grouped or not, with the IDs of those of its problems that can be accepted in its hint."""
-        if not needs_problem_id(item.hint):
+        if not item.offers_acceptance:
             return item
         groups = dict.fromkeys(member.group for member in self._members(item)[0])
         ids = [group.id for group in groups if self._problem_of[group].may_accept(item.code)]
-        return item._replace(advice=with_problem_ids(item.hint, ids))
+        return item.with_problem_ids(ids)
 
     def with_reasons(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the findings for display. One about down paths gets the next steps of its problems, if reasons have chosen them."""
@@ -118,7 +118,7 @@ class ProblemList:
             return item
         if item.code != COMMON_CAUSE and item.cause in listed_causes:  # the cause has the step
             return without_guesses(item)
-        return item._replace(advice=". ".join(dict.fromkeys(problem.next_step for problem in problems)))
+        return item._replace(advice=Advice.of(*dict.fromkeys(problem.advice for problem in problems)))
 
     @cached_property
     def _problem_of(self) -> dict[Group, Problem]:

@@ -27,7 +27,7 @@ def merged_groups(bundles: Iterable[Bundle]) -> Iterator[Group]:
     alike: dict[tuple[object, ...], list[Bundle]] = defaultdict(list)
     for bundle in bundles:
         lead = bundle.lead
-        alike[lead.code, lead.severity, lead.message, lead.hint, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
+        alike[lead.code, lead.severity, lead.message, lead.advice, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
     for same in alike.values():
         extents = group_findings((bundle.lead._replace(cause="") for bundle in same), str)
         if len(extents) == 1:

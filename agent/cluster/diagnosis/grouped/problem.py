@@ -2,7 +2,7 @@
 
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE, STANDBY_BY_DESIGN
+from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
 from agent.cluster.diagnosis.grouped.affected import problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
@@ -17,9 +17,9 @@ from agent.cluster.diagnosis.removed_paths import LOSS_CODES, removal_hint
 from agent.responses.cells import SinceJson
 from agent.responses.problems import ClusterProblemJson, ProblemImpactJson
 from apply.cells.situations import split_cell
+from store.codes.advice import NO_ADVICE, Advice, Hint, as_advice
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding
-from store.codes.hints import first_step, needs_problem_id, with_problem_ids
 from store.codes.maps import ANA_INACCESSIBLE, PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, OVERRULES_PATHS, RISKS_DATA, worst_first
 from store.health.cells import MULTIPATH_MAP
@@ -80,11 +80,16 @@ class Problem(ProblemExtent):
             return planned_step(self.group, self.places, evidence.reasons)
         return choose_step(self.group, self.places, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
 
-    @cached_property
+    @property
     def next_step(self) -> str:
+        """The text of `advice`."""
+        return self.advice.text
+
+    @cached_property
+    def advice(self) -> Advice:
         """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
         if self.standby_candidates:
-            return f"{self._repair}. {with_problem_ids(STANDBY_BY_DESIGN, [self.id])}"
+            return Advice.of(self._repair, STANDBY_BY_DESIGN.with_problem_ids([self.id]))
         return self._repair
 
     @cached_property
@@ -95,21 +100,28 @@ class Problem(ProblemExtent):
         return standby_candidates(self.findings, self.evidence.rows)
 
     @property
-    def _repair(self) -> str:
+    def _repair(self) -> Advice:
         if self.severity is Severity.INFO and self.group.planned:
-            return self.reason_step.text if self.reason_step else PLANNED_HINT
+            return Advice.of(self.reason_step.text) if self.reason_step else PLANNED_HINT
         if self._is_arriving:
             return ARRIVING_HINT
-        if self.outage is None and self.reason_step is not None:
+        if self.reason_step is not None:
             return self._with_removal(self.reason_step.text)
         if self.outage is None:
-            step = first_step(self._with_id(self.lead).instructions())
-            return self._with_removal(step) if self.code in LOSS_CODES and self._removal != REMOVED_ON_PURPOSE else step
-        if not self.outage.parts and self.without_access and not self.reason_step:  # the LUN's own hint may warn against the usual steps
-            worst = self._with_id(self.grouped(self.without_access)[0])
-            return f"Other LUNs work through the same ports. {first_step(worst.instructions())}"
-        step = self.reason_step.text if self.reason_step else self.outage._replace(planned=False).finding().hint
-        return self._with_removal(step)
+            steps = Advice.of(self._with_id(self.lead).first_steps())  # without a key: the page translates only the steps of causes
+            return self._with_removal(steps) if self.code in LOSS_CODES and not self._removal.offers_acceptance else steps
+        if not self.outage.parts and self.without_access:  # the LUN's own hint may warn against the usual steps
+            steps = self._with_id(self.grouped(self.without_access)[0]).first_steps()
+            return Advice.of(OTHER_LUNS_WORK, steps, key=steps.key)
+        return self._with_removal(self.outage._replace(planned=False).finding().advice)
+
+    @property
+    def is_advised_by_reason_alone(self) -> bool:
+        """Whether `reason_step` is the whole next step."""
+        if self.reason_step is None or self.standby_candidates:
+            return False
+        is_planned = self.severity is Severity.INFO and self.group.planned
+        return is_planned or not (self._is_arriving or self._removal)
 
     @property
     def offers_acceptance(self) -> bool:
@@ -117,23 +129,23 @@ class Problem(ProblemExtent):
         if self.standby_candidates:
             return True
         if self.outage is None and self.reason_step is None:
-            return needs_problem_id(self.group.leads[0].hint) and self.may_accept(self.code)
-        return self._removal == REMOVED_ON_PURPOSE
+            return self.group.leads[0].offers_acceptance and self.may_accept(self.code)
+        return self._removal.offers_acceptance
 
     def may_accept(self, code: Code) -> bool:
         """Return whether the hint of a finding with this code may offer `pathmesh accept`, which would otherwise refuse."""
-        return self._removal == REMOVED_ON_PURPOSE if code in LOSS_CODES else not self.is_passing
+        return self._removal.offers_acceptance if code in LOSS_CODES else not self.is_passing
 
-    def _with_removal(self, step: str) -> str:
-        return f"{step}. {with_problem_ids(self._removal, [self.id])}" if self._removal else step
+    def _with_removal(self, step: Hint) -> Advice:
+        return Advice.of(step, self._removal.with_problem_ids([self.id])) if self._removal else as_advice(step)
 
     @cached_property
-    def _removal(self) -> str:
-        """What to run if the lost paths were removed on purpose, or "" if no command applies."""
+    def _removal(self) -> Advice:
+        """What to run if the lost paths were removed on purpose. It is empty if no command applies."""
         if self.is_passing or self.severity is not Severity.WARNING or LOSS_CODES.isdisjoint(self.codes):
-            return ""
+            return NO_ADVICE
         if self.outage is not None and (self.outage.sick or self.outage.flapping):
-            return ""
+            return NO_ADVICE
         return removal_hint(self.outage, self.places, self.evidence.rows)
 
     @cached_property
@@ -141,7 +153,7 @@ class Problem(ProblemExtent):
         """Whether the lost paths have just returned, or may return after a maintenance. No hint then offers to give them up."""
         if self.group.planned or self._is_arriving or (self.outage is not None and self.outage.touches_maintenance):
             return True
-        losses = (item for item in self.findings if item.code in FOLLOWS_PATH_LOSS and needs_problem_id(item.hint))
+        losses = (item for item in self.findings if item.code in FOLLOWS_PATH_LOSS and item.offers_acceptance)
         return any(RECOVERING in cell.reasons for cell in self.cells(losses))
 
     @cached_property
@@ -176,6 +188,6 @@ class Problem(ProblemExtent):
         return problem_impact(self)
 
     def _with_id(self, item: Finding) -> Finding:
-        if not needs_problem_id(item.hint):
+        if not item.offers_acceptance:
             return item
-        return item._replace(advice=with_problem_ids(item.hint, [self.id] if self.may_accept(item.code) else []))
+        return item.with_problem_ids([self.id] if self.may_accept(item.code) else [])

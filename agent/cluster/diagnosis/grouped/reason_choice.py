@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_IP_PATH_HINT, ON_WORKING_LINKS, WITH_REASON
+from agent.cluster.diagnosis.cause_hints import WITH_REASON
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
@@ -24,7 +24,7 @@ from store.codes.maps import (
     PATH_SUSPECT,
     SUSPENDED,
 )
-from store.codes.table import OVERRULES_PATHS, RISKS_DATA, hint_for
+from store.codes.table import OVERRULES_PATHS, RISKS_DATA
 from store.health.matrix import Row
 
 DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
@@ -69,7 +69,7 @@ def planned_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Rea
 
 def without_guesses(item: Finding) -> Finding:
     """Return a symptom without the parts that its usual hint suspects, because more is known."""
-    return item._replace(advice=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
+    return item._replace(advice=WITH_REASON[item.code]) if item.code in WITH_REASON and item.has_general_advice else item
 
 
 def _explains_flapping(entry: DownPaths) -> bool:
@@ -93,10 +93,10 @@ def _is_about_down_paths(group: Group) -> bool:
     if any(item.code in _NEEDS_ITS_OWN_STEP for item in group.findings):
         return False
     if outage is None:
-        return all(lead.code in DOWN_PATHS and _has_usual_hint(lead) for lead in group.leads)
+        return all(lead.code in DOWN_PATHS and lead.has_general_advice for lead in group.leads)
     if outage.parts:
         return outage.flapping or not outage.sick
-    return all(_has_usual_hint(item) for item in group.findings if item.code in DOWN_PATHS)
+    return all(item.has_general_advice for item in group.findings if item.code in DOWN_PATHS)
 
 
 def _may_lack_connections(group: Group) -> bool:
@@ -108,8 +108,4 @@ def _may_lack_connections(group: Group) -> bool:
         return False
     losses = [item for item in group.findings if item.code in DOWN_PATHS or item.code in (NOT_VISIBLE, NAMESPACE_LOST)]
     is_led_by_a_loss = group.outage is not None or all(lead in losses for lead in group.leads)
-    return is_led_by_a_loss and all(item.about is Subject.SUBSYSTEM or _has_usual_hint(item) for item in losses)
-
-
-def _has_usual_hint(item: Finding) -> bool:
-    return item.hint in (hint_for(item.code), ON_WORKING_LINKS.get(item.code), BEHIND_FAILED_PART.get(item.code), FLAPPING_IP_PATH_HINT)
+    return is_led_by_a_loss and all(item.about is Subject.SUBSYSTEM or item.has_general_advice for item in losses)

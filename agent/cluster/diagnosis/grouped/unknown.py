@@ -7,7 +7,7 @@ from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.maps import NOT_REPORTED, REPORTER_LEFT, REPORTER_SUSPECT
-from store.codes.table import hint_for, lookup_condition
+from store.codes.table import advice_for, lookup_condition
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness, RollUp
 
@@ -48,4 +48,4 @@ def _nodes_by_reason(layout: Layout, reporters: Mapping[str, Freshness], of_host
 
 def _reason(code: Code, about: Subject, ids: tuple[str, ...], nodes: tuple[str, ...]) -> Finding:
     entry = lookup_condition(code)
-    return Finding(code, entry.description if entry else code, hint_for(code), Severity.INFO, about, ids, nodes)
+    return Finding(code, entry.description if entry else code, advice_for(code), Severity.INFO, about, ids, nodes)

@@ -6,7 +6,8 @@ from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK
-from store.codes.table import CODE_TABLE, hint_for, lookup_condition, needs_action
+from store.codes.published import advice_from_text
+from store.codes.table import CODE_TABLE, lookup_condition, needs_action
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
@@ -34,7 +35,7 @@ def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: E
 
 
 def _to_finding(error: ReportedError, severity: Severity) -> Finding:
-    return Finding(Code(error.code), error.message, error.hint or hint_for(error.code), severity)
+    return Finding(Code(error.code), error.message, advice_from_text(error.code, error.hint), severity)
 
 
 def _behind_problem(cause: ReportedError | None) -> Finding:
@@ -42,4 +43,4 @@ def _behind_problem(cause: ReportedError | None) -> Finding:
     behind = finding(APPLY_BEHIND)
     if cause is None:
         return behind
-    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", cause.hint or hint_for(cause.code))
+    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", advice_from_text(cause.code, cause.hint))

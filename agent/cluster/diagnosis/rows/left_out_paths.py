@@ -4,15 +4,16 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from apply.cells.multipath_map import LeftOutObstacle, MapDetail
+from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.finding import Finding
 from store.codes.maps import ADD_PATH_COMMAND, CHECK_WWID_COMMAND, IO_HANGS, NO_PATHS, PATH_LEFT_OUT
 from store.codes.table import FOLLOWS_PATH_LOSS
 
-_STEPS: Mapping[object, str] = {
+_STEPS: Mapping[object, Hint] = {
     LeftOutObstacle.NONE: f"Run `{ADD_PATH_COMMAND}` on NODE. This adds the device only if it still leads to the LUN",
-    LeftOutObstacle.SIZE: (
-        "The LUN has grown. Run `pathmesh lun resize LUN`, which also adds the path. "
-        f"By hand: rescan the map's paths and run `multipathd resize map MAP` on NODE, then run `{ADD_PATH_COMMAND}`"
+    LeftOutObstacle.SIZE: Advice.of(
+        "The LUN has grown. Run `pathmesh lun resize LUN`, which also adds the path",
+        Step(f"rescan the map's paths and run `multipathd resize map MAP` on NODE, then run `{ADD_PATH_COMMAND}`", Role.BY_HAND),
     ),
     LeftOutObstacle.IN_USE: "The device is used directly on NODE, so do not add it yet. Move its user to the map first",
     LeftOutObstacle.RETIREMENT: "The LUN is being retired, so do not add its paths to the map. See `pathmesh task ls`",
@@ -35,7 +36,7 @@ def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDe
         return
     without_paths = {node for problem in findings if problem.code == NO_PATHS for node in problem.nodes}
 
-    def step_on(node: str, problem: Finding) -> str | None:
+    def step_on(node: str, problem: Finding) -> Hint | None:
         if node not in left_out.nodes or node not in details:
             return None
         obstacle = details[node].left_out_obstacle
@@ -51,4 +52,4 @@ def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDe
             nodes_by_step[step_on(node, problem)].append(node)
         for step, nodes in nodes_by_step.items():
             arguments = tuple(item for item in (left_out if step else problem).arguments if item[0] in nodes)
-            yield problem._replace(advice=step or problem.hint, nodes=tuple(nodes), arguments=arguments)
+            yield problem._replace(advice=step or problem.advice, nodes=tuple(nodes), arguments=arguments)

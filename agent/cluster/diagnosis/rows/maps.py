@@ -23,9 +23,9 @@ from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
 from apply.host.identity.transports import Medium, medium_of
+from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
-from store.codes.hints import needs_problem_id
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     BELOW_MIN_PATHS,
@@ -61,17 +61,22 @@ _SHRUNK_AND_NOT_ENABLED = (
     "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
 )
 """Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
-_FEW_PATHS_AND_NOT_CONFIGURED = "Restore the other paths. If they were removed on purpose, run `pathmesh accept ID --reason TEXT`"
+_FEW_PATHS_AND_NOT_CONFIGURED = Advice.of(
+    "Restore the other paths", Step("If they were removed on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)
+)
 """The usual hint sets `min-paths`, which only a configured LUN has."""
 _RESTORE_PATHS = "Restore the failed or lost paths"
-_HANGS_AND_NOT_WANTED = (
-    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost). By hand: "
-    "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
+_HANGS_AND_NOT_WANTED = Advice.of(
+    "Restore a path",
+    Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost)", Role.LOSES_DATA),
+    Step(
+        "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`", Role.BY_HAND
+    ),
 )
 """How to remove a map that is no longer wanted but still has queued I/O."""
-_MAY_STILL_RETURN = (
-    "Restore a path: check the fabric, the array ports and the cables. "
-    "The kernel has not given up on all paths, and `pathmesh node maps NODE` shows their states"
+_MAY_STILL_RETURN = Advice.of(
+    "Restore a path: check the fabric, the array ports and the cables",
+    Step("The kernel has not given up on all paths, and `pathmesh node maps NODE` shows their states", Role.DETAILS),
 )
 """The usual hints also offer to give up the LUN, which a blocked path never permits."""
 _MAY_BE_DIFFERENT_DISKS = (
@@ -265,7 +270,7 @@ def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding
 def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
     """Yield the findings. A hint does not offer `pathmesh accept` on nodes where the LUN is down or has a failed path."""
     for problem in findings:
-        refused = [node for node in problem.nodes if _has_failure(cells[node])] if needs_problem_id(problem.hint) else []
+        refused = [node for node in problem.nodes if _has_failure(cells[node])] if problem.offers_acceptance else []
         if problem.code not in FOLLOWS_PATH_LOSS or not refused:
             yield problem
             continue
@@ -308,10 +313,10 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetai
             yield problem
             continue
         listed, condition = _NAMED_PATHS[problem.code]
-        nodes_by_text: dict[tuple[str, str], list[str]] = {}
+        nodes_by_text: dict[tuple[str, Hint], list[str]] = {}
         for node in problem.nodes:
             paths = listed(details.get(node, MapDetail()))
-            message, hint = problem.message, problem.hint
+            message, hint = problem.message, problem.advice
             if problem.code == FLAPPING and any(medium_of(path) is Medium.IP for path in paths or ()):
                 hint = FLAPPING_IP_PATH_HINT
             if paths:
@@ -399,4 +404,4 @@ def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, E
 def _with_sizes(finding: Finding, sizes: _SizeMismatch) -> Finding:
     compared = {node: detail.size_bytes for node, detail in sizes.compared.items()}
     message = f"nodes see different sizes: {describe_sizes(compared, sizes.behind)}"
-    return finding._replace(message=message, advice=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.hint)
+    return finding._replace(message=message, advice=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.advice)

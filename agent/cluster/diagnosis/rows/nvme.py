@@ -11,6 +11,7 @@ from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, Subsystem
 from apply.health.classify import PathClass
 from apply.health.nvme.luns import lists_all, replaced_namespaces
 from apply.host.kernel.nvme_records import controller_works
+from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import (
@@ -25,7 +26,7 @@ from store.codes.maps import (
     NO_PATHS,
     SIZES_DIFFER,
 )
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.health.detail import read_detail
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis, roll_up
 from store.shell import shell_command
@@ -36,9 +37,10 @@ _RECONNECT = "Check the links and the array's ports. After `ctrl_loss_tmo`, the 
 _SUBSYSTEM_LOST = f"{_RECONNECT}. If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`"
 """The loss of all controllers is an error, which `pathmesh accept` refuses."""
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
+_CHECK_ARRAY_OR_ACCEPT = Advice.of(_CHECK_ARRAY, Step("If it was detached on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT))
 _WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
 
-_Text = tuple[str, str]
+_Text = tuple[str, Hint]
 """A message and its hint."""
 
 
@@ -141,25 +143,25 @@ def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:
     return _with_names(message, names), _controller_hint(detail)
 
 
-def _controller_hint(detail: SubsystemDetail) -> str:
+def _controller_hint(detail: SubsystemDetail) -> Hint:
     """Recommend an acceptance only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
     if not detail.missing_paths:
         return _RECONNECT
     if not detail.path_list:
         return _SUBSYSTEM_LOST
-    return hint_for(CONTROLLER_LOST) if detail.paths["usable"] else _RECONNECT
+    return advice_for(CONTROLLER_LOST) if detail.paths["usable"] else _RECONNECT
 
 
 def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
     names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
-    hint = hint_for(NAMESPACE_LOST) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
+    hint = advice_for(NAMESPACE_LOST) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
     return _with_names(message, names, detail.lost_namespace_count or 0), hint
 
 
 def _replaced(detail: SubsystemDetail, message: str) -> _Text:
     users = detail.namespace_users or {}
     names = [f"{wwid} ({', '.join(users[wwid + FORMER_SUFFIX].used_by or ())})" for wwid in replaced_namespaces(detail)]
-    return _with_names(message, names), hint_for(NAMESPACE_REPLACED)
+    return _with_names(message, names), advice_for(NAMESPACE_REPLACED)
 
 
 def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
@@ -175,8 +177,8 @@ def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
 def _inaccessible(detail: SubsystemDetail, message: str) -> _Text:
     namespaces = _inaccessible_namespaces(detail)
     detached = any(namespace.missing_paths for namespace in namespaces)
-    accept = ". If it was detached on purpose, run `pathmesh accept ID --reason TEXT`" if detached else ""
-    return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), _CHECK_ARRAY + accept
+    hint = _CHECK_ARRAY_OR_ACCEPT if detached else _CHECK_ARRAY
+    return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), hint
 
 
 def _no_path(detail: SubsystemDetail, message: str) -> _Text:
@@ -192,7 +194,7 @@ def _waiting_io(detail: SubsystemDetail, _message: str) -> _Text:
 
 
 def _flapping(detail: SubsystemDetail, message: str) -> _Text:
-    return _with_names(message, detail.flapping_paths or ()), hint_for(FLAPPING)
+    return _with_names(message, detail.flapping_paths or ()), advice_for(FLAPPING)
 
 
 def _remedy(detail: SubsystemDetail) -> str:

@@ -7,11 +7,13 @@ import msgspec
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, unhealthy_cells
 from apply.cells.storage import SessionsDetail, VolumeGroupDetail
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
+from store.codes.advice import Advice, Hint
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import IO_HANGS
+from store.codes.published import advice_from_text
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, LVM_BLOCKED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
-from store.codes.table import hint_for, lookup_condition
+from store.codes.table import advice_for, lookup_condition
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
@@ -52,32 +54,32 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
     """
     [name] = problem.ids
     present_on = sorted(node for node, group in groups.items() if group.size_bytes)
-    nodes_by_text: dict[tuple[str, str], list[str]] = {}
+    nodes_by_text: dict[tuple[str, Hint], list[str]] = {}
     for node in problem.nodes:
         group, code = groups.get(node, VolumeGroupDetail()), problem.code
         if code in (VG_MISSING, VG_ELSEWHERE) and present_on:  # older versions cannot report VG_ELSEWHERE themselves
             group, code = msgspec.structs.replace(group, elsewhere=present_on), VG_ELSEWHERE
         text, hint = describe_vg_problem(code, name, group)
         title = f"volume group {group.vg}: " if group.vg else ""
-        nodes_by_text.setdefault((f"{title}{text}", hint or problem.hint), []).append(node)
+        nodes_by_text.setdefault((f"{title}{text}", hint or problem.advice), []).append(node)
     for (message, hint), nodes in nodes_by_text.items():
         yield problem._replace(message=message, advice=change_hint(problem.code, name, nodes, groups) or hint, nodes=tuple(nodes))
 
 
 def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:
     """Return findings for failed logins, or for missing sessions if no login failed. Having no session at all is an error."""
-    nodes_by_problem: dict[tuple[Code, Severity | None, str, str], list[str]] = {}
+    nodes_by_problem: dict[tuple[Code, Severity | None, str, Advice], list[str]] = {}
     for node, cell in unhealthy_cells(cells, expectation, excluded):
         if SESSION_MISSING not in cell.reasons or cell.cell is None:
             continue
         detail = cell.cell.read(SessionsDetail)
         severity = Severity.ERROR if cell.state is CellState.MISSING else None
         if not detail.errors:
-            message, hint = f"no iSCSI session with portal {', '.join(detail.missing)}", hint_for(SESSION_MISSING, ID=name)
+            message, hint = f"no iSCSI session with portal {', '.join(detail.missing)}", advice_for(SESSION_MISSING, ID=name)
             nodes_by_problem.setdefault((SESSION_MISSING, severity, message, hint), []).append(node)
         for error in detail.errors:
             code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
-            nodes_by_problem.setdefault((code, severity, error.message, error.hint), []).append(node)
+            nodes_by_problem.setdefault((code, severity, error.message, advice_from_text(code, error.hint)), []).append(node)
     return [
         finding(code, message, hint, severity, about=Subject.STORAGE, ids=(name,), nodes=nodes)
         for (code, severity, message, hint), nodes in nodes_by_problem.items()

@@ -17,6 +17,7 @@ from apply.cells.audit.mounts import MountFacts
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.options.portals import TARGET_NAME
 from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
+from store.codes.advice import text_of
 from store.shell import shell_command
 
 _NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
@@ -129,7 +130,7 @@ class _NodeLogins:
         node, facts, name = self._node, self._facts, _describe(logins, target)
         if facts.agent is not None and facts.agent.stays_stopped:
             return service_warning(node, facts.agent, ", which logs in to the configured storages,")
-        cures = [warning.cure for warning in self._obstacles(logins, target)]
+        cures = [text_of(warning.cure) for warning in self._obstacles(logins, target)]
         cure = ". ".join(cures) or "Enable a service that logs in to open-iscsi's automatic records"
         if logins.guests:
             problem = f"only Pathmesh logs in to {name}, which can be too late for the start of {', '.join(logins.guests)}"
@@ -166,7 +167,7 @@ def _with_owner(warning: Warn, logins: Logins, target: str, all_logins: Sequence
     """Add why the hypervisor's login is not enough, and the steps that keep the hypervisor from undoing the cure."""
     if logins.owner not in _OWNERS:
         return warning
-    why, cure = "libvirt's pool logs in to one portal, and only if the target has no session yet", warning.cure
+    why, cure = "libvirt's pool logs in to one portal, and only if the target has no session yet", text_of(warning.cure)
     if logins.in_fstab:
         why = f"/etc/fstab needs its LUN before {_OWNERS[logins.owner]} logs in"
     if logins.owner == PROXMOX:

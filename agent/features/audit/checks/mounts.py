@@ -34,6 +34,7 @@ from apply.cells.audit.mounts import (
 )
 from apply.cells.audit.names import NameFacts
 from apply.options.wwid import is_namespace_wwid
+from store.codes.advice import Advice, Role, Step
 from store.codes.audit import mounts as codes
 from store.codes.entry import Effect
 from store.codes.table import STOPS_IO
@@ -45,9 +46,9 @@ _CHOOSE_COPY = (
     "Two LUNs have this file system, and the mounted one may be a snapshot. Keep both as they are, and find out which has the current "
     "data. Then replace the source with that LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme"
 )
-_RESTORE_NAMESPACE = (
-    "Check with `nvme list-subsys` that the host is connected, and on the array that the namespace is mapped to its host NQN. "
-    "If the namespace was removed on purpose, run `pathmesh accept ID --reason TEXT`"
+_RESTORE_NAMESPACE = Advice.of(
+    "Check with `nvme list-subsys` that the host is connected, and on the array that the namespace is mapped to its host NQN",
+    Step("If the namespace was removed on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
 )
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Verdict
+from store.codes.advice import Hint
 from store.codes.entry import Code, Effect, MaybeCode
 
 
@@ -14,7 +15,7 @@ class Warn(NamedTuple):
 
     node: str
     evidence: str
-    cure: str = ""
+    cure: Hint = ""
     """The default is the hint of the check's code."""
     luns: Collection[str] = ()
     key: str = ""

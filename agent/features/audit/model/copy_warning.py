@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 from agent.features.audit.model.check import Warn
 from apply.cells.audit.mounts import CopiedContent
+from store.codes.advice import Advice, Role, Step
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code
 from store.errors import abbreviate_list
@@ -18,14 +19,14 @@ def copy_warning(node: str, content: CopiedContent, name_of: Callable[[str], str
     subject, original = _describe(content), name_of(content.original)
     if content.strayed:
         key = f"{content.content} {content.original} {content.successor} {content.since}"
-        accept = f"To keep the data on {name_of(content.successor)}, run `pathmesh accept ID --reason TEXT`"
+        accept = Step(f"To keep the data on {name_of(content.successor)}, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)
         if content.original not in content.luns:
             problem = f"{subject} is now on {names(content.strayed)}, and its former LUN {original} is gone"
-            cure = f"If this is no migration, the data may be an old snapshot, so stop its users and restore {original}. {accept}"
+            cure = Advice.of(f"If this is no migration, the data may be an old snapshot, so stop its users and restore {original}", accept)
             return codes.DATA_ON_OTHER_LUN, Warn(node, problem, cure, content.strayed, key, broken=True)
         verb = "runs" if content.successor in content.strayed else "has run"
         problem = f"{subject} {verb} on {names(content.strayed)}, which is a copy of its LUN {original}"
-        cure = f"Both LUNs may have new data, so keep both as they are. Stop the users of the data, and compare the LUNs. {accept}"
+        cure = Advice.of("Both LUNs may have new data, so keep both as they are. Stop the users of the data, and compare the LUNs", accept)
         return codes.RUNNING_ON_COPY, Warn(node, problem, cure, content.strayed, key, broken=True)
     if not content.place:
         return None  # LVM's report shows the copies of a volume group

@@ -18,10 +18,10 @@ from agent.features.audit.report.inventory import examined_json, has_storage, lu
 from agent.features.audit.report.layers import layers_json
 from agent.features.audit.report.outage import outage_json
 from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
+from store.codes.advice import text_of
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
-from store.codes.hints import with_problem_ids
 from store.codes.table import CONDITIONS
 from store.errors import abbreviate_list, list_nodes
 from store.shell import shell_command
@@ -134,7 +134,7 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     """Return one warning with its completed texts."""
     nodes = [node for place in item.places for node in place.nodes]
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
-    cure = with_problem_ids(advice.instructions(), [item.id])
+    cure = advice.with_problem_ids([item.id]).instructions()
     entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
     title, german = _DOUBT_TITLES if item.is_doubt else check.fault or (entry.description, entry.german)
     return {
@@ -146,7 +146,7 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
         "evidence": evidence.label_ports(item.warning.evidence),
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
-        "cure": item.warning.cure if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
+        "cure": text_of(item.warning.cure) if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
         "problems": [],

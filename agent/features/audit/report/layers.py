@@ -12,6 +12,7 @@ from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditLayerJson, AuditStackJson
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
+from store.codes.advice import text_of
 from store.codes.audit import boot, mounts
 from store.codes.entry import Code
 from store.codes.table import CONDITIONS
@@ -144,7 +145,7 @@ def _may_be_about(result: Warn | NotChecked, group: LayerGroup, luns: frozenset[
 
 def _from_result(kind: str, code: Code, result: Warn | NotChecked, is_accepted: bool) -> _Judged:
     if isinstance(result, Warn):
-        return _Judged(kind, DOES_NOT_RETURN, result.evidence, result.cure or CONDITIONS[code].hint, code, is_accepted)
+        return _Judged(kind, DOES_NOT_RETURN, result.evidence, text_of(result.cure) or CONDITIONS[code].hint, code, is_accepted)
     return _Judged(kind, NOT_CHECKED, result.reason, result.settle, code, is_accepted)
 
 

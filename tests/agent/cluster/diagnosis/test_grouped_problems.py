@@ -13,9 +13,10 @@ from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.starts import SETTLE_SECONDS, ProblemStarts
 from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun_cell
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
-from store.codes.hints import commands_in, first_step
+from store.codes.hints import commands_in
 from store.codes.host import DAEMON_DOWN
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -141,15 +142,18 @@ def test_a_part_of_the_cluster_has_the_ids_of_the_whole():
     assert (part.id, part.nodes, problem.nodes) == (problem.id, ["n2"], ["n1", "n2"])
 
 
+ACCEPT = Step("Run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)
+
+
 def test_a_hint_that_offers_an_acceptance_has_the_id_of_its_problem():
-    offers = [of_lun(PATH_LOST, wwid, "n1", "n2")._replace(advice="Run `pathmesh accept ID --reason TEXT`") for wwid in "ab"]
+    offers = [of_lun(PATH_LOST, wwid, "n1", "n2")._replace(advice=Advice.of(ACCEPT)) for wwid in "ab"]
     whole = with_problem_list(Evidence(NO_ROWS, {"n1": Freshness.FRESH, "n2": Freshness.FRESH}, contributed=offers))
     [problem], [shown] = whole.whole.problems, diagnose_cluster(scope_to_node(whole, "n2")).findings
     assert problem.next_step == shown.instructions() == f"Run `pathmesh accept {problem.id} --reason TEXT`"
 
 
 def test_a_finding_that_has_ended_offers_no_acceptance():
-    ended = of_lun(PATH_LOST)._replace(advice="Restore the path. If that is intended, run `pathmesh accept ID --reason TEXT`")
+    ended = of_lun(PATH_LOST)._replace(advice=Advice.of("Restore the path", ACCEPT))
     assert ProblemList(Evidence(NO_ROWS, {})).with_ids(ended).hint == "Restore the path"
 
 
@@ -168,7 +172,7 @@ def test_a_node_that_may_be_offline_is_the_reason_for_an_unknown_state():
 @pytest.mark.parametrize("code", [code for code, entry in CONDITIONS.items() if entry.hint])
 def test_the_next_step_keeps_every_warning_and_gives_up_no_data(code):
     hint = CONDITIONS[code].hint
-    step = first_step(hint)
+    step = CONDITIONS[code].advice.first_steps().text
     assert step and step.lower().count("do not") == hint.lower().count("do not")
     assert not any("--dead" in command or "disablequeueing" in command for command in commands_in(step))
 

@@ -123,7 +123,7 @@ def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(
         for phase, seconds in (("scanned", 150), ("handled", 20)):
             ids |= site.enter(phase, "CT0", seconds=seconds)
             assert site.may_stop("CT1", "--settle", "0") == "no"
-            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT]
+            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT.text]
         assert len(site.alerts) == sent
         site.enter("mapped", seconds=5)
         assert all("have just returned" in problem["message"] for problem in site.problems())
@@ -207,7 +207,7 @@ def test_a_total_outage_keeps_its_problem_while_the_devices_arrive():
         for phase, seconds in (("scanned", 150), ("handled", 20)):
             assert site.enter(phase, "CT0", "CT1", seconds=seconds) == ids
             assert site.n1.run("check", check=False).returncode == 2
-            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT]
+            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT.text]
         site.enter("mapped", seconds=150)
         assert [alert["kind"] for alert in site.alerts[sent:]] == ["resolved"]
         assert len(site.incidents()) == 1
