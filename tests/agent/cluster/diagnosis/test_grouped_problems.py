@@ -152,6 +152,14 @@ def test_a_hint_that_offers_an_acceptance_has_the_id_of_its_problem():
     assert problem.next_step == shown.instructions() == f"Run `pathmesh accept {problem.id} --reason TEXT`"
 
 
+@pytest.mark.parametrize("role", [Role.ACCEPT, Role.FIRST])
+@pytest.mark.parametrize("words", [ACCEPT.template, "Live with it"])
+def test_the_role_of_a_step_makes_a_problem_acceptable(role, words):
+    item = of_lun(SINGLE_PATH)._replace(advice=Advice.of(Step(words, role)))
+    [problem] = ProblemList(Evidence(NO_ROWS, {"n1": Freshness.FRESH}, contributed=[item])).problems
+    assert problem.offers_acceptance == (role is Role.ACCEPT)
+
+
 def test_a_finding_that_has_ended_offers_no_acceptance():
     ended = of_lun(PATH_LOST)._replace(advice=Advice.of("Restore the path", ACCEPT))
     assert ProblemList(Evidence(NO_ROWS, {})).with_ids(ended).hint == "Restore the path"
