@@ -146,7 +146,10 @@ def test_missing_sessions_are_reported(diagnose_row: Any) -> None:
     fault = {"code": "portal-unreachable", "message": "m", "hint": "h"}
     cell = storage_cell("degraded", "session-missing", "portal-unreachable", **missing | {"errors": [fault]})
     [found] = diagnose_row({"n1": cell, "n2": cell}, expected=("n1", "n2")).findings
-    assert found[:4] == ("portal-unreachable", "m", "h", "warning") and found.nodes == ("n1", "n2")
+    assert (found.code, found.message, found.hint, found.severity) == ("portal-unreachable", "m", "h", "warning") and found.nodes == (
+        "n1",
+        "n2",
+    )
 
 
 def test_a_rejected_credentials_file_is_reported_with_and_without_sessions(diagnose_row: Any) -> None:
