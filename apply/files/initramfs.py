@@ -21,8 +21,9 @@ from apply.files.render import MAIN_DROP_IN
 from apply.files.root_device import LAST_BOOT, NEXT_BOOT, refers_to, root_names, root_wwid
 from apply.host.kernel import system
 from store.codes.distributions import dracut_command
-from store.codes.finding import encode_note
+from store.codes.finding import decode_note, encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
+from store.shell import shell_command
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"
 
@@ -36,9 +37,13 @@ class _Image(NamedTuple):
 
 
 class Initramfs:
-    """The initramfs image of the running kernel. `root` is the directory that contains /boot and /usr."""
+    """The initramfs image of one kernel. `root` is the directory that contains /boot and /usr.
 
-    def __init__(self, paths: HostPaths, root: Path = Path("/"), release: str = os.uname().release) -> None:
+    Without an option, `update-initramfs` builds only the image of the newest kernel.
+    """
+
+    def __init__(self, paths: HostPaths, root: Path = Path("/"), release: str = os.uname().release, *, is_newest: bool = True) -> None:
+        self._is_newest = is_newest
         self._paths = paths
         self._root = root
         self._release = release
@@ -62,14 +67,35 @@ class Initramfs:
         stale = self._stale_notes(image, built, with_drop_ins=with_drop_ins, with_main_conf=b"/etc/multipath.conf" in hook)
         return [*stale, *missing_names]
 
+    def defect(self) -> str:
+        """Return why a boot with this image may fail, with the command that builds it, or an empty string. This call blocks."""
+        image = self._find_image()
+        if image is None:
+            return "no initramfs with multipath was found for it"
+        try:
+            is_empty = not image.path.stat().st_size
+        except OSError:
+            is_empty = True
+        if is_empty:
+            create = shell_command("update-initramfs", "-c", "-k", self._release) if image.hook == self._root / _HOOK else image.command
+            return f"its initramfs is missing or empty. Check that /boot has space, run `{create}`, and update the boot loader's menu"
+        notes = self.inspect()
+        if notes is None:
+            return "its initramfs cannot be examined"
+        return decode_note(notes[0]).message if notes else ""
+
     def _find_image(self) -> _Image | None:
         """Return the image of initramfs-tools if its multipath hook is installed, or else dracut's if it has the multipath module."""
         if (self._root / _HOOK).exists() and not dracut.replaces_initramfs_tools(self._root):
-            return _Image(self._root / "boot" / f"initrd.img-{self._release}", self._root / _HOOK, "update-initramfs -u")
+            command = shell_command("update-initramfs", "-u", *(() if self._is_newest else ("-k", self._release)))
+            return _Image(self._root / "boot" / f"initrd.img-{self._release}", self._root / _HOOK, command)
         module = dracut.multipath_module(self._root)
         if module is None:
             return None
         path = max(dracut.image_paths(self._root, self._release), key=_mtime)
+        if not _mtime(path):  # it belongs where the running kernel has its image
+            running = os.uname().release
+            path = Path(str(max(dracut.image_paths(self._root, running), key=_mtime)).replace(running, self._release))
         return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release))
 
     def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool, with_main_conf: bool) -> list[str]:

@@ -55,8 +55,8 @@ THEN_UPDATE_INITRAMFS = f"then run {UPDATE_INITRAMFS}"
 DRACUT = "`dracut --force`"
 _DRACUT_FINDS_IMAGE = frozenset({Distribution.RED_HAT, Distribution.SUSE})
 """The families on which dracut's default output file is the image that boots. Arch Linux names its image after the kernel package."""
-_DRACUT_FOR_IMAGE = re.compile(r"`dracut --force ('?)/[\w./+~-]+\1 ('?)[\w.+~-]+\2`")
-"""The result of `dracut_command` between backticks."""
+_COMMAND_FOR_IMAGE = re.compile(r"`(?:dracut --force ('?)/[\w./+~-]+\1|update-initramfs -u -k) ('?)[\w.+~-]+\2`")
+"""The result of `dracut_command` between backticks, or the command of initramfs-tools for one kernel."""
 START_DAEMON = "Run `systemctl start multipathd`"
 _ENABLE_AND_START_DAEMON = (
     "If /etc/multipath.conf does not exist, create it with `mpathconf --enable`. Then run `systemctl start multipathd`"
@@ -110,5 +110,5 @@ def adapt_hint(hint: str, distribution: Distribution) -> str:
 
 def with_initramfs_command(hint: str, message: str) -> str:
     """Return the hint with the dracut command that a node's message names, if any. Debian hosts can use dracut too."""
-    command = _DRACUT_FOR_IMAGE.search(message)
+    command = _COMMAND_FOR_IMAGE.search(message)
     return hint if command is None else hint.replace(UPDATE_INITRAMFS, command[0])

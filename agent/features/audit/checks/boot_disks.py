@@ -18,7 +18,7 @@ from store.shell import shell_command
 
 _CLAIMED = "the disk is used without a map, but its WWID is in /etc/multipath/wwids"
 _GREEDY = "the disk is used without a map, but `find_multipaths greedy` claims every disk that is not blacklisted"
-_BUILD_INITRAMFS = "Build the initramfs of the running kernel with multipath. See docs/how-to/boot-from-san.md"
+_BUILD_INITRAMFS = "Build the initramfs of that kernel with multipath. See docs/how-to/boot-from-san.md"
 
 
 def _claims(evidence: AuditEvidence) -> Iterator[Result]:
@@ -84,7 +84,9 @@ def _way_to_the_map(uses: Collection[str]) -> str:
 def is_initramfs_warning(evidence: AuditEvidence, node: str, code: Code) -> bool:
     """Return whether the check of the initramfs reports a node's problem of this code, so that no other check must repeat it."""
     facts = evidence.reading(node, InitramfsFacts).facts
-    return code in (INITRAMFS_STALE, BOOT_NAME) and facts is not None and facts.boots_from_map and not facts.unknown
+    if code not in (INITRAMFS_STALE, BOOT_NAME) or facts is None:
+        return False
+    return facts.boots_from_map and (bool(facts.notes) or not facts.unknown)
 
 
 def _initramfs(evidence: AuditEvidence) -> Iterator[Result]:

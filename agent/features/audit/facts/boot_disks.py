@@ -1,11 +1,14 @@
 """The readers of the disks whose owner can change at the next boot, and of the initramfs."""
 
+import os
+
 from msgspec.structs import replace
 
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.files.allow_list_file import WwidsError
 from apply.files.initramfs import Initramfs
+from apply.files.kernels import chosen_kernel, installed_kernels
 from apply.files.root_device import boots_from_map
 from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import DaemonSnapshot, sanitize
@@ -42,11 +45,11 @@ class DiskClaimReader:
 
 
 class InitramfsReader:
-    """The reader of the running kernel's initramfs."""
+    """The reader of the initramfs of the running kernel, and of the kernel that the next boot may start."""
 
     def __init__(self, host: AuditHost) -> None:
         self._root = root_of(host)
-        self._initramfs = Initramfs(host.access.paths, self._root)
+        self._paths = host.access.paths
 
     async def read(self, requested: bool) -> InitramfsFacts:
         """Return the current facts."""
@@ -55,9 +58,14 @@ class InitramfsReader:
     def _facts(self) -> InitramfsFacts:
         if not boots_from_map(self._root):
             return InitramfsFacts()
-        notes = self._initramfs.inspect()
+        running, installed = os.uname().release, installed_kernels(self._root)
+        newest = installed[-1] if installed else running
+        notes = Initramfs(self._paths, self._root, running, is_newest=running == newest).inspect()
         if notes is None:
             return InitramfsFacts(True, unknown="the host boots from a LUN, but no initramfs with multipath was found for its kernel")
+        following = (chosen_kernel(self._root, installed) if len(installed) > 1 else "") or newest
+        if following != running and (defect := Initramfs(self._paths, self._root, following, is_newest=following == newest).defect()):
+            return InitramfsFacts(True, notes, f"the next boot may start the kernel {sanitize(following)}, but {defect}")
         return InitramfsFacts(True, notes)
 
 

@@ -137,6 +137,38 @@ async def test_the_initramfs_of_a_host_that_boots_from_a_lun(host, files, age, k
     assert effects == [Effect.DOUBTS if key == INITRAMFS_STALE else None for key in keys]
 
 
+NEWER = "999.1.0-1-amd64"
+NEWER_IMAGE = f"boot/initrd.img-{NEWER}"
+
+
+@pytest.mark.parametrize(
+    ("files", "stale", "command"),
+    [
+        ({NEWER_IMAGE: "image"}, "", ""),
+        ({}, "", f"update-initramfs -c -k {NEWER}"),
+        ({NEWER_IMAGE: Path("/dev/null")}, "", f"update-initramfs -c -k {NEWER}"),
+        ({NEWER_IMAGE: "image"}, NEWER_IMAGE, "update-initramfs -u"),
+        ({NEWER_IMAGE: "image"}, IMAGE, f"update-initramfs -u -k {os.uname().release}"),
+        ({"boot/grub/grub.cfg": f"linux /vmlinuz-{os.uname().release}"}, "", ""),
+        ({NEWER_IMAGE: "image", "boot/vmlinuz-1.0": "", "etc/kernel/proxmox-boot-pin": "1.0"}, "", "update-initramfs -c -k 1.0"),
+        (
+            {"etc/kernel/postinst.d/dracut": "", "usr/lib/dracut/modules.d/90multipath/module-setup.sh": ""},
+            "",
+            f"dracut --force /{NEWER_IMAGE} {NEWER}",
+        ),
+    ],
+)
+async def test_the_kernel_of_the_next_boot_needs_an_initramfs_too(host, files, stale, command):
+    kernels = {f"boot/vmlinuz-{release}": "" for release in (os.uname().release, NEWER)}
+    host.change({"usr/share/initramfs-tools/hooks/multipath": "cp /etc/multipath/wwids .", IMAGE: "", **kernels, **files})
+    if stale:
+        os.utime(host.root / stale, (1, 1))
+    found = await host.found(FROM_LUN, CHECKS[1:])
+    texts = [result.reason if isinstance(result, NotChecked) else result.cure for result in found if not isinstance(result, Examined)]
+    assert [f"`{command}`" in text for text in texts] == [True] * bool(command)
+    assert any(isinstance(result, NotChecked) for result in found) == (bool(command) and stale != IMAGE)
+
+
 def test_a_stale_initramfs_is_reported_once():
     evidence = evidence_of(from_lun=[InitramfsFacts(True)], from_disk=[InitramfsFacts()], older=[])
     results = DOCTOR_CHECK.run(replace(evidence, problems=[finding(INITRAMFS_STALE, nodes=evidence.nodes)]))
