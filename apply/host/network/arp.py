@@ -5,6 +5,7 @@ traffic of both addresses to one of them.
 """
 
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -13,6 +14,9 @@ from apply.host.kernel.files import read_or_empty
 
 _OWN_ADDRESSES_ONLY = ("1", "2", "8")
 """The values of `arp_ignore` with which an interface does not answer for another interface's address."""
+
+Sysctls = Callable[[str, str], str]
+"""A function that returns an IPv4 setting, given the name of an interface or `all`, and that of the setting."""
 
 
 def answering_interfaces(proc: Path, address: str) -> set[str]:
@@ -24,12 +28,19 @@ def answering_interfaces(proc: Path, address: str) -> set[str]:
             number = int.from_bytes(IPv4Address(address).packed, sys.byteorder)
             if int(mask, 16) and not int(gateway, 16) and number & int(mask, 16) == int(network, 16):
                 in_subnet.add(name)
-    return {name for name in in_subnet if _answers_for_others(proc / "sys/net/ipv4/conf", name)}
+    return {name for name in in_subnet if answers_for_others(name, running_sysctls(proc))}
 
 
-def _answers_for_others(settings: Path, name: str) -> bool:
+def running_sysctls(proc: Path) -> Sysctls:
+    """Return the settings that the kernel has now."""
+    return lambda scope, setting: read_or_empty(proc / "sys/net/ipv4/conf" / scope / setting)
+
+
+def answers_for_others(name: str, sysctls: Sysctls) -> bool:
+    """Return whether an interface with these settings answers for the addresses of other interfaces."""
+
     def effective(setting: str) -> str:
-        return max(read_or_empty(settings / scope / setting) for scope in ("all", name))
+        return max(sysctls(scope, setting) for scope in ("all", name))
 
     # With `arp_filter`, only the interface of the route answers, and the caller knows that one.
     return effective("arp_ignore") not in _OWN_ADDRESSES_ONLY and effective("arp_filter") != "1"

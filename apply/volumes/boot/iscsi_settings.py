@@ -39,6 +39,7 @@ STARTUP_SETTINGS = ("node.startup", "node.conn[0].startup")
 """`iscsiadm --loginall` selects a record if either has the wanted value."""
 _NAMES = (_INITIATOR, _DAEMON_COMMAND, _DISCOVERY, _TARGET, _ADDRESS, _PORT, _LEADING, _INTERFACE, _INTERFACE_INITIATOR, *STARTUP_SETTINGS)
 NO_MULTIPATH_OPTIONS = ("nompath", "multipath=off")
+NO_CLOUD_NETWORK_OPTIONS = ("cloud-init=disabled", "network-config=disabled")
 ISCSI_BOOT_OPTIONS = ("netroot=iscsi", "root=iscsi", "iscsi_target_name", "iscsi_auto", "rd.iscsi.firmware")
 
 
@@ -87,11 +88,11 @@ async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSetti
 
 
 async def read_kernel_options(root: Path, programs: ProgramRunner) -> list[str]:
-    """Return which of the `NO_MULTIPATH_OPTIONS` and `ISCSI_BOOT_OPTIONS` the kernel has. Raises UnavailableError."""
+    """Return which of the options that this module lists the kernel has. Raises UnavailableError."""
     file = root / "proc/cmdline"
     if not file.exists():
         return []
-    pattern = "|".join(map(re.escape, (*NO_MULTIPATH_OPTIONS, *ISCSI_BOOT_OPTIONS)))
+    pattern = "|".join(map(re.escape, (*NO_MULTIPATH_OPTIONS, *NO_CLOUD_NETWORK_OPTIONS, *ISCSI_BOOT_OPTIONS)))
     matches = await grep_lines(programs, "--only-matching", rf"(^| )({pattern})\b", str(file))
     return [match.strip() for match in matches]
 

@@ -15,7 +15,7 @@ from agent.host.readers.source import AuditHost
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
 from apply.host.kernel.iscsi import Connection
 from apply.host.run_command import ProgramOutput
-from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
+from apply.volumes.boot.iscsi_settings import read_kernel_options
 from apply.volumes.boot.network.managers import read_plans, watched_paths
 from apply.volumes.boot.network.plan import NetworkHost
 from apply.volumes.boot.network.running import BOND, OPEN_VSWITCH, VLAN, Flow, Netlink, read_flows, read_links
@@ -110,7 +110,7 @@ class _Reading:
         times = frozenset(entry for path in watched_paths(boot.root, is_proxmox=is_proxmox) for entry in change_times(path))
         self._questions.inputs = (hash(times), links, flows)
         host = NetworkHost(boot.root, links, self._questions, boot.units, boot.last, is_proxmox)
-        return NetworkVerdicts(host, read_plans(host), flows, has_early_login=initramfs_may_log_in(boot.root, self._kernel_options))
+        return NetworkVerdicts(host, read_plans(host), flows, self._kernel_options)
 
     def _top(self, connection: Connection) -> Layer:
         flow = self._flows.get(connection)

@@ -21,16 +21,21 @@ from msgspec.structs import replace
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
+from apply.host.network.arp import answers_for_others, running_sysctls
 from apply.host.network.routes import MAIN_TABLE, Route
-from apply.volumes.boot.network.files import mentioning, mentions, with_contents
+from apply.volumes.boot.iscsi_settings import initramfs_may_log_in
+from apply.volumes.boot.network.cloud_init import rewritten_links
+from apply.volumes.boot.network.files import first_with, mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, pending_name, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, Obstacle, Plan, PlannedLink
 from apply.volumes.boot.network.routing import planned_routes, rival_route
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link, stack_of
+from apply.volumes.boot.network.sysctls import StoredSysctls
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
 _SETTLE = "Apply the configuration with its manager, or reboot once while the host is empty"
 _SETTLE_SCRIPT = "Move it into the configuration of the network manager"
+_SETTLE_CLOUD_INIT = "Keep cloud-init from writing it, with the line 'network: {config: disabled}' in /etc/cloud/cloud.cfg.d/99-network.cfg"
 _BY_LAST_BOOT = "it came up during the last boot, and its files have not changed since"
 _SCRIPTS = (
     "etc/rc.local",
@@ -66,12 +71,13 @@ class _Claim(NamedTuple):
 class NetworkVerdicts:
     """The verdicts of one reading. All methods block."""
 
-    def __init__(self, host: NetworkHost, plans: Sequence[Plan], flows: Collection[Flow], *, has_early_login: bool) -> None:
+    def __init__(self, host: NetworkHost, plans: Sequence[Plan], flows: Collection[Flow], kernel_options: Collection[str]) -> None:
         self.links = host.links
         self._host = host
         self._plans = plans
         self._flows = flows
-        self._has_early_login = has_early_login
+        self._kernel_options = kernel_options
+        self._has_early_login = initramfs_may_log_in(host.root, kernel_options)
         self._started = [plan for plan in plans if plan.service.start is not Start.UNKNOWN and not plan.service.stays_stopped]
 
     def service(self, name: str) -> Service | None:
@@ -91,6 +97,43 @@ class NetworkVerdicts:
 
     def interface(self, name: str) -> Verdict:
         """Return whether a link starts as it runs now."""
+        verdict = self._planned_interface(name)
+        doubts = list(self._doubts_beyond_plans(name))
+        if not doubts or verdict.result == DOES_NOT_RETURN or verdict.is_unreadable:
+            return verdict
+        return _combined(doubts if verdict.result == RETURNS else [verdict, *doubts])
+
+    def _doubts_beyond_plans(self, name: str) -> Iterator[Verdict]:
+        if name in self._rewritten:
+            reason = "cloud-init may write its file again at the next boot, which undoes any edit"
+            yield not_checked("rewritten-at-boot", reason, _SETTLE_CLOUD_INIT)
+        if neighbour := self._answered_after_boot(name):
+            reason = (
+                f"no file in /etc/sysctl.d has its ARP settings, so after a boot it may take the traffic of {neighbour} in the same subnet"
+            )
+            settle = f"Add the line 'net/ipv4/conf/{name}/arp_ignore = 1' to /etc/sysctl.d/90-storage.conf, and likewise arp_announce = 2"
+            yield not_checked("arp-settings", reason, settle)
+
+    @cached_property
+    def _rewritten(self) -> set[str]:
+        return rewritten_links(self._host, self._plans, self._kernel_options, [flow.source for flow in self._flows])
+
+    def _answered_after_boot(self, name: str) -> str:
+        """Return an interface of another path for which a link ignores ARP requests now, but not with the stored settings."""
+        own = [flow for flow in self._flows if flow.source.interface == name and flow.peer.version == 4]
+        others = [flow.source for flow in self._flows if flow.source.interface != name]
+        neighbours = [other.interface for other in others if any(other.address.ip in flow.source.address.network for flow in own)]
+        if not neighbours or answers_for_others(name, running_sysctls(self._host.root / "proc")):
+            return ""
+        if not answers_for_others(name, StoredSysctls(self._host).of_interface):
+            return ""
+        for plan in self._started:
+            has_command = first_with([*plan.files, *self._own_programs(plan)], r"^[^#\n]*arp_(ignore|filter)") is not None
+            if has_command and self._last_boot_vouches(plan, own):
+                return ""
+        return min(neighbours)
+
+    def _planned_interface(self, name: str) -> Verdict:
         link, claim, flows = self.links[name], self._claim(name), self._flows_over(name)
         if claim is None or claim.link.obstacle is not None:
             return self._unstarted(link, claim, flows)
