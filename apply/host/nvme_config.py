@@ -1,5 +1,6 @@
 """The connections and names that are stored in nvme-cli's files (libnvme's doc/config-schema.json). No key is part of a result."""
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
@@ -12,6 +13,8 @@ from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
 from apply.host.path_facts import NvmeAddress
 
 HOST_NQN_FILE, HOST_ID_FILE = "/etc/nvme/hostnqn", "/etc/nvme/hostid"
+FABRICS_CONF = "/etc/nvme/nvme-fabrics.conf"
+"""In nvme-cli 3, this file and its drop-ins replace config.json and discovery.conf (nvme-fabrics.conf(5))."""
 _DEFAULT_SERVICE = "4420"
 _NQN_OF_UUID = "nqn.2014-08.org.nvmexpress:uuid:"
 
@@ -81,8 +84,22 @@ def stored_controllers(root: Path) -> Iterator[StoredController]:
 
 
 def stored_hosts(root: Path) -> list[StoredHost]:
-    """Return the hosts in config.json. This call blocks."""
+    """Return the hosts in config.json, or in the files that replace it. This call blocks."""
+    if files := fabrics_files(root):
+        return [_fabrics_host(root, file) for file in files]
     return [StoredHost(host.hostnqn, host.hostid, len(host.dhchap_key) > 0) for host in _hosts(root) if host.hostnqn]
+
+
+def fabrics_files(root: Path) -> list[Path]:
+    """Return those of `FABRICS_CONF` and its drop-ins that exist. This call blocks."""
+    main = root / FABRICS_CONF.lstrip("/")
+    return [file for file in (main, *sorted(main.parent.glob(f"{main.name}.d/*.conf"))) if file.is_file()]
+
+
+def _fabrics_host(root: Path, file: Path) -> StoredHost:
+    """Return the host of all connections in a file. A key anywhere in the file counts for all of them."""
+    values = dict(re.findall(r"(?m)^[ \t]*([\w-]+)[ \t]*=[ \t]*(\S+)", read_or_empty(file)))
+    return StoredHost(values.get("hostnqn") or default_host(root).nqn, values.get("hostid", ""), "kxchap-secret" in values)
 
 
 def default_host(root: Path) -> StoredHost:
@@ -90,7 +107,8 @@ def default_host(root: Path) -> StoredHost:
 
     A name is empty if it depends on the firmware's UUID.
     """
-    first = next(iter(stored_hosts(root)), StoredHost("", ""))
+    hosts = [] if fabrics_files(root) else stored_hosts(root)
+    first = next(iter(hosts), StoredHost("", ""))
     nqn, host_id = (read_or_empty(root / file.lstrip("/")).partition("\n")[0] for file in (HOST_NQN_FILE, HOST_ID_FILE))
     nqn = first.nqn or nqn
     host_id = first.id or host_id or nqn.partition("uuid:")[2]

@@ -49,6 +49,12 @@ def logs_in(units: Units, unit: str, startup: str) -> bool:
     return bool(re.search(rf"(?:--loginall[= ]|-L ?)(?:{startup}|all)\b", " ".join(units.values(unit, "Service.ExecStart"))))
 
 
+def waits_for_logins(units: Units, unit: str) -> bool:
+    """Return whether a service waits for its automatic logins. With `-W`, iscsiadm ends when it has sent the requests. This call blocks."""
+    commands = [command for command in units.values(unit, "Service.ExecStart") if re.search(r"\b(?:automatic|all)\b", command)]
+    return not commands or any({"-W", "--no_wait"}.isdisjoint(command.split()) for command in commands)
+
+
 class BootUsers(NamedTuple):
     """The users of a host's sessions at boot. The devices are paths in /dev."""
 

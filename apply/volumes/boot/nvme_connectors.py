@@ -1,5 +1,7 @@
 """The units that connect NVMe controllers at boot, and their entries. The rules are those of nvme-cli 2.13 (fabrics.c).
 
+The entries of nvme-cli 3 are not evaluated, so only a boot shows where they lead.
+
 discovery.conf and the units can contain keys. A result shows only whether there is one. All calls block.
 """
 
@@ -9,30 +11,30 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.cells.connections import NVME_CONFIG
-from apply.host.kernel.files import list_names, read_bytes_or_empty
+from apply.host.kernel.files import read_bytes_or_empty
 from apply.host.kernel.nvme_connections import DISCOVERY_NQN
-from apply.host.nvme_config import stored_controllers
+from apply.host.nvme_config import FABRICS_CONF, fabrics_files, stored_controllers
 from apply.host.path_facts import NvmeAddress
+from apply.volumes.boot.tools import host_path
 from apply.volumes.boot.units import Units
 
 NVME_DIRECTORY, DISCOVERY_CONF = "/etc/nvme", "/etc/nvme/discovery.conf"
 AUTOCONNECT = "nvmf-autoconnect.service"
-DAEMONS = ("stacd.service", "nvme-discoverd.service")
-"""The services of nvme-stas and of nvme-cli 3, which can find their subsystems without an entry."""
+STAS, DISCOVERD = DAEMONS = ("stacd.service", "nvme-discoverd.service")
+"""The services of nvme-stas, which can find its subsystems without an entry, and of nvme-cli 3."""
 DISCOVERY_PORT, IO_PORT = "8009", "4420"
-_OTHER_FILES = "nvme-fabrics.conf"
-"""The beginning of the names of nvme-cli 3's file and of its drop-in directory."""
+_CONTROLLER_LINE = re.compile(rb"^[ \t]*controller[ \t]*=", re.MULTILINE)
 _COMMAND = re.compile(r"\bnvme\s+(connect-all|connect)\b")
 _PLAIN_COMMAND = re.compile(r"[-@:+!]*(?:\S*/)?nvme\s+connect(?:-all)?(?:\s[^$%;'\"\\]*)?")
 _SHORT_OPTIONS = {"t": "transport", "a": "traddr", "s": "trsvcid", "n": "nqn", "w": "host-traddr", "f": "host-iface"}
-_SHORT_OPTIONS |= {"q": "hostnqn", "I": "hostid", "S": "dhchap-secret", "J": "config"}
-_OTHER_TEXTS = ("C", "dhchap-ctrl-secret", "context")
+_SHORT_OPTIONS |= {"q": "hostnqn", "I": "hostid", "S": "dhchap-secret", "J": "config", "kxchap-secret": "dhchap-secret"}
+_OTHER_TEXTS = ("C", "dhchap-ctrl-secret", "kxchap-ctrl-secret", "context", "owner")
 _NUMBERS = re.compile(
     r"[iWPQkclFT]|nr-(?:io|write|poll)-queues|queue-size|keep-alive-tmo|reconnect-delay|ctrl-loss-tmo|fast_io_fail_tmo|tos"
 )
 _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]{0,8})")
 _NOT_FOR_CONNECT = ("p", "persistent", "quiet", "force", "no-nbft")
-_NOT_FOR_LINES = ("no-nbft", "context", "config")
+_NOT_FOR_LINES = ("no-nbft", "context", "config", "owner")
 """The options of `nvme connect-all` that `nvme connect` and a line of discovery.conf do not have."""
 _FLAGS = re.compile(r"[pgGDv]|persistent|hdr-digest|data-digest|duplicate-connect|disable-sqflow|quiet|verbose|force|no-nbft")
 
@@ -57,17 +59,47 @@ class Entry(NamedTuple):
 
 
 class Connector(NamedTuple):
-    """A unit with its entries. Only `AUTOCONNECT` is listed even if the boot does not start it."""
+    """A unit with its entries. Only `NvmeCli.unit` is listed even if the boot does not start it."""
 
     unit: str
     entries: Sequence[Entry]
 
 
-def read_connectors(root: Path, units: Units) -> list[Connector]:
+class NvmeCli(NamedTuple):
+    """The installed nvme-cli: its unit that connects at boot, and its file with hosts and keys."""
+
+    unit: str = AUTOCONNECT
+    config: str = NVME_CONFIG
+
+    @property
+    def is_version_3(self) -> bool:
+        """Whether `FABRICS_CONF` has replaced the older files."""
+        return self.config == FABRICS_CONF
+
+    @property
+    def key_place(self) -> str:
+        """Where a host's key belongs, as the rest of a sentence."""
+        if self.is_version_3:
+            return f"as `kxchap-secret` to the section [Host] of {FABRICS_CONF}"
+        return f"as `dhchap_key` to the host's entry in {NVME_CONFIG}"
+
+
+def installed_nvme_cli(root: Path, units: Units) -> NvmeCli:
+    """Return the installed version, which its units and files reveal. Since 3.2, it has only the daemon by default."""
+    if units.exists(DISCOVERD):
+        return NvmeCli(DISCOVERD if units.starts(DISCOVERD) or not units.exists(AUTOCONNECT) else AUTOCONNECT, FABRICS_CONF)
+    has_new_unit = "--owner" in units.value(AUTOCONNECT, "Service.ExecStart")
+    has_new_file = fabrics_files(root) or (root / f"{FABRICS_CONF.lstrip('/')}.sample").exists()
+    return NvmeCli(AUTOCONNECT, FABRICS_CONF) if has_new_unit or has_new_file else NvmeCli()
+
+
+def read_connectors(root: Path, units: Units, cli: NvmeCli) -> list[Connector]:
     """Return the connectors that have an entry. Raises OSError if a file is unreadable."""
-    of_files = list(_file_entries(root))
-    connectors = [Connector(unit, [Entry(unit)]) for unit in DAEMONS if units.starts(unit)]
-    for unit in sorted({AUTOCONNECT, *(unit for unit in units.started if unit.endswith(".service"))}):
+    of_files = _version_3_entries(root) if cli.is_version_3 else list(_file_entries(root))
+    connectors = [Connector(STAS, [Entry(STAS)])] if units.starts(STAS) else []
+    if cli.unit == DISCOVERD and of_files:
+        connectors.append(Connector(DISCOVERD, of_files))
+    for unit in sorted({cli.unit, *(unit for unit in units.started if unit.endswith(".service"))}):
         commands = [command for step in ("Pre", "", "Post") for command in units.values(unit, f"Service.ExecStart{step}")]
         if unit == AUTOCONNECT and not commands:  # it is masked or not installed
             commands = ["nvme connect-all"]
@@ -88,8 +120,17 @@ def _file_entries(root: Path) -> Iterator[Entry]:
                 # nvme-cli splits at each blank, and ignores the names and the key of a line.
                 entry = _entry(DISCOVERY_CONF, _options(re.split("[ =]", line), _NOT_FOR_LINES), is_direct=False)
                 yield entry._replace(host_nqn="", host_id="", has_key=False)
-    for name in list_names(root / NVME_DIRECTORY.lstrip("/"), _OTHER_FILES):
-        yield Entry(f"{NVME_DIRECTORY}/{name}")
+
+
+def _version_3_entries(root: Path) -> list[Entry]:
+    """Return one entry for each file with a controller.
+
+    The older files count until a command has converted them. The boot cannot do that, because its unit may not write to /etc.
+    """
+    places = [host_path(root, file) for file in fabrics_files(root) if _CONTROLLER_LINE.search(file.read_bytes())]
+    if not (root / FABRICS_CONF.lstrip("/")).exists():
+        places += dict.fromkeys(entry.place for entry in _file_entries(root))
+    return [Entry(place) for place in places]
 
 
 def _has_content(root: Path, file: str) -> bool:

@@ -16,6 +16,7 @@ _DAEMONS = {
     "ohasd.bin": "Oracle Clusterware",
 }
 """By the name of the process, which the kernel cuts to 15 characters."""
+_UNITS = {"pacemakerd": "pacemaker.service", "pacemaker-remot": "pacemaker_remote.service"}
 _PARAMETER = re.compile(rb"<nvpair\b[^>]*>")
 _PARAMETERS = (b"directory", b"vgname", b"volgrpname", b"crypt_dev", b"md_dev", b"raiddev", b"pool")
 """The parameters of Pacemaker's resource agents that name a mount point, a volume group, a LUKS volume, an array or a ZFS pool."""
@@ -27,14 +28,23 @@ class ClusterManager:
     def __init__(self, root: Path) -> None:
         self._root = root
 
-    @cached_property
+    @property
     def name(self) -> str:
         """The name of the manager that is running, or an empty string."""
-        return next((name for daemon, name in _DAEMONS.items() if DaemonProcess(daemon, self._root).is_running()), "")
+        return _DAEMONS.get(self._daemon, "")
+
+    @property
+    def unit(self) -> str:
+        """The service of the running manager, if its resources can be read."""
+        return _UNITS.get(self._daemon, "")
+
+    @cached_property
+    def _daemon(self) -> str:
+        return next((daemon for daemon in _DAEMONS if DaemonProcess(daemon, self._root).is_running()), "")
 
     def manages(self, name: str) -> bool:
         """Return whether a resource of the running manager has this mount point, group, mapping, array or pool."""
-        return bool(self.name) and name in self._values
+        return bool(self.unit) and name in self._values
 
     @cached_property
     def _values(self) -> Collection[str]:

@@ -20,9 +20,9 @@ from functools import cached_property
 from typing import NamedTuple
 
 from agent.features.audit.layers.host_nqn import cure_for_own_host, host_nqn_layers
-from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.cells.connections import NVME_CONFIG
@@ -40,11 +40,14 @@ from apply.volumes.boot.entries import read_entries
 from apply.volumes.boot.nvme_connectors import (
     AUTOCONNECT,
     DAEMONS,
+    DISCOVERD,
     DISCOVERY_CONF,
     DISCOVERY_PORT,
     NVME_DIRECTORY,
     Connector,
     Entry,
+    NvmeCli,
+    installed_nvme_cli,
     read_connectors,
 )
 from apply.volumes.boot.session_stacks import NamedDevices, is_mounted_by_host
@@ -109,13 +112,14 @@ class Controllers:
             origin = self._origin(controller)
         except OSError as error:
             return Layer(Kind.CONTROLLER, name, unreadable(sanitize(f"{error.filename} cannot be read: {error.strerror}")), network)
-        below = [*self._starters(controller, origin.unit), *storage_starters(self._boot, origin.owner), *network]
+        below = [*self._starters(controller, origin.unit), *program_starters(self._boot, origin.owner), *network]
         if not origin.sets_names:
-            below += host_nqn_layers(self._boot.root, controller, origin.entry, self._own_host_cure(controller))
+            below += host_nqn_layers(self._boot.root, controller, origin.entry, self._cli, self._own_host_cure(controller))
         # Only a unit that runs `nvme` itself has connected when it has started. Proxmox VE also connects for a guest's start.
-        is_awaitable = self._boot.units.starts(origin.unit) and origin.unit not in (*DAEMONS, *_FC_UNITS)
+        is_awaitable = self._boot.units.starts(origin.unit) and controller.needs_network
         is_on_demand = bool(self._storages(controller)) and not self._early_users(controller)
-        return Layer(Kind.CONTROLLER, name, origin.verdict, below, unit=origin.unit if is_awaitable and not is_on_demand else "")
+        unit = origin.unit if is_awaitable and not is_on_demand else ""
+        return Layer(Kind.CONTROLLER, name, origin.verdict, below, unit=unit, ends_early=unit in DAEMONS)
 
     def _origin(self, controller: FabricController) -> _Origin:
         own = self._by_units(controller) if controller.needs_network else self._by_udev(controller)
@@ -126,7 +130,8 @@ class Controllers:
     # -- nvme-cli -----------------------------------------------------------------------------------------------------
 
     def _by_udev(self, controller: FabricController) -> _Origin:
-        unit = next(filter(self._boot.units.starts, DAEMONS), _FC_UNITS[0])
+        has_only_daemon = self._cli.unit == DISCOVERD and not self._boot.units.exists(_FC_UNITS[0])
+        unit = next(filter(self._boot.units.starts, DAEMONS), DISCOVERD if has_only_daemon else _FC_UNITS[0])
         if self._came_up(controller, unit):
             return _Origin(returns(_BY_LAST_BOOT), unit, sets_names=True)
         if unit in DAEMONS:
@@ -162,6 +167,9 @@ class Controllers:
 
     def _entry_doubt(self, controller: FabricController, unit: str, entry: Entry) -> Verdict | None:
         """Return the verdict unless an entry is evidence enough without a boot."""
+        if self._cli.is_version_3 and entry.place in (DISCOVERY_CONF, NVME_CONFIG):
+            reason = f"this version of nvme-cli has replaced {entry.place} with {self._cli.config}"
+            return not_checked("unconverted-entry", reason, "Run `nvme config convert`, and then reboot once while the host is empty")
         if not self._leads_to(entry, controller):
             reason = f"it is unknown whether the entries of {sanitize(entry.place)} lead to it, and no boot has shown that"
             return not_checked("unproven-entry", reason, f"{_REBOOT_ONCE}, or check that `nvme discover` lists its address")
@@ -195,16 +203,16 @@ class Controllers:
             return None
         if any(host.has_key and host.nqn == controller.host_nqn for host in stored_hosts(self._boot.root)):
             return None
-        for stored in stored_controllers(self._boot.root):
+        for stored in () if self._cli.is_version_3 else stored_controllers(self._boot.root):
             if stored.has_key and (stored.nqn, stored.address.traddr) == (controller.nqn, controller.address.traddr):
                 return None
         cure = (
-            f"Add the key as `dhchap_key` to the host's entry in {NVME_CONFIG}, and let only root read that file. "
+            f"Add the key {self._cli.key_place}, and let only root read that file. "
             "Until the reboot, the controller's directory in /sys/class/nvme has the key"
         )
         if own_host := self._own_host_cure(controller):
             cure = f"{own_host}. {cure}"
-        return fails("key-missing", f"it authenticates with a key that {NVME_CONFIG} lacks", cure)
+        return fails("key-missing", f"it authenticates with a key that {self._cli.config} lacks", cure)
 
     def _waits_for_network(self, unit: str) -> bool:
         """Return whether a unit starts after the network. Its order has no effect unless something also wants the target."""
@@ -216,12 +224,12 @@ class Controllers:
         return is_ordered and (units.starts(_NETWORK_ONLINE) or any("_netdev" in units.value(name, "Mount.Options") for name in mounts))
 
     def _own_host_cure(self, controller: FabricController) -> str:
-        return cure_for_own_host(self._boot.root, controller, self._controllers)
+        return cure_for_own_host(self._boot.root, controller, self._controllers, self._cli)
 
     def _add_entry(self, controller: FabricController) -> str:
-        cure = self._own_host_cure(controller) or _discovery_cure(controller)
-        if not self._boot.units.starts(AUTOCONNECT):
-            cure += f". Also run `{shell_command('systemctl', 'enable', AUTOCONNECT)}`"
+        cure = self._own_host_cure(controller) or _discovery_cure(controller, self._cli)
+        if not self._boot.units.starts(self._cli.unit):
+            cure += f". Also run `{shell_command('systemctl', 'enable', self._cli.unit)}`"
         return cure
 
     def _starters(self, controller: FabricController, unit: str) -> Iterator[Layer]:
@@ -236,7 +244,11 @@ class Controllers:
 
     @cached_property
     def _connectors(self) -> list[Connector]:
-        return read_connectors(self._boot.root, self._boot.units)
+        return read_connectors(self._boot.root, self._boot.units, self._cli)
+
+    @cached_property
+    def _cli(self) -> NvmeCli:
+        return installed_nvme_cli(self._boot.root, self._boot.units)
 
     @cached_property
     def _discovery_portals(self) -> set[tuple[str, str]]:
@@ -304,7 +316,9 @@ class Controllers:
         inventory = self._backings.inventory
         if is_mounted_by_host(inventory, self._disks[controller.name], NamedDevices(inventory, (name for name, _ in self._boot_entries))):
             return None
-        return _Origin(returns(f"{self._owners.platform} connects it when it attaches a volume"), sets_names=True)
+        return _Origin(
+            returns(f"{self._owners.platform} connects it when it attaches a volume"), sets_names=True, owner=self._owners.platform
+        )
 
     @cached_property
     def _boot_entries(self) -> list[tuple[str, str]]:
@@ -320,16 +334,20 @@ class Controllers:
         return disks
 
 
-def _discovery_cure(controller: FabricController) -> str:
+def _discovery_cure(controller: FabricController, cli: NvmeCli) -> str:
     address = controller.address
     values = {"transport": address.transport, "traddr": address.traddr, "trsvcid": address.trsvcid}
     values |= {"host-traddr": address.host_traddr, "host-iface": controller.interface}
     options = [sanitize(f"--{name}={value}") for name, value in values.items() if value]
+    step = f"Add these options as a line to {DISCOVERY_CONF}"
+    if cli.is_version_3:
+        line = ";".join(option.removeprefix("--") for option in options)
+        step = f"Add a section [Discovery Controller] with the line 'controller = {line}' to {cli.config}"
     cure = (
         f"Check that `{shell_command('nvme', 'discover', *options)}` lists the subsystem. Many arrays need the port {DISCOVERY_PORT} "
-        f"for that. Add these options as a line to {DISCOVERY_CONF}. The boot then connects every subsystem in that list"
+        f"for that. {step}. The boot then connects every subsystem in that list"
     )
-    return f"{cure}. It also needs the controller's key as the host's `dhchap_key` in {NVME_CONFIG}" if controller.has_key else cure
+    return f"{cure}. Also add the controller's key {cli.key_place}" if controller.has_key else cure
 
 
 def _may_lead_to(entry: Entry, controller: FabricController) -> bool:

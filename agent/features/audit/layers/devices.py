@@ -12,8 +12,10 @@ from agent.features.audit.layers.model import Layer, not_checked, returns
 from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
+from agent.features.audit.layers.starters import cluster_starter, program_starters
 from agent.features.audit.layers.volumes import GROUP_UUID, Volumes
 from agent.features.audit.layers.zfs import import_verdict
+from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
@@ -21,7 +23,7 @@ from apply.volumes.boot.entries import present_device
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 
-PROXMOX_STORAGE = "a storage of Proxmox VE"
+PROXMOX_STORAGE, LIBVIRT_POOL = "a storage of Proxmox VE", "a pool of libvirt"
 
 
 class Setup(NamedTuple):
@@ -93,7 +95,9 @@ class Devices:
             verdict = not_checked(
                 "thin-check", "some versions of LVM activate no thin pool without thin_check", "Install thin-provisioning-tools"
             )
-        return Layer(Kind.VOLUME, sanitize(full_name), self.unless_managed(verdict, group_name), [*software, group])
+        verdict, starters = self.unless_managed(verdict, group_name)
+        starters += program_starters(self.boot, LIBVIRT) if setup.activates == LIBVIRT_POOL else []
+        return Layer(Kind.VOLUME, sanitize(full_name), verdict, [*starters, *software, group])
 
     def group(self, name: str, setup: Setup, uuid: str = "") -> Layer | None:
         """Return the layer of a volume group. A volume needs all of its physical volumes, because LVM waits for the complete group."""
@@ -117,16 +121,22 @@ class Devices:
             return None
         program = setup.of_all or setup.activates
         verdict = returns(f"{program} imports it") if program else import_verdict(self.boot, name, below)
-        return Layer(Kind.POOL, sanitize(name), self.unless_managed(verdict, name), below)
+        verdict, starters = self.unless_managed(verdict, name)
+        starters += program_starters(self.boot, PROXMOX) if program == PROXMOX_STORAGE else []
+        return Layer(Kind.POOL, sanitize(name), verdict, [*starters, *below])
 
-    def unless_managed(self, verdict: Verdict, name: str) -> Verdict:
-        """Return the verdict on something that the boot does not set up, unless a cluster manager does or may do so."""
+    def unless_managed(self, verdict: Verdict, name: str) -> tuple[Verdict, list[Layer]]:
+        """Return the verdict on something that the boot does not set up, unless a cluster manager does or may do so.
+
+        The list has the manager's service if the verdict depends on it.
+        """
         if verdict.result == RETURNS or verdict.is_unreadable or not self.manager.name:
-            return verdict
+            return verdict, []
         if self.manager.manages(name):
-            return returns(f"a resource of {self.manager.name} sets it up on the node that runs the service")
+            evidence = f"a resource of {self.manager.name} sets it up on the node that runs the service"
+            return returns(evidence), [cluster_starter(self.boot, self.manager.unit)]
         settle = f"Check that {self.manager.name} manages it. If so, do not set it up at boot, because two nodes could then use it"
-        return not_checked(verdict.faults, f"{verdict.evidence}, and {self.manager.name} is running", settle, verdict.code)
+        return not_checked(verdict.faults, f"{verdict.evidence}, and {self.manager.name} is running", settle, verdict.code), []
 
     def _build(self, device: BlockDevice, setup: Setup) -> Layer | None:
         if device.is_map:
@@ -180,14 +190,16 @@ class Devices:
         # `mount-source-wrong` warns of a volume without a line under the mount points that need it.
         users = (device, *self._inventory.above([device])) if verdict.code else ()
         keys = [sanitize(place) for user in users for place in self._inventory.mount_points(user)]
-        return Layer(Kind.LUKS, name, self.unless_managed(verdict, device.name), below, keys=keys, unit=unit)
+        verdict, starters = self.unless_managed(verdict, device.name)
+        return Layer(Kind.LUKS, name, verdict, [*starters, *below], keys=keys, unit=unit)
 
     def _array(self, device: BlockDevice, lower: Sequence[str], below: Sequence[Layer], setup: Setup) -> Layer:
         array = Array(self.boot, device, [self._inventory.device_or_partition(kernel) for kernel in lower])
         if setup.of_all:
             return Layer(Kind.MD, sanitize(array.name), returns(f"{setup.of_all} assembles it"), below)
         software = self.boot.software("mdadm", rules=["*-md-raid-assembly|65-md-incremental", "*-md-raid-arrays"])
-        return Layer(Kind.MD, sanitize(array.name), self.unless_managed(array.verdict(), f"/dev/{device.kernel}"), [*software, *below])
+        verdict, starters = self.unless_managed(array.verdict(), f"/dev/{device.kernel}")
+        return Layer(Kind.MD, sanitize(array.name), verdict, [*starters, *software, *below])
 
     @cached_property
     def _pool_members(self) -> dict[str, list[str]]:

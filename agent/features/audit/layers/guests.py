@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
-from agent.features.audit.layers.hypervisors import guest_starter, start_verdict
+from agent.features.audit.layers.devices import LIBVIRT_POOL, PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.hypervisors import guest_starter, high_availability, start_verdict
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from agent.features.audit.layers.mounts import Mounts
+from agent.features.audit.layers.starters import program_starters
 from agent.features.audit.layers.wires import Wires
 from apply.cells.audit.layers import Kind
 from apply.multipathd.topology import sanitize
@@ -58,6 +59,9 @@ class Guests:
             below = [layer for disk in disks if (lost or not disk.is_unsaved) and (layer := self._disk(disk)) is not None]
             if not below:
                 continue
+            below += high_availability(self._boot, guest)
+            if self._platform in _WRITE_CONFIGURATIONS:
+                below += program_starters(self._boot, self._platform)
             if lost:
                 problem = f"it runs with the disk {sanitize(lost)}, which its stored configuration lacks"
                 yield Layer(Kind.GUEST, sanitize(guest), fails("unsaved-disk", problem, _SAVE_DISK), below)
@@ -122,7 +126,7 @@ class Guests:
         if self._has_storage(disk):
             setup = Setup(activates=PROXMOX_STORAGE)
         elif disk.guest.startswith("libvirt") and group in self._pool_groups:
-            setup = Setup(activates="a pool of libvirt")
+            setup = Setup(activates=LIBVIRT_POOL)
         if kernel:
             return devices.named(path, "", setup, key=f"{disk.guest} {path}", code=GUEST_DISK_UNSTABLE)
         if group and (layer := devices.volume(group, volume, setup)) is not None:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.starters import program_starters
 from agent.features.audit.layers.wires import Wires
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED
 from apply.cells.audit.layers import Kind, Verdict
@@ -42,12 +43,16 @@ class Maps:
         self._inventory = inventory
         self._wires = wires
         self._state = state
+        self._by_platform = returns(f"{state.platform} creates the map when it attaches the volume")
 
     def map(self, device: BlockDevice) -> Layer:
         """Return the layer of a map. A generated name such as mpatha can mean another LUN on each node, so the WWID replaces it."""
         name = device.wwid if FRIENDLY_NAME.fullmatch(device.name) else device.name
         below = [*self._software, *(layer for path in self._inventory.below(device.kernel) for layer in self._wires.of_disk(path))]
-        return Layer(Kind.MAP, sanitize(name), self._map_verdict(device), below, lun=sanitize(device.wwid))
+        verdict = self._map_verdict(device)
+        if verdict == self._by_platform:
+            below += program_starters(self._boot, self._state.platform)
+        return Layer(Kind.MAP, sanitize(name), verdict, below, lun=sanitize(device.wwid))
 
     def disk(self, device: BlockDevice, wwid: str) -> Layer:
         """Return the layer of a LUN without a map, or of a native NVMe namespace. `disk-claimed-at-boot` has the rule for it."""
@@ -88,7 +93,7 @@ class Maps:
         if has_users(self._inventory, device):
             code: str = MAP_NOT_PERSISTENT
         elif state.platform:
-            return returns(f"{state.platform} creates the map when it attaches the volume")
+            return self._by_platform
         else:
             code = ""
         if obstacle == NOT_ALLOWED:

@@ -23,6 +23,8 @@ class Layer:
     """See `LayerGroup.keys`."""
     unit: str = ""
     """The unit that sets the layer up at boot. A program that does not wait for its devices must start after that unit."""
+    ends_early: bool = False
+    """Whether that unit counts as started before the layer exists, so that starting after it is not enough."""
 
     @property
     def is_on_network(self) -> bool:

@@ -14,6 +14,7 @@ _OF_VOLUME_DRIVERS = re.compile(r"/(?:kubelet|kubernetes\.io|csi)/")
 _NAMES_RUNTIME = re.compile(
     r"\b(?:container[ds]|crio|docker|incus|k[03]s|kata|kubelet|kubernetes|libvirt|lx[cd]|nomad|nova|rexray|rhev|vzsnap)"
 )
+_WITH_DAEMON = re.compile(r"/lib/(containerd|docker|incus|lxd)/")
 _DATA_DIRECTORY = re.compile(r"/lib/(?:containerd|containers|docker|incus|kubelet|lxc|lxd)/[^/]+$")
 """The places where an admin gives a runtime its space. The runtime's own mounts are further down."""
 
@@ -26,7 +27,8 @@ class Mounter(NamedTuple):
     """The layers below the mount that the program also sets up."""
     is_certain: bool = True
     """False if the place only resembles those of such a program, which is no evidence that the mount returns."""
-    needs_libvirt: bool = False
+    program: str = ""
+    """The name under which `program_starters` has its service."""
 
 
 def runtime_of(place: str, platform: str) -> Mounter | None:
@@ -36,12 +38,13 @@ def runtime_of(place: str, platform: str) -> Mounter | None:
     if not _NAMES_RUNTIME.search(place):
         return Mounter("a volume plugin", is_certain=False) if PLUGIN_MOUNT.search(place) else None
     if place.startswith("/rhev/"):
-        return Mounter("oVirt", Setup("oVirt"))
+        return Mounter("oVirt", Setup("oVirt"), program="oVirt")
     if _OF_VOLUME_DRIVERS.search(place):
         program = platform or "a volume driver"
-        return Mounter(program, Setup(opens=program, may_activate=program))
+        return Mounter(program, Setup(opens=program, may_activate=program), program=platform)
+    runtime = match[1] if (match := _WITH_DAEMON.search(place)) else ""
     if _OF_SYSTEM_CONTAINERS.search(place):
-        return Mounter("a container runtime", Setup(activates="a container runtime"))
+        return Mounter("a container runtime", Setup(activates="a container runtime"), program=runtime)
     if PLUGIN_MOUNT.search(place) or _OF_RUNTIMES.search(place):
-        return Mounter("a volume plugin or a container runtime", Setup(may_activate="a container runtime"))
+        return Mounter("a volume plugin or a container runtime", Setup(may_activate="a container runtime"), program=runtime)
     return None

@@ -7,10 +7,10 @@ from pathlib import PurePosixPath
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
-from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.mounters import Mounter, runtime_of
-from apply.cells.audit.boot import LIBVIRT
+from agent.features.audit.layers.starters import program_starters
+from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.host.kernel.mounts import Mount
 from apply.host.udev_database import udev_properties
@@ -221,10 +221,10 @@ class Mounts:
         """Return the program that makes a mount without a unit, if any."""
         if mount is not None and mount.kind == "zfs":
             if mount.source.partition("/")[0] in self._pools_of_storages:
-                return Mounter(PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE))
+                return Mounter(PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE), program=PROXMOX)
             return Mounter("ZFS") if self._units.starts("zfs-mount.service") else None
         if place in self._pool_places:
-            return Mounter("a pool of libvirt", needs_libvirt=True)
+            return Mounter("a pool of libvirt", program=LIBVIRT)
         if any(place == where or place.startswith(f"{where}/") for where in self._automounted):
             return Mounter("the automounter")
         return runtime_of(place, self._platform)
@@ -235,8 +235,7 @@ class Mounts:
             return not_checked(
                 "unknown-mounter", f"it has no entry, but {mounter.name} may mount it", "Check that a program mounts it on demand"
             ), ()
-        starters = storage_starters(self._boot, LIBVIRT) if mounter.needs_libvirt else ()
-        return returns(f"{mounter.name} mounts it"), starters
+        return returns(f"{mounter.name} mounts it"), program_starters(self._boot, mounter.program)
 
     def _not_started(self, unit: str, place: str) -> tuple[Verdict, Sequence[Layer]]:
         """Return the verdict on a mount or a swap area whose unit the boot does not start, and the targets that should start it."""
@@ -265,7 +264,7 @@ class Mounts:
         else:
             cure = f"{_ONLY_HERE}, add a line to /etc/fstab, with the option _netdev if the LUN is on a network"
             verdict = fails("no-entry", "neither /etc/fstab nor a unit has an entry for it", cure)
-        return self._devices.unless_managed(verdict, place), ()
+        return self._devices.unless_managed(verdict, place)
 
     def _linked_targets(self, unit: str) -> Iterator[str]:
         names = (unit, f"{unit.removesuffix('.mount')}.automount")

@@ -99,15 +99,19 @@ class NextBoot:
 
     def unawaited(self, unit: str, layers: Iterable[Layer]) -> str:
         """Return a unit that sets up storage on a network at or below these layers, and that `unit` does not wait for, if any."""
+        needed = (layer.unit for layer in self._set_up_by_units(unit, layers))
+        return next((earlier for earlier in needed if not self._order.waits_for(unit, earlier)), "")
+
+    def unfinished(self, unit: str, layers: Iterable[Layer]) -> str:
+        """Return a unit that may still be setting up such storage when `unit` starts, even if that starts after it."""
+        return next((layer.unit for layer in self._set_up_by_units(unit, layers) if layer.ends_early), "")
+
+    def _set_up_by_units(self, unit: str, layers: Iterable[Layer]) -> Iterator[Layer]:
+        """Yield the topmost layers on a network that have a unit, except below the devices for which `unit` waits."""
         for layer in layers:
             if not layer.is_on_network or (layer.kind is Kind.NAME and self.waits_for_device(unit, layer.name)):
                 continue
-            if not layer.unit:
-                if late := self.unawaited(unit, layer.below):
-                    return late
-            elif not self._order.waits_for(unit, layer.unit):
-                return layer.unit
-        return ""
+            yield from [layer] if layer.unit else self._set_up_by_units(unit, layer.below)
 
     def waits_for_device(self, unit: str, path: str) -> bool:
         """Return whether a unit starts only when a name in /dev exists."""

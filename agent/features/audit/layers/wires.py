@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.features.audit.layers.controllers import Controllers
-from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
 from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
 from apply.host.kernel import disks, scsi_hosts
@@ -17,7 +17,7 @@ from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot import record_values as names
 from apply.volumes.boot.host_names import HOSTS, as_address, listed_addresses
-from apply.volumes.boot.logins import logs_in
+from apply.volumes.boot.logins import logs_in, waits_for_logins
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.shell import shell_command
 
@@ -102,12 +102,13 @@ class Wires:
             verdict = unreadable(facts.iscsi_unknown or "the session has just appeared")
             if facts.platform:
                 verdict = returns(f"{facts.platform} logs in when it attaches a volume")
-            return Layer(Kind.SESSION, name, verdict, [*self._software(session), *network] if facts.platform else network)
+                network = [*program_starters(self._boot, facts.platform), *self._software(session), *network]
+            return Layer(Kind.SESSION, name, verdict, network)
         keys = [session.initiator] if session.initiator in facts.other_initiators else []
         below, unit = [*self._software(session), *self._portal_name(session), *network], ""
         if logins.state is Login.MANAGED:
             evidence = _OWNERS.get(logins.owner, "a program logs in")
-            below += storage_starters(self._boot, logins.owner)
+            below += program_starters(self._boot, logins.owner)
         elif logins.state is Login.AUTOMATIC and not facts.login_service.stays_stopped:
             evidence = "an automatic record logs in and scans, with the session's user name, interface and pings"
             if self._boot.units.exists(facts.login_service.unit):
@@ -116,7 +117,9 @@ class Wires:
             # Only the cluster's configuration shows whether that is true. Otherwise `session-not-persistent` has one of these keys.
             evidence = "the Pathmesh agent logs in"
             keys += [logins.interface, facts.login_service.unit, "pathmesh.service"]
-        return Layer(Kind.SESSION, name, _record_verdict(logins, key[0]) or returns(evidence), below, keys=keys, unit=unit)
+        verdict = _record_verdict(logins, key[0]) or returns(evidence)
+        ends_early = bool(unit) and not waits_for_logins(self._boot.units, unit)
+        return Layer(Kind.SESSION, name, verdict, below, keys=keys, unit=unit, ends_early=ends_early)
 
     @cached_property
     def _login_service(self) -> Layer:

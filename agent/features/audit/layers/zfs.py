@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from agent.features.audit.layers.hypervisors import wait_for_logins
 from agent.features.audit.layers.model import Layer, not_checked, returns
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
@@ -29,8 +30,12 @@ def import_verdict(boot: NextBoot, name: str, members: Sequence[Layer]) -> Verdi
             "no-entry", "no service of ZFS that starts at boot is known to import it", f"If no other host imports it: {settle}"
         )
     for unit in started:
-        if not boot.unawaited(unit, members):
-            return returns(f"{sanitize(unit)} imports it")
+        if boot.unawaited(unit, members):
+            continue
+        if early := boot.unfinished(unit, members):
+            reason = f"{sanitize(early)} does not wait for its logins, so {sanitize(unit)} can run before the disks exist"
+            return not_checked("login-not-awaited", reason, wait_for_logins(early, unit))
+        return returns(f"{sanitize(unit)} imports it")
     late = boot.unawaited(started[0], members)
     return not_checked("start-order", f"{sanitize(started[0])} does not wait for {late}", "Check that a service imports it after the login")
 

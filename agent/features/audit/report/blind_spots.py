@@ -7,12 +7,13 @@ from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
 from apply.cells.audit.boot_disks import InitramfsFacts
+from apply.cells.audit.layers import Kind, LayerFacts
 from apply.cells.audit.mounts import MountFacts
 from apply.host.identity.transports import Medium, Transport, transport_of
 from store.health.cells import NVME_SUBSYSTEM
 
 _ALWAYS, _SESSIONS, _FABRIC, _IP, _NATIVE_NVME, _GUESTS = "always", "sessions", "fabric", "ip", "native-nvme", "guests"
-_BOOT_LUN, _MOUNTS = "boot-lun", "mounts"
+_BOOT_LUN, _LUKS, _MOUNTS = "boot-lun", "luks", "mounts"
 
 
 class BlindSpot(NamedTuple):
@@ -62,10 +63,16 @@ BLIND_SPOTS = (
         "Ob die Dateisysteme ihre Mount-Optionen annehmen und die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes.",
     ),
     BlindSpot(
+        "luks",
+        [_LUKS],
+        "Whether the header of an encrypted volume still accepts its key file. A key that was changed there fails only at the next boot.",
+        "Ob der Header eines verschlüsselten Volumes die Schlüsseldatei noch annimmt. Eine Änderung dort zeigt sich erst beim Start.",
+    ),
+    BlindSpot(
         "boot-lun",
         [_BOOT_LUN],
-        "The boot firmware, the boot loader, and the initramfs of any kernel other than the running one.",
-        "Die Boot-Firmware, den Bootloader und das initramfs aller Kernel außer dem laufenden.",
+        "The boot firmware, the boot loader, and the contents of an initramfs, of which the audit compares only the age.",
+        "Die Boot-Firmware, den Bootloader und den Inhalt eines initramfs, von dem das Audit nur das Alter vergleicht.",
     ),
     BlindSpot(
         "nvme",
@@ -119,6 +126,8 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
         present.add(_BOOT_LUN)
     if any(facts.entries for facts in evidence.facts(MountFacts).values()):
         present.add(_MOUNTS)
+    if any(layer.kind == Kind.LUKS for facts in evidence.facts(LayerFacts).values() for layer in facts.layers):
+        present.add(_LUKS)
     return [
         {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
     ]

@@ -125,7 +125,7 @@ SETUPS = {
     "unreadable": ({CONF: None, "etc/nvme/config.json/x": ""}, UNKNOWN),
     "config.json": (NO_ENTRY | config_json(), ""),
     "config.json of an application": (NO_ENTRY | config_json(subsystem={"application": "other"}), FAILS),
-    "the files of nvme-cli 3": ({CONF: None, "etc/nvme/nvme-fabrics.conf": "[Subsystem]"}, UNKNOWN),
+    "the files of nvme-cli 3": ({CONF: None, "etc/nvme/nvme-fabrics.conf": "[Subsystem]\ncontroller = transport=tcp"}, UNKNOWN),
     "disabled": (DISABLED, "service!"),
     "masked": ({f"etc/systemd/system/{AUTOCONNECT}": Path("/dev/null")}, "service!"),
     "blacklisted module": ({"etc/modprobe.d/x.conf": "blacklist nvme-fabrics"}, "software?"),
@@ -416,3 +416,48 @@ async def test_an_unreadable_name_of_the_host_is_not_checked(host, name):
     host.change({f"etc/nvme/{name}": None})
     (host.root / "etc/nvme" / name).mkdir()
     assert await host.faults() == "host-nqn?"
+
+
+FABRICS, DISCOVERD = "etc/nvme/nvme-fabrics.conf", "nvme-discoverd.service"
+VERSION_3_0 = {f"{FABRICS}.sample": "[Subsystem]\ncontroller = transport=tcp;traddr=192.0.2.1"}
+VERSION_3_2 = {f"{UNITS}/{DISCOVERD}": "[Unit]", f"{UNITS}/{AUTOCONNECT}": None, **DISABLED}
+STORED = {FABRICS: "[Discovery Controller]\ncontroller = transport=tcp;traddr=10.0.1.10"}
+
+
+@pytest.mark.parametrize(("version", "unit"), [(VERSION_3_0 | DISABLED, AUTOCONNECT), (VERSION_3_2, DISCOVERD)])
+async def test_cures_name_the_files_and_units_of_nvme_cli_3(host, monkeypatch, version, unit):
+    host.change({**version, **WITH_KEY, FABRICS: "# controller = x"})  # discovery.conf still has both addresses
+    report = await host.report()
+    assert await host.faults(report) == FAILS
+    cures = " ".join(warning["cure"] for check in report["checks"] for warning in check["warnings"])
+    assert "'controller = transport=tcp;traddr=10.0.1.10;trsvcid=4420'" in cures and "kxchap-secret" in cures
+    assert f"`systemctl enable {unit}`" in cures and "discovery.conf" not in cures and "config.json" not in cures
+    host.change(STORED)
+    assert await host.faults() == f"{UNKNOWN} service!"
+    host.change({f"{WANTS}/{unit}": ""})
+    boot(host, monkeypatch)
+    assert await host.faults() == ""
+
+
+async def test_nvme_cli_3_does_not_convert_the_older_files_at_boot(host):
+    host.change(VERSION_3_0)
+    assert await host.faults() == UNKNOWN
+    assert "`nvme config convert`" in json.dumps(await host.report())
+
+
+async def test_nvme_cli_3_takes_no_host_from_config_json(host):
+    host.change({**VERSION_3_0, **STORED, **config_json(OTHER_NQN)})
+    assert await host.faults() == UNKNOWN
+    host.change(controllers(hostnqn=OTHER_NQN))
+    assert await host.faults() == f"host-nqn! {UNKNOWN}"
+    host.change({f"{FABRICS}.d/db.conf": f"[Host]\nhostnqn = {OTHER_NQN}"})
+    assert await host.faults() == UNKNOWN
+
+
+async def test_a_guest_can_overtake_a_daemon_that_connects(host, monkeypatch):
+    host.use("", "")
+    host.change({**VERSION_3_2, **STORED, f"{WANTS}/{DISCOVERD}": "", "etc/libvirt/qemu/autostart/db.xml": ""})
+    host.change({"etc/libvirt/qemu/db.xml": f"<domain><disk><source dev='{LINK}'/></disk></domain>"})
+    host.enable("libvirtd.service", f"[Unit]\nAfter={DISCOVERD}")
+    boot(host, monkeypatch)
+    assert await host.faults() == "guest?"

@@ -203,6 +203,7 @@ async def test_a_mount_without_an_entry_is_never_simply_added(host, monkeypatch)
     monkeypatch.setattr(cluster_manager.DaemonProcess, "is_running", lambda self: True)
     assert await host.faults() == "mount?"
     host.change({"var/lib/pacemaker/cib/cib.xml": '<nvpair id="a" name="directory" value="/srv/data/"/>'})
+    host.enable("pacemaker.service")
     assert await host.faults() == ""
 
 
