@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, Kind, Verdict
 
 
@@ -53,3 +55,11 @@ def not_checked(faults: str, reason: str, settle: str, code: str = "") -> Verdic
 def unreadable(reason: str, settle: str = "Remove that cause, and repeat the audit as root", code: str = "") -> Verdict:
     """Return the verdict on a layer whose facts could not be read. An admin cannot accept it."""
     return Verdict(NOT_CHECKED, reason, settle, code, is_unreadable=True)
+
+
+def combined(objections: Sequence[Verdict]) -> Verdict:
+    """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
+    worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
+    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
+    faults = " ".join(dict.fromkeys(verdict.faults for verdict in worst))
+    return replace(worst[0], evidence=evidence, faults=faults)

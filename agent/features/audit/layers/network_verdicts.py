@@ -16,9 +16,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
+from agent.features.audit.layers.model import combined, fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
 from apply.host.network.arp import answers_for_others, running_sysctls
@@ -101,7 +99,7 @@ class NetworkVerdicts:
         doubts = list(self._doubts_beyond_plans(name))
         if not doubts or verdict.result == DOES_NOT_RETURN or verdict.is_unreadable:
             return verdict
-        return _combined(doubts if verdict.result == RETURNS else [verdict, *doubts])
+        return combined(doubts if verdict.result == RETURNS else [verdict, *doubts])
 
     def _doubts_beyond_plans(self, name: str) -> Iterator[Verdict]:
         if name in self._rewritten:
@@ -149,7 +147,7 @@ class NetworkVerdicts:
             if verdict.result != RETURNS:
                 objections.append(verdict)
         if objections:
-            return _combined(objections)
+            return combined(objections)
         return not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
 
     def address(self, flow: Flow) -> Verdict:
@@ -404,13 +402,6 @@ class NetworkVerdicts:
             return mtu_from_udev(self._host, link) or link.initial_mtu
         inherited = [self._planned_mtu(self.links[lower]) for lower in link.lowers if link.kind != BOND]
         return min(inherited, default=ETHERNET_MTU)
-
-
-def _combined(objections: Sequence[Verdict]) -> Verdict:
-    """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
-    worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
-    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
-    return replace(worst[0], evidence=evidence, faults=" ".join(dict.fromkeys(verdict.faults for verdict in worst)))
 
 
 def _with_cause(obstacle: Obstacle, plans: Sequence[Plan]) -> Obstacle:
