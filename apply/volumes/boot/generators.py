@@ -23,6 +23,8 @@ _DIRECTORIES = tuple(f"{prefix}/systemd/system-generators" for prefix in ("etc",
 """In order of precedence."""
 _ENVIRONMENT = {"SYSTEMD_LOG_TARGET": "null", "SYSTEMD_SYSFS_CHECK": "0"}
 """A generator would write to the kernel's log, and skip all devices if a sandbox has made /sys read-only."""
+_DEVICE_TIMEOUT = "50-device-timeout.conf"
+"""The drop-in that a generator makes of `x-systemd.device-timeout`. A device has no other file, so this becomes its text."""
 _PROBE = "pathmeshprobe"
 _PROBE_LINES = {FSTAB: f"/dev/{_PROBE} /{_PROBE} ext4 noauto 0 0\n", CRYPTTAB: f"{_PROBE} /dev/{_PROBE} none noauto\n"}
 
@@ -94,6 +96,8 @@ def _read_units(output: Path) -> GeneratedUnits:
     for entry in output.iterdir():
         if entry.suffix in (".wants", ".requires"):
             wants[entry.stem].update(link.name for link in entry.iterdir())
+        elif entry.name.endswith(".device.d") and (timeout := read_or_empty(entry / _DEVICE_TIMEOUT)):
+            texts[entry.stem] = timeout
         elif entry.is_file():
             texts[entry.name] = read_or_empty(entry)
     return GeneratedUnits(texts, dict(wants))

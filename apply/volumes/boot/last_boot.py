@@ -2,16 +2,20 @@
 
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
 from apply.volumes.boot.tools import Tools, change_times, host_path
+from apply.volumes.boot.unit_runs import Run, read_runs
+from apply.volumes.boot.units import Units
 from store.errors import UnavailableError
 from store.threads import run_in_thread
 
 MAX_BOOT_SECONDS = 600
 """The uptime after which nothing counts as a part of the boot. An admin may have helped a boot that took longer."""
+ADMINS_PLACES = ("/etc/", "/usr/local/", "/opt/")
+"""The directories in which an old mtime is no sign of a package, because admins copy files there with `cp -p`, rsync or tar."""
 _INSTALLED_SECONDS = 5
 """A package manager keeps the time at which a file was built, so the ctime of its files is at least this much later than the mtime."""
 
@@ -26,6 +30,10 @@ class LastBoot(NamedTuple):
     """The uptime at which the boot had ended, or 0 if that is unknown."""
     has_systemd: bool = False
     """Whether systemd has booted the host (sd_booted(3))."""
+    runs: Mapping[str, Run] = {}
+    """The last start of each unit. See `read_runs`."""
+    unread_runs: str = ""
+    """The reason why `runs` is empty, if systemd should have answered."""
 
     def includes(self, uptime: float | None) -> bool:
         """Return whether something that appeared at this uptime came up during the boot. 0 and None stand for an unknown time."""
@@ -52,6 +60,11 @@ class LastBoot(NamedTuple):
     def was_edited(self, file: Path) -> bool:
         """Return whether a file was written after the boot had started, other than by a package manager."""
         status = file.stat()
+        is_admins_setting = file.suffix in (".conf", ".rules") and host_path(self.root, file).startswith(ADMINS_PLACES)
+        if is_admins_setting and file.lstat().st_ctime >= self.started:  # it can be a new link to an old file
+            return True
+        if host_path(self.root.resolve(), file.resolve()).startswith(ADMINS_PLACES):
+            return status.st_ctime >= self.started
         return status.st_ctime >= self.started and status.st_mtime >= max(self.started, status.st_ctime - _INSTALLED_SECONDS)
 
 
@@ -67,3 +80,13 @@ async def read_last_boot(root: Path, tools: Tools) -> LastBoot:
         return boot._replace(seconds=min(int(output.stdout) / 1e6, MAX_BOOT_SECONDS))
     except (UnavailableError, ValueError):
         return boot
+
+
+async def with_runs(boot: LastBoot, tools: Tools, units: Units) -> LastBoot:
+    """Return the boot with the last starts of its units."""
+    if not boot.has_systemd or boot.root != Path("/"):
+        return boot
+    try:
+        return boot._replace(runs=await read_runs(boot.root, tools, units, boot.seconds))
+    except UnavailableError as error:
+        return boot._replace(unread_runs=error.message)

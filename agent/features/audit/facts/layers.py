@@ -51,7 +51,7 @@ from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
 from apply.volumes.boot.generators import generate_units
 from apply.volumes.boot.host_names import HOSTNAME, next_host_name
-from apply.volumes.boot.last_boot import read_last_boot
+from apply.volumes.boot.last_boot import read_last_boot, with_runs
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware, volume_platform
 from apply.volumes.boot.signatures import Signature
@@ -175,7 +175,8 @@ class LayerReader:
             for unit, wanted in generated.wants.items():
                 wants.setdefault(unit, set()).update(wanted)
         units = await run_in_thread(Units, self._root, GeneratedUnits(texts, wants))
-        return NextBoot(self._root, self._tools, await read_last_boot(self._root, self._tools), units, unread)
+        last = await with_runs(await read_last_boot(self._root, self._tools), self._tools, units)
+        return NextBoot(self._root, self._tools, last, units, unread)
 
     async def _map_state(self, scan: _Scan) -> MapState:
         platform = await run_in_thread(volume_platform, self._root)

@@ -20,6 +20,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from agent.features.audit.layers.host_nqn import cure_for_own_host, host_nqn_layers
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.starters import program_starters
@@ -176,11 +177,14 @@ class Controllers:
         if controller.has_tls:
             return not_checked("tls-key", "it is unknown whether the boot loads its TLS key", _REBOOT_ONCE)
         was_tried = self._boot.last.seconds and self._boot.units.starts(unit) and not self._boot.last.changed(self._files(unit))
-        if was_tried and not self._boot_has_connected:
-            reason = f"{unit} had the same entries at the last boot, but no controller is left from that boot"
-            return not_checked(
-                "failed-at-last-boot", reason, f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`"
-            )
+        starts, seen = self._boot.starts, character_seen_at(controller.number, self._boot.root, self._boot.last.started)
+        if was_tried and not starts.brought_up(unit, [seen]):
+            if not self._boot_has_connected:
+                reason = f"{unit} had the same entries at the last boot, but no controller is left from that boot"
+                settle = f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`. Then {REBOOT_OR_ACCEPT}"
+                return not_checked("failed-at-last-boot", reason, settle)
+            if starts.has_failed(unit):
+                return starts.failure(unit, "the controller did not come up during it")
         if not self._waits_for_network(unit):
             settle = f"Add Wants={_NETWORK_ONLINE} and After={_NETWORK_ONLINE} with `{shell_command('systemctl', 'edit', '--', unit)}`"
             return not_checked("before-network", f"{unit} tries only once, and may run before the network is up", settle)
@@ -235,7 +239,7 @@ class Controllers:
     def _starters(self, controller: FabricController, unit: str) -> Iterator[Layer]:
         if not unit:
             return
-        yield self._boot.service(unit, code=SERVICE_NOT_ENABLED)
+        yield self._boot.service(unit, code=SERVICE_NOT_ENABLED, may_fail_in_part=self._boot_has_connected)
         transport = controller.address.transport
         rules = ["70-nvmf-autoconnect"] if unit == _FC_UNITS[0] else []
         programs = [] if unit in DAEMONS else ["nvme"]

@@ -3,8 +3,9 @@
 import shlex
 from typing import NamedTuple
 
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
-from agent.features.audit.layers.next_boot import TEST_BY_REBOOT, NextBoot
+from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel.files import read_or_empty
 from apply.host.unit_escapes import escape
@@ -43,6 +44,7 @@ def opening_of(boot: NextBoot, device: BlockDevice) -> Opening:
         return Opening(fails("not-started", f"nothing starts {unit} at boot", cure), source)
     named = dict(option.partition("=")[::2] for option in options.split(","))
     verdict = boot.unit_obstacle(unit) or _key_obstacle(boot, device, key, named)
+    verdict = verdict or boot.starts.doubt(unit) or boot.starts.timeout_doubt(unit)
     return Opening(verdict or returns("the boot starts the unit of its line in crypttab, and its key file is unchanged"), source, unit)
 
 
@@ -84,9 +86,11 @@ def _key_obstacle(boot: NextBoot, device: BlockDevice, key: str, options: dict[s
                 "file-missing", f"its file {path} does not exist", "Restore the file before you reboot, while the volume is still open"
             )
         opened = boot.appeared_at(device.number)
-        if file.is_file() and opened and file.stat().st_mtime > boot.last.started + opened + 1:
+        if file.is_file() and opened and file.stat().st_ctime > boot.last.started + opened + 1:
             test = shell_command("cryptsetup", "open", "--test-passphrase", "--key-file", key, "DEVICE")
             return not_checked(
-                "key-changed", f"its file {path} was written after the volume had been opened", f"Run `{test}`. {TEST_BY_REBOOT}"
+                "key-changed",
+                f"its file {path} was written after the volume had been opened",
+                f"Test it with `{test}`. Then {REBOOT_OR_ACCEPT}",
             )
     return None

@@ -7,17 +7,20 @@ from pathlib import PurePosixPath
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
-from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
+from agent.features.audit.layers.model import Layer, combined, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.mounters import Mounter, runtime_of
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.mounts import Mount
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
 from apply.volumes.boot.generators import GENERATORS, generator_of
 from apply.volumes.boot.login_owners import pool_mount_points
+from apply.volumes.boot.mount_options import unproven_options
 from apply.volumes.boot.units import path_of, unit_name
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
@@ -90,7 +93,9 @@ class Mounts:
         kernel = self._sources.get(place, "") if mount else ""
         if place in INITRAMFS_MOUNTS:
             below = self._below(mount, kernel, Setup("the initramfs"))
-            return Layer(Kind.MOUNT, name, returns("the initramfs mounts it"), below) if below else None
+            if not below:
+                return None
+            return Layer(Kind.MOUNT, name, self._option_doubt(unit, "", mount, kernel) or returns("the initramfs mounts it"), below)
         if self._units.starts(unit) and self._units.exists(unit):
             return self._with_unit(place, unit, mount, kernel)
         mounter = self._mounter_of(place, mount)
@@ -120,7 +125,9 @@ class Mounts:
             obstacle = fails("wrong-where", f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
         automount = f"{unit.removesuffix('.mount')}.automount"  # the first access waits for the mount
         starter = automount if self._units.starts(automount) else unit
-        return Layer(Kind.MOUNT, name, obstacle or self._started_verdict(unit), below, unit=starter)
+        return Layer(
+            Kind.MOUNT, name, obstacle or self._started_verdict(unit, self._option_doubt(unit, source, mount, kernel)), below, unit=starter
+        )
 
     def _below(self, mount: Mount | None, kernel: str, setup: Setup) -> list[Layer]:
         if mount is not None and mount.kind == "zfs":
@@ -189,8 +196,7 @@ class Mounts:
         return [layer] if layer else below, None
 
     def _type_obstacle(self, unit: str, source: str, mount: Mount | None) -> Verdict | None:
-        device = self._inventory.device_or_partition(present_device(source, self._boot.root))
-        content = udev_properties(device.number, self._boot.root).get("ID_FS_TYPE") or (mount.kind if mount else "")
+        content = self._content(source) or (mount.kind if mount else "")
         accepted = {"", "auto", content, mount.kind if mount else "", *(_EXT[_EXT.index(content) :] if content in _EXT else ())}
         kinds = self._units.value(unit, "Mount.Type").split(",")
         if not content or not accepted.isdisjoint(kinds) or (mount is not None and mount.kind.startswith("fuse")):
@@ -198,9 +204,31 @@ class Mounts:
         problem = f"its entry has the type {sanitize(kinds[0])}, but the file system is {sanitize(content)}"
         return fails("other-type", problem, "Correct the type, and run `systemctl daemon-reload`", MOUNT_SOURCE_WRONG)
 
-    def _started_verdict(self, unit: str) -> Verdict:
+    def _option_doubt(self, unit: str, source: str, mount: Mount | None, kernel: str) -> Verdict | None:
+        """Return the verdict on an entry with an option that its file system may refuse. Nothing is mounted to find out."""
+        kind = mount.kind if mount else self._content(source)
+        has_journal = not kernel or read_or_empty(self._boot.root / "sys/fs/ext4" / kernel / "journal_task").strip() != "<none>"
+        options = unproven_options(self._units.value(unit, "Mount.Options"), kind, mount.options if mount else "", has_journal=has_journal)
+        if not options or self._boot.has_mounted_as_written(unit):
+            return None
+        name, equals, _ = options[0].partition("=")  # a value can be a secret
+        option = sanitize(f"{name}=…" if equals else name)
+        reason = f"its entry has the option {option}, which the running mount does not show, and systemd has not mounted it with that"
+        return not_checked("unproven-option", reason, f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}")
+
+    def _content(self, source: str) -> str:
+        """Return the type of the file system on a device, if udev knows it."""
+        device = self._inventory.device_or_partition(present_device(source, self._boot.root))
+        return udev_properties(device.number, self._boot.root).get("ID_FS_TYPE", "")
+
+    def _started_verdict(self, unit: str, option_doubt: Verdict | None = None) -> Verdict:
         origin = "the unit that systemd generates from /etc/fstab" if self._units.is_generated(unit) else "its unit"
-        return self._boot.unit_obstacle(unit) or self._requirement_obstacle(unit) or returns(f"the boot starts {origin}")
+        if obstacle := self._boot.unit_obstacle(unit) or self._requirement_obstacle(unit):
+            return obstacle
+        doubts = [doubt for doubt in (option_doubt, self._boot.starts.timeout_doubt(unit), self._boot.starts.doubt(unit)) if doubt]
+        if unread := next((doubt for doubt in doubts if doubt.is_unreadable), None):
+            return unread
+        return combined(doubts) if doubts else returns(f"the boot starts {origin}")
 
     def _requirement_obstacle(self, unit: str) -> Verdict | None:
         """Return the verdict on a unit that requires another mount or a device that the boot cannot provide."""

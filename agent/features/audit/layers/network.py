@@ -12,14 +12,14 @@ from agent.features.audit.layers.network_verdicts import NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.older_network import InterfaceLayer
 from agent.host.readers.source import AuditHost
-from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.host.kernel.iscsi import Connection
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.iscsi_settings import read_kernel_options
 from apply.volumes.boot.network.managers import read_plans, watched_paths
 from apply.volumes.boot.network.plan import NetworkHost
 from apply.volumes.boot.network.running import BOND, OPEN_VSWITCH, VLAN, Flow, Netlink, read_flows, read_links
-from apply.volumes.boot.tools import change_times, run_tool
+from apply.volumes.boot.tools import change_times, host_path, run_tool
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 from store.threads import run_in_thread
 
@@ -123,12 +123,24 @@ class _Reading:
         if holder.verdict.result == DOES_NOT_RETURN and holder.verdict.code == INTERFACE_NOT_STARTED:
             return holder  # its address and its routes would only repeat the warning
         name = str(flow.source.address.ip)
-        address = self._layers.get((Kind.ADDRESS, name)) or Layer(Kind.ADDRESS, name, self._verdicts.address(flow), [holder])
+        address = self._layers.get((Kind.ADDRESS, name)) or Layer(Kind.ADDRESS, name, self._address_verdict(flow), [holder])
         self._layers[Kind.ADDRESS, name] = address
         if address.verdict.result == DOES_NOT_RETURN or (address.verdict.result != RETURNS and flow.is_direct):
             return address
         name = f"from {name} to {flow.peer}"
         return self._layers.setdefault((Kind.ROUTE, name), Layer(Kind.ROUTE, name, self._verdicts.route(flow), [address, *others]))
+
+    def _address_verdict(self, flow: Flow) -> Verdict:
+        """Return the verdict on the source of a flow. Its manager may have failed over another interface."""
+        boot, verdict, service = self._boot, self._verdicts.address(flow), self._verdicts.service(flow.source.interface)
+        if verdict.result != RETURNS or service is None:
+            return verdict
+        unit = service.unit
+        if not boot.starts.has_failed(unit) or boot.starts.brought_up(unit, [flow.source.created], or_earlier=True):
+            return verdict
+        has_worked = boot.starts.brought_up(unit, (address.created for address in self._netlink.addresses()))
+        may_be_new = boot.last.changed(host_path(boot.root, file) for file in self._verdicts.files())
+        return verdict if has_worked and may_be_new else boot.starts.failure(unit, "the address did not come up during it")
 
     def _interface(self, name: str) -> Layer:
         if (Kind.INTERFACE, name) not in self._layers:
@@ -138,7 +150,7 @@ class _Reading:
             is_absent = verdict.result == DOES_NOT_RETURN and verdict.code == INTERFACE_NOT_STARTED
             below = [] if is_absent else [self._interface(lower) for lower in link.lowers if self._verdicts.is_attached(lower, name)]
             if service := self._verdicts.service(name):
-                below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service))
+                below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service, may_fail_in_part=True))
             if link.kind == OPEN_VSWITCH:
                 below += [self._boot.service(unit) for unit in _OPEN_VSWITCH_UNITS if self._boot.units.exists(unit)]
             self._layers[Kind.INTERFACE, name] = InterfaceLayer(

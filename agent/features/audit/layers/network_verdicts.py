@@ -16,6 +16,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
 from agent.features.audit.layers.model import combined, fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
@@ -31,7 +32,8 @@ from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDW
 from apply.volumes.boot.network.sysctls import StoredSysctls
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
-_SETTLE = "Apply the configuration with its manager, or reboot once while the host is empty"
+_SETTLE = f"Check that the files of the network manager set this up. Then {REBOOT_OR_ACCEPT}"
+"""Applying the files would interrupt a path, and settle nothing, because only a boot vouches for them."""
 _SETTLE_SCRIPT = "Move it into the configuration of the network manager"
 _SETTLE_CLOUD_INIT = "Keep cloud-init from writing it, with the line 'network: {config: disabled}' in /etc/cloud/cloud.cfg.d/99-network.cfg"
 _BY_LAST_BOOT = "it came up during the last boot, and its files have not changed since"
@@ -82,6 +84,10 @@ class NetworkVerdicts:
         """Return the unit that must start for a link."""
         claim = self._claim(name)
         return claim.service if claim else next((plan.service for plan in self._incomplete if _files_about(name, plan)), None)
+
+    def files(self) -> list[Path]:
+        """Return the configuration of the managers that start at boot."""
+        return [file for plan in self._started for file in plan.files]
 
     def unmarked_in(self, name: str) -> str:
         """Return the file that defines a link without starting it, if there is one."""
@@ -191,7 +197,8 @@ class NetworkVerdicts:
         if not planned and flow.is_bound and flow.peer.version == 4 and not route.gateway:
             # The kernel then treats the peer as a neighbour. Whether it accepts the replies depends on rp_filter.
             why = f"the connection is bound to {route.interface}, which would have no route to {flow.peer}"
-            return not_checked("bound-without-route", why, "Bind it to the interface in the peer's network, or configure a route")
+            settle = "Configure a route, or bind it to the interface in the peer's network. A new login interrupts this path"
+            return not_checked("bound-without-route", why, settle)
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"
         problem = f"the route to {flow.peer} goes {_way(route)} now, but after a boot {instead}"
         cure = f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}"

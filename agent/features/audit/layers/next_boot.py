@@ -6,19 +6,23 @@ from fnmatch import fnmatch
 from functools import cached_property
 from pathlib import Path
 
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT, LastStarts
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.layers import Kind, Verdict
+from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.host.kernel.files import list_names, read_or_empty
 from apply.host.run_command import PROGRAM_SEARCH_PATH
 from apply.host.udev_database import handled_at, udev_record
-from apply.volumes.boot.last_boot import LastBoot
+from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS
+from apply.volumes.boot.last_boot import ADMINS_PLACES, LastBoot
 from apply.volumes.boot.order import StartOrder
 from apply.volumes.boot.tools import Tools, host_path
-from apply.volumes.boot.units import Units, is_nulled, unit_name
+from apply.volumes.boot.unit_runs import MARKS
+from apply.volumes.boot.units import Units, is_nulled, path_of, unit_name
 from store.shell import shell_command
 
-TEST_BY_REBOOT = "Undo the change, or reboot once while the host is empty"
+TEST_BY_REBOOT = f"Check the change. Then {REBOOT_OR_ACCEPT}"
+"""Undoing a change settles nothing, because the file is then newer still."""
 OTHER_INIT = "Check that the host's init system starts the daemon"
 _RULE_DIRECTORIES = ("etc/udev/rules.d", "usr/local/lib/udev/rules.d", "usr/lib/udev/rules.d", "lib/udev/rules.d")
 """In order of precedence."""
@@ -38,15 +42,21 @@ class NextBoot:
         self.units = units
         self.unread_tables = unread_tables or {}
         """The reason why `units` lacks the units of fstab or crypttab, by that file."""
+        self.starts = LastStarts(last, units)
         self._order = StartOrder(units)
         self._services: dict[tuple[str, ...], Layer] = {}
         self._software: dict[str, Layer] = {}
 
-    def service(self, unit: str, *activators: str, code: str = "", state: Service | None = None) -> Layer:
-        """Return the layer of a service that must start at boot, by itself or through one of the `activators`."""
+    def service(self, unit: str, *activators: str, code: str = "", state: Service | None = None, may_fail_in_part: bool = False) -> Layer:
+        """Return the layer of a service that must start at boot, by itself or through one of the `activators`.
+
+        With `may_fail_in_part`, the caller judges what a failed start of the service has not brought up.
+        """
         key = (unit, *activators)
         if key not in self._services:
             verdict = self._service_verdict(state or self.units.service(unit, *activators), activators, code)
+            if verdict.result == RETURNS:
+                verdict = self.starts.doubt(unit, code, may_fail_in_part=may_fail_in_part) or verdict
             self._services[key] = Layer(Kind.SERVICE, unit, verdict)
         return self._services[key]
 
@@ -82,18 +92,26 @@ class NextBoot:
         for file in self.units.files(unit):
             if not self._runs_with(unit, file) and (doubt := self._file_doubt(unit, file, code)):
                 return doubt
-        return self._program_obstacle(self.units.programs(unit), code)
+        return self._program_obstacle(self.units.programs(unit), code, unit)
+
+    def has_mounted_as_written(self, unit: str) -> bool:
+        """Return whether systemd has mounted an entry since the last change of its files."""
+        files = self.starts.files(unit)
+        if path_of(unit) in INITRAMFS_MOUNTS:
+            return self._runs_with("systemd-remount-fs.service", self.root / FSTAB.lstrip("/"), needs_reload=False)
+        if self.starts.succeeded_at_boot(unit) and not self.last.changed(files):
+            return True
+        return bool(files) and all(self._runs_with(unit, self.root / file.lstrip("/")) for file in files)
 
     def _file_doubt(self, unit: str, file: Path, code: str) -> Verdict | None:
         """Return the verdict on a unit's file with which systemd is not known to have started the unit."""
         name = host_path(self.root, file)
-        is_admins = name.startswith("/etc/")
-        text = read_or_empty(file) if is_admins else ""
+        text = read_or_empty(file) if name.startswith(ADMINS_PLACES) else ""
         # systemd skips a unit silently if a condition fails, so a boot with the same file proves nothing.
         if self.last.has_systemd and _CONDITION.search(text):
             settle = f"Check that the condition holds at boot. `{shell_command('systemctl', 'status', '--', unit)}` shows its last result"
             return not_checked("condition", f"{name} has a condition, and systemd has not started the unit with it", settle, code)
-        if self._is_untested(file) and (not is_admins or _DECIDES_START.search(text)):
+        if self._is_untested(file) and (not name.startswith("/etc/") or _DECIDES_START.search(text)):
             return not_checked("edited", f"{name} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
@@ -148,14 +166,14 @@ class NextBoot:
         places = [name] if name.startswith("/") else [f"{directory}/{name}" for directory in PROGRAM_SEARCH_PATH.split(":")]
         return next((file for place in places if (file := self.root / place.lstrip("/")).is_file()), None)
 
-    def _program_obstacle(self, names: Iterable[str], code: str) -> Verdict | None:
+    def _program_obstacle(self, names: Iterable[str], code: str, unit: str = "") -> Verdict | None:
         for name in names:
             file = self.program(name)
             if file is None or (self.last.has_systemd and not file.stat().st_mode & 0o111):
                 return fails(
                     "program-missing", f"the program {name} is not installed, or not executable", "Install its package again", code
                 )
-            if self._is_untested(file):
+            if self._is_untested(file) and not (unit and self._runs_with(unit, file, needs_reload=False)):
                 return not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
@@ -209,12 +227,14 @@ class NextBoot:
     def _entries(self, directory: str) -> Iterator[tuple[str, Path]]:
         return ((name, self.root / directory / name) for name in list_names(self.root / directory))
 
-    def _runs_with(self, unit: str, file: Path) -> bool:
+    def _runs_with(self, unit: str, file: Path, *, needs_reload: bool = True) -> bool:
         """Return whether a unit is active, and both its start and systemd's last reload came after the last change of its file.
 
         Only a unit for which systemd has run a program has the first mark, so a mount by hand has none.
         """
-        marks = (self.root / "run/systemd/units" / f"invocation:{unit}", self.root / "run/systemd/generator")
+        marks = [self.root / MARKS / f"invocation:{unit}"]
+        if needs_reload:
+            marks.append(self.root / "run/systemd/generator")
         try:
             return all(mark.lstat().st_mtime > file.stat().st_ctime for mark in marks)
         except OSError:

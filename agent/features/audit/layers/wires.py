@@ -1,7 +1,9 @@
 """The lowest layers of storage: the iSCSI session, the NVMe controller or the adapter through which a disk is attached."""
 
+import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 
 from agent.features.audit.layers.controllers import Controllers
@@ -10,6 +12,7 @@ from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
 from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
+from apply.host.iscsi.records import ISCSI_RECORD_DIRS
 from apply.host.kernel import disks, scsi_hosts
 from apply.host.kernel.attachment import attachment_of, controllers_of_namespace
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
@@ -42,6 +45,8 @@ _RECORD_FAULTS: Mapping[str, tuple[str, str | Mapping[str, str]]] = {
 _OWNERS = {FIRMWARE: "the firmware logs in", PROXMOX: "a storage of Proxmox VE logs in", LIBVIRT: "a pool of libvirt logs in"}
 _SET_UP_BY_SOFTWARE = {"fcoe": "/etc/fcoe", "bnx2fc": "/etc/fcoe", "zfcp": "/etc/udev/rules.d", "ib_srp": "/etc/srp_daemon.conf"}
 """The drivers that find disks only after a program has configured them, each with that program's files."""
+_NO_LOGIN_FAILED = (0, 15, 21)
+"""iscsiadm's exit statuses for success, an existing session, and no records."""
 _WITHOUT_HARDWARE = re.compile(r"/devices/(?:pseudo|virtual|tcm_loop)|/vport-")
 
 
@@ -61,6 +66,7 @@ class Wires:
         self._sysfs = boot.root / "sys"
         self._facts = facts
         self._network = network
+        self._details = sessions
         self._logins = {(target, item.portal, item.interface): item for item in facts.logins if item.has_session for target in item.targets}
         self.sessions = [(session, self._session(session)) for session in sessions]
         self._by_disk = {disk: layer for session, layer in self.sessions for disk in session.disks}
@@ -105,7 +111,7 @@ class Wires:
                 network = [*program_starters(self._boot, facts.platform), *self._software(session), *network]
             return Layer(Kind.SESSION, name, verdict, network)
         keys = [session.initiator] if session.initiator in facts.other_initiators else []
-        below, unit = [*self._software(session), *self._portal_name(session), *network], ""
+        below, unit, doubt = [*self._software(session), *self._portal_name(session), *network], "", None
         if logins.state is Login.MANAGED:
             evidence = _OWNERS.get(logins.owner, "a program logs in")
             below += program_starters(self._boot, logins.owner)
@@ -113,18 +119,42 @@ class Wires:
             evidence = "an automatic record logs in and scans, with the session's user name, interface and pings"
             if self._boot.units.exists(facts.login_service.unit):
                 below, unit = [self._login_service, *below], facts.login_service.unit
+                doubt = self._login_doubt(session, unit)
         else:
             # Only the cluster's configuration shows whether that is true. Otherwise `session-not-persistent` has one of these keys.
             evidence = "the Pathmesh agent logs in"
             keys += [logins.interface, facts.login_service.unit, "pathmesh.service"]
-        verdict = _record_verdict(logins, key[0]) or returns(evidence)
+        verdict = _record_verdict(logins, key[0]) or doubt or returns(evidence)
         ends_early = bool(unit) and not waits_for_logins(self._boot.units, unit)
         return Layer(Kind.SESSION, name, verdict, below, keys=keys, unit=unit, ends_early=ends_early)
+
+    def _login_doubt(self, session: SessionDetail, unit: str) -> Verdict | None:
+        """Return the verdict on a session that the login service has tried in vain, while it made others."""
+        boot = self._boot
+        has_ignored_failure = boot.starts.exit_status(unit) not in _NO_LOGIN_FAILED and not boot.starts.has_failed(unit)
+        if not (self._has_logged_in_partly or has_ignored_failure) or boot.starts.brought_up(unit, self._seen_at(session), or_earlier=True):
+            return None
+        records = [f"/{directory}/nodes/{session.target}" for directory in ISCSI_RECORD_DIRS]
+        if boot.last.changed(path for path in records if os.path.lexists(boot.root / path[1:])):
+            return None  # the boot did not have this record
+        return boot.starts.failure(unit, "the session did not come up during it")
+
+    @cached_property
+    def _has_logged_in_partly(self) -> bool:
+        """Whether the login service has failed, but has made a session. One dead portal is enough for that."""
+        starts, unit = self._boot.starts, self._facts.login_service.unit
+        return starts.has_failed(unit) and any(starts.brought_up(unit, self._seen_at(session)) for session in self._details)
+
+    def _seen_at(self, session: SessionDetail) -> Iterator[float | None]:
+        """Yield uptimes at which a session existed. sysfs dates a directory when it is first looked up, which iscsid does at once."""
+        with suppress(OSError):
+            yield (self._sysfs / f"class/iscsi_session/session{session.number}").stat().st_mtime - self._boot.last.started
+        yield from (self._boot.appeared_at(disks.number(self._sysfs, disk)) for disk in session.disks)
 
     @cached_property
     def _login_service(self) -> Layer:
         boot, unit = self._boot, self._facts.login_service.unit
-        layer = boot.service(unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED)
+        layer = boot.service(unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED, may_fail_in_part=self._has_logged_in_partly)
         if layer.verdict.result == RETURNS and boot.last.has_systemd and not logs_in(boot.units, unit, "automatic"):
             verdict = not_checked(
                 "unknown-commands", "none of its commands is known to log in to the automatic records", "Check that its commands do that"

@@ -59,8 +59,8 @@ BLIND_SPOTS = (
     BlindSpot(
         "mounts",
         [_MOUNTS],
-        "Whether the file systems accept their mount options and pass their check at boot, and the key files of encrypted volumes.",
-        "Ob die Dateisysteme ihre Mount-Optionen annehmen und die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes.",
+        "Whether the file systems pass their check at boot, and the key files of encrypted volumes.",
+        "Ob die Dateisysteme die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes.",
     ),
     BlindSpot(
         "luks",

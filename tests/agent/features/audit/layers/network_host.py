@@ -60,7 +60,7 @@ class NetworkHost:
 
     def __init__(self, root, manager, variant="sound"):
         self.root, self.is_proxmox, self.asked = root, False, []
-        self.booted, self.boot_seconds = time.time() - 1000, BOOT_SECONDS
+        self.booted, self.boot_seconds, self.runs = time.time() - 1000, BOOT_SECONDS, {}
         self.addresses = {
             f"10.0.{number}.11": LocalAddress(ip_interface(f"10.0.{number}.11/24"), name, created=CAME_UP)
             for number, name in enumerate(("eth1", "br0", "bond0.5"), start=1)
@@ -137,7 +137,7 @@ class NetworkHost:
     async def layers(self, requested=True):
         """Return all layers by their names."""
         self.tools.begin(requested=requested)
-        boot = NextBoot(self.root, self.tools, LastBoot(self.root, self.booted, self.boot_seconds), Units(self.root))
+        boot = NextBoot(self.root, self.tools, LastBoot(self.root, self.booted, self.boot_seconds, runs=self.runs), Units(self.root))
         sessions = {
             number: Peer(f"{peer}:3260", Connection(peer, 3260, source, 40000, self.bound.get(source, "")) if source else None)
             for number, (source, peer) in enumerate(self.peers.items())

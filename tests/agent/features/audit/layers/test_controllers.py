@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.features.audit.facts import layers as layer_readers
+from apply.volumes.boot.unit_runs import Run
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import RULES
 from tests.agent.features.audit.layers.nvme_host import (
@@ -205,6 +206,20 @@ async def test_the_last_boot_is_evidence_while_its_files_are_unchanged(host, mon
     host.change(before)
     boot(host, monkeypatch, connected_at)
     host.change(after)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("run", "first", "second", "expected"),
+    [
+        (Run("failed", tried=9, began=9, ended=12), 10, 10, ""),
+        (Run("failed", tried=9, began=9, ended=12), 10, 90, UNKNOWN),
+        (Run("inactive", tried=89, began=89, ended=91, main_began=89), 90, 90, ""),
+    ],
+)
+async def test_a_start_of_the_unit_proves_the_controllers_that_it_connected(host, monkeypatch, run, first, second, expected):
+    boot(host, monkeypatch, first, {AUTOCONNECT: run})
+    host.change({"run/udev/data/c240:1": f"I:{second}000000"})
     assert await host.faults() == expected
 
 

@@ -2,6 +2,7 @@
 
 import os
 import socket
+import time
 from pathlib import Path
 
 import pytest
@@ -284,11 +285,14 @@ async def test_the_name_of_a_partition_is_the_one_that_udevs_rule_gives(host):
 )
 async def test_an_encrypted_volume(host, files, expected):
     host.device(1, "vault", "CRYPT-LUKS2-1-vault", "dm-0")
-    host.udev("253:1", "I:1000000", "S:disk/by-uuid/in", "E:ID_FS_TYPE=ext4")
     host.install({"etc/key": "a key", f"{UNITS}/remote-cryptsetup.target": "[Unit]"})
+    opened = 1 if files.get("etc/key") else time.clock_gettime(time.CLOCK_BOOTTIME)
+    host.udev("253:1", f"I:{int(opened * 1e6)}", "S:disk/by-uuid/in", "E:ID_FS_TYPE=ext4")
     host.change({"etc/crypttab": "vault /dev/mapper/data /etc/key luks,_netdev", "dev/disk/by-uuid/in": Path("dev/dm-1")})
     host.use("dm-1", FSTAB_LINE.replace("mapper/data", "mapper/vault"))
     host.change(files)
+    if files.get("etc/key"):
+        os.utime(host.root / "etc/key", (0, 0))  # as `cp -p` leaves it
     assert await host.faults() == expected
 
 

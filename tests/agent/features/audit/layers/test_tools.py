@@ -60,5 +60,5 @@ def test_the_last_boot_vouches_only_for_unchanged_files(tmp_path):
     assert [later.includes(uptime) for uptime in (None, 0, 29, 31)] == [False, False, True, False]
 
     assert earlier.was_edited(file) and not later.was_edited(file)
-    os.utime(file, (0, time.time() - 30))  # as a package that was built after the boot
-    assert not earlier.was_edited(file)
+    os.utime(file, (0, time.time() - 30))  # as a package that was built after the boot, or as `cp -p`
+    assert earlier.was_edited(file) and not earlier.was_edited(file.rename(tmp_path / "a.conf"))

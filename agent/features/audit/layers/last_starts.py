@@ -1,0 +1,166 @@
+"""The doubts that the last start of a unit leaves. Only a success of systemd is evidence, and a repair by hand is none.
+
+| systemd's record | result |
+|--|--|
+| its last start succeeded, at the boot or later | no doubt |
+| its last start failed | a doubt, except about the sessions and addresses that came up during that start |
+| it never started the unit, although the boot had the same files or waited in vain for its device | a doubt |
+| it never started the unit, which is newer than the boot | no doubt, because the files are the evidence |
+"""
+
+import re
+from collections.abc import Iterable
+
+from agent.features.audit.layers.model import not_checked, unreadable
+from apply.cells.audit.layers import Verdict
+from apply.multipathd.topology import sanitize
+from apply.volumes.boot.entries import CRYPTTAB, FSTAB
+from apply.volumes.boot.last_boot import LastBoot
+from apply.volumes.boot.logins import logs_in
+from apply.volumes.boot.tools import host_path
+from apply.volumes.boot.unit_runs import Run, device_of
+from apply.volumes.boot.units import Units
+from store.shell import shell_command
+
+REBOOT_OR_ACCEPT = "reboot once while the host is empty, or accept this result"
+_FAILED = "failed-at-last-boot"
+_UDEV_SECONDS = 5
+"""The time that udev may need to see a disk after its login has ended."""
+_REFUSAL_SECONDS = 2
+"""A mount that has ended so soon after a start that followed the boot has failed. One that has ended later was unmounted."""
+_SAFE_DEVICE_TIMEOUT = 30
+_SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+"""The units of systemd.time(7), by their beginnings."""
+
+
+class LastStarts:
+    """The starts in the running boot of one host. All methods block."""
+
+    def __init__(self, last: LastBoot, units: Units) -> None:
+        self._last = last
+        self._units = units
+
+    def doubt(self, unit: str, code: str = "", *, may_fail_in_part: bool = False) -> Verdict | None:
+        """Return the verdict on a unit that systemd has not brought up, or None. With `may_fail_in_part`, the caller judges a failure."""
+        if self._last.unread_runs:
+            return unreadable(sanitize(self._last.unread_runs), code=code)
+        if self.has_failed(unit):
+            return None if may_fail_in_part else self.failure(unit, "nothing shows that the next one succeeds", code)
+        run = self._run(unit)
+        if run is None or run.tried or self._last.includes(run.activated):  # the initramfs may have set it up
+            return None
+        if required := next(filter(self.has_failed, self._units.required_by(unit)), ""):
+            return self.failure(required, f"{sanitize(unit)} requires it", code)
+        if self._was_due(unit):
+            reason = f"the last boot did not start {sanitize(unit)}, and systemd has not done so since"
+            settle = f"Correct the cause that `journalctl --boot --priority warning` shows. Then {REBOOT_OR_ACCEPT}"
+            return not_checked(_FAILED, reason, settle, code)
+        return None
+
+    def failure(self, unit: str, consequence: str, code: str = "") -> Verdict:
+        """Return the verdict on a layer that the failed start of a unit leaves without evidence.
+
+        Only a login service is safe to start on a running host. Another unit could check a mounted file system or change an interface.
+        """
+        then = REBOOT_OR_ACCEPT
+        if logs_in(self._units, unit, "automatic") and self.has_failed(unit):
+            then = f"run `{shell_command('systemctl', 'start', '--', unit)}`, which logs in to all automatic records. Or {then}"
+        settle = f"Correct the cause that `{shell_command('journalctl', '--boot', f'--unit={unit}')}` shows. Then {then}"
+        return not_checked(_FAILED, f"the last start of {sanitize(unit)} failed, and {consequence}", settle, code)
+
+    def has_failed(self, unit: str) -> bool:
+        """Return whether systemd's last start of a unit has failed, even if an admin has reset that state or has done its work."""
+        run = self._run(unit)
+        if run is None or not run.tried:
+            return False
+        if run.began < run.tried:  # systemd has skipped or refused it
+            return run.state == "failed"
+        if not unit.endswith(".service"):
+            return run.activated < run.tried or self._has_ended_at_once(run)
+        has_stopped = run.state in ("inactive", "failed")
+        if not has_stopped or (run.activated >= run.tried and not self._has_ended_at_once(run)):
+            return False
+        return run.state == "failed" or not self._has_done_its_work(unit, run)
+
+    def exit_status(self, unit: str) -> int:
+        """Return the status of a service's last command, which the unit may ignore. It is 0 if that is unknown."""
+        return (self._run(unit) or Run()).main_status
+
+    def succeeded_at_boot(self, unit: str) -> bool:
+        """Return whether systemd has started a unit during the boot, and nobody has started or mounted it since."""
+        run = self._run(unit) or Run()
+        return self._last.includes(run.tried) and run.tried <= run.began and self._last.includes(run.began) and not self.has_failed(unit)
+
+    def brought_up(self, unit: str, times: Iterable[float | None], *, or_earlier: bool = False) -> bool:
+        """Return whether one of these uptimes is in the last start of a service, or in the boot if that start came later.
+
+        With `or_earlier`, the part of the boot before the service counts too, in which the initramfs may have done its work.
+        """
+        run = self._run(unit) or Run()
+        if not run.tried:
+            return False
+        counts_earlier = or_earlier or not self._last.includes(run.tried)
+        for time in filter(None, times):
+            if run.tried <= time <= max(run.ended, run.activated) + _UDEV_SECONDS:
+                return True
+            if counts_earlier and 0 < time < run.tried and self._last.includes(time):
+                return True
+        return False
+
+    def timeout_doubt(self, unit: str) -> Verdict | None:
+        """Return the verdict on a unit that waits only briefly for its device, unless the last boot has met that time."""
+        device = device_of(self._units, unit)
+        seconds = _seconds(self._units.value(device, "Unit.JobRunningTimeoutSec")) if device else 0
+        if not 0 < seconds < _SAFE_DEVICE_TIMEOUT or self._has_automount(unit):
+            return None
+        wait = self._run(device) or Run()
+        if self._last.includes(wait.tried) and 0 <= wait.activated - wait.tried <= seconds:
+            return None
+        did_not_wait = not wait.tried and self._last.includes(wait.activated)
+        if self.succeeded_at_boot(unit) and (did_not_wait or not self._last.changed(self.files(unit) + self.files(device))):
+            return None
+        reason = f"the boot waits only {seconds:g} s for its device, and the last boot has not shown that this is enough"
+        return not_checked("short-timeout", reason, f"Raise x-systemd.device-timeout to {_SAFE_DEVICE_TIMEOUT} s, or {REBOOT_OR_ACCEPT}")
+
+    def files(self, unit: str) -> list[str]:
+        """Return the paths of the host's files that define a unit."""
+        files = [host_path(self._last.root, file) for file in self._units.files(unit)]
+        if self._units.is_generated(unit) and not unit.endswith(".device"):
+            files.append(CRYPTTAB if unit.startswith("systemd-cryptsetup@") else FSTAB)
+        return files
+
+    def _run(self, unit: str) -> Run | None:
+        return self._last.runs.get(self._units.own_name(unit))
+
+    def _has_ended_at_once(self, run: Run) -> bool:
+        return run.tried <= run.ended <= max(self._last.seconds, run.tried + _REFUSAL_SECONDS)
+
+    def _has_done_its_work(self, unit: str, run: Run) -> bool:
+        """Return whether an inactive service has run its command with success. After `reset-failed`, a failed one is inactive too."""
+        units = self._units
+        remains = units.value(unit, "Service.RemainAfterExit").lower() in ("1", "yes", "true", "on")
+        if run.main_began < run.tried or (remains and run.activated < run.tried):
+            return False
+        ignores_status = units.value(unit, "Service.ExecStart").startswith("-")
+        return ignores_status or str(run.main_status) in {"0", *units.words(unit, "Service.SuccessExitStatus")}
+
+    def _was_due(self, unit: str) -> bool:
+        """Return whether the last boot should have started a unit."""
+        last, units = self._last, self._units
+        if not last.seconds or not units.starts(unit) or self._has_automount(unit):
+            return False
+        wait = last.runs.get(device_of(units, unit), Run())
+        if last.includes(wait.tried) and not last.includes(wait.activated):
+            return True  # this holds even if another line of the table has changed
+        names = (unit, *units.generated_parents(unit))
+        links = [host_path(last.root, link) for name in names for link in last.root.glob(f"etc/systemd/system/*/{name}")]
+        return not last.changed([*self.files(unit), *links])
+
+    def _has_automount(self, unit: str) -> bool:
+        return unit.endswith(".mount") and self._units.starts(f"{unit.removesuffix('.mount')}.automount")
+
+
+def _seconds(span: str) -> float:
+    """Return the length of a time span such as `1min 30s`. It is 0 for no limit."""
+    parts = re.findall(r"([0-9]*\.?[0-9]+)\s*(us|ms|[a-z]?)[a-z]*", span)
+    return sum(float(number) * _SECONDS.get(unit, 1) for number, unit in parts)
