@@ -49,7 +49,7 @@ async def read_runs(root: Path, tools: Tools, units: Units, boot_seconds: float)
     except (KeyError, ValueError):
         runs = {}
     if output.status or not runs:
-        raise UnavailableError("`systemctl show` fails, or its answer is not understood", code=PROGRAM_FAILED)
+        raise UnavailableError("systemctl does not show the units, or its answer is not understood", code=PROGRAM_FAILED)
     return runs
 
 
