@@ -122,7 +122,9 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
     answer["paths_down"] = sorted(paths_down)
     undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
     undecided.difference_update(evidence.skipped)  # their one reason covers all checks, and the report shows it once
-    answer["reasons"] = [evidence.label_ports(reason) for reason in dict.fromkeys(_failover_doubts(outcomes, undecided))][:MAX_REASONS]
+    # The screens show only the first reason, and a local audit does not wait for the checks that need a cluster.
+    reasons = sorted(dict.fromkeys(_failover_doubts(outcomes, undecided)), key=lambda reason: reason == NEEDS_CLUSTER)
+    answer["reasons"] = [evidence.label_ports(reason) for reason in reasons[:MAX_REASONS]]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
     return answer
 
@@ -131,8 +133,7 @@ def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[s
     """Yield the gaps and the open warnings that keep these nodes from a yes."""
     for outcome in outcomes:
         if outcome.check.failover is Effect.NEEDED or outcome.check.code == peers.NODE_WITHOUT_AGENT:
-            # A local audit cannot look for nodes without an agent, and its answer does not wait for that.
-            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node) if reason != NEEDS_CLUSTER)
+            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node))
         for item in outcome.warnings:
             casts_doubt = item.acceptance is None and _effect_on_failover(outcome.check, item.warning) == CANNOT_TELL
             if casts_doubt and any(nodes.intersection(place.nodes) for place in item.places):

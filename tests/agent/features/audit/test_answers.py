@@ -9,7 +9,7 @@ from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
 from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
-from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.core.results import NEEDS_CLUSTER, run_check
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.answers import blocks_reboot
 from agent.features.audit.report.document import report_json
@@ -161,9 +161,9 @@ def test_a_doubt_about_failover_has_its_reason(code, result):
     assert report_of(*harmless)["answers"]["failover"]["reasons"] == []
 
 
-def test_a_check_that_needs_a_cluster_is_no_reason_for_a_local_doubt():
+def test_a_check_that_needs_a_cluster_is_the_last_reason_for_a_local_doubt():
     report = report_of(BY_CODE["node-without-agent"], giving("local-file-broken", WARNING))
-    assert report["answers"]["failover"]["reasons"] == ["x"]
+    assert report["answers"]["failover"]["reasons"] == ["x", NEEDS_CLUSTER]
 
 
 def test_one_path_that_nothing_uses_is_no_evidence_for_a_yes():
