@@ -60,6 +60,11 @@ def unreadable(reason: str, settle: str = "Remove that cause, and repeat the aud
 def combined(objections: Sequence[Verdict]) -> Verdict:
     """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
     worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
+    if unread := next((verdict for verdict in worst if verdict.is_unreadable), None):
+        return unread
     evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
     faults = " ".join(dict.fromkeys(verdict.faults for verdict in worst))
-    return replace(worst[0], evidence=evidence, faults=faults)
+    cure = ". ".join(dict.fromkeys(verdict.cure for verdict in worst if verdict.cure))
+    # A rule of the check `code` replaces the verdict, and knows only that check's faults.
+    code = worst[0].code if all(verdict.code == worst[0].code for verdict in worst) else ""
+    return replace(worst[0], evidence=evidence, cure=cure, code=code, faults=faults)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable
-from agent.features.audit.layers.network_verdicts import NetworkVerdicts
+from agent.features.audit.layers.network_verdicts import OTHER_PREFIX, NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.older_network import InterfaceLayer
 from agent.host.readers.source import AuditHost
@@ -125,7 +125,9 @@ class _Reading:
         name = str(flow.source.address.ip)
         address = self._layers.get((Kind.ADDRESS, name)) or Layer(Kind.ADDRESS, name, self._address_verdict(flow), [holder])
         self._layers[Kind.ADDRESS, name] = address
-        if address.verdict.result == DOES_NOT_RETURN or (address.verdict.result != RETURNS and flow.is_direct):
+        # With another prefix, the address still exists, so its route through a gateway can have a fault of its own.
+        is_lost = address.verdict.result == DOES_NOT_RETURN and address.verdict.faults != OTHER_PREFIX
+        if is_lost or (address.verdict.result != RETURNS and flow.is_direct):
             return address
         name = f"from {name} to {flow.peer}"
         return self._layers.setdefault((Kind.ROUTE, name), Layer(Kind.ROUTE, name, self._verdicts.route(flow), [address, *others]))

@@ -32,6 +32,7 @@ from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDW
 from apply.volumes.boot.network.sysctls import StoredSysctls
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
+OTHER_PREFIX = "other-prefix"
 _SETTLE = f"Check that the files of the network manager set this up. Then {REBOOT_OR_ACCEPT}"
 """Applying the files would interrupt a path, and settle nothing, because only a boot vouches for them."""
 _SETTLE_SCRIPT = "Move it into the configuration of the network manager"
@@ -101,11 +102,9 @@ class NetworkVerdicts:
 
     def interface(self, name: str) -> Verdict:
         """Return whether a link starts as it runs now."""
-        verdict = self._planned_interface(name)
-        doubts = list(self._doubts_beyond_plans(name))
-        if not doubts or verdict.result == DOES_NOT_RETURN or verdict.is_unreadable:
-            return verdict
-        return combined(doubts if verdict.result == RETURNS else [verdict, *doubts])
+        verdicts = [*self._planned_interface(name), *self._doubts_beyond_plans(name)]
+        objections = [verdict for verdict in verdicts if verdict.result != RETURNS]
+        return combined(objections) if objections else verdicts[0]
 
     def _doubts_beyond_plans(self, name: str) -> Iterator[Verdict]:
         if name in self._rewritten:
@@ -137,24 +136,24 @@ class NetworkVerdicts:
                 return ""
         return min(neighbours)
 
-    def _planned_interface(self, name: str) -> Verdict:
+    def _planned_interface(self, name: str) -> Iterator[Verdict]:
+        """Yield a verdict for each difference and each doubt. If all of them return, the first has the evidence."""
         link, claim, flows = self.links[name], self._claim(name), self._flows_over(name)
         if claim is None or claim.link.obstacle is not None:
-            return self._unstarted(link, claim, flows)
+            yield self._unstarted(link, claim, flows)
+            return
         if link.kind == HARDWARE and not claim.link.sets_name and (obstacle := lost_name(self._host, link)):
-            return fails(*obstacle, INTERFACE_NOT_STARTED)
-        evidence = f"{claim.plan.manager} starts it with the same MTU"
-        doubt = next(self._doubts(link, claim), None)
-        verdict = self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
-        cure, objections = f"Correct the configuration of {claim.plan.manager}", []
+            yield fails(*obstacle, INTERFACE_NOT_STARTED)
+        cure = f"Correct the configuration of {claim.plan.manager}"
         for fault, problem, value in self._differences(link, claim):
             renamed = self._pending_rename(value) if fault == "port-missing" else None
-            verdict = renamed or self._missing(Obstacle(fault, problem, cure), value, flows, claim)
-            if verdict.result != RETURNS:
-                objections.append(verdict)
-        if objections:
-            return combined(objections)
-        return not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
+            yield renamed or self._missing(Obstacle(fault, problem, cure), value, flows, claim)
+        if claim.plan.lost_wait:
+            yield not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit")
+        evidence = f"{claim.plan.manager} starts it with the same MTU"
+        for doubt in self._doubts(link, claim):
+            yield self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
+        yield returns(evidence, INTERFACE_NOT_STARTED)
 
     def address(self, flow: Flow) -> Verdict:
         """Return whether the source of a flow returns on its interface, with its prefix."""
@@ -168,7 +167,7 @@ class NetworkVerdicts:
         manager = claim.plan.manager if claim else "the network manager"
         cure = f"Give {name} the address {address} in the configuration of {manager}"
         if claim and (planned := next((planned for planned in claim.link.addresses if planned.ip == address.ip), None)):
-            return fails("other-prefix", f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
+            return fails(OTHER_PREFIX, f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
         obstacle = Obstacle("address-missing", f"{manager} would not give {name} the address {address}", cure)
         verdict = self._missing(obstacle, str(address.ip), [flow], claim)
         return self._unless_renamed(verdict, name)
