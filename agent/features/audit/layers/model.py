@@ -63,8 +63,14 @@ def combined(objections: Sequence[Verdict]) -> Verdict:
     if unread := next((verdict for verdict in worst if verdict.is_unreadable), None):
         return unread
     evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
-    faults = " ".join(dict.fromkeys(verdict.faults for verdict in worst))
+    faults = " ".join(dict.fromkeys(token for verdict in worst for token in verdict.faults.split()))
     cure = ". ".join(dict.fromkeys(verdict.cure for verdict in worst if verdict.cure))
     # A rule of the check `code` replaces the verdict, and knows only that check's faults.
     code = worst[0].code if all(verdict.code == worst[0].code for verdict in worst) else ""
     return replace(worst[0], evidence=evidence, cure=cure, code=code, faults=faults)
+
+
+def any_objection(*objections: Verdict | None) -> Verdict | None:
+    """Return the `combined` verdict of those rules that object, or None if none does."""
+    present = [verdict for verdict in objections if verdict is not None]
+    return combined(present) if present else None

@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
 from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
-from agent.features.audit.layers.model import Layer, combined, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.mounters import Mounter, runtime_of
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import LIBVIRT, PROXMOX
@@ -121,13 +121,13 @@ class Mounts:
             )
         if not below:
             return None
+        objections = [obstacle, self._option_doubt(unit, source, mount, kernel)]
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
-            obstacle = fails("wrong-where", f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
+            problem = f"systemd refuses {unit}, because its name does not match Where="
+            objections.insert(0, fails("wrong-where", problem, "Correct the setting"))
         automount = f"{unit.removesuffix('.mount')}.automount"  # the first access waits for the mount
         starter = automount if self._units.starts(automount) else unit
-        return Layer(
-            Kind.MOUNT, name, obstacle or self._started_verdict(unit, self._option_doubt(unit, source, mount, kernel)), below, unit=starter
-        )
+        return Layer(Kind.MOUNT, name, self._started_verdict(unit, *objections), below, unit=starter)
 
     def _below(self, mount: Mount | None, kernel: str, setup: Setup) -> list[Layer]:
         if mount is not None and mount.kind == "zfs":
@@ -221,14 +221,11 @@ class Mounts:
         device = self._inventory.device_or_partition(present_device(source, self._boot.root))
         return udev_properties(device.number, self._boot.root).get("ID_FS_TYPE", "")
 
-    def _started_verdict(self, unit: str, option_doubt: Verdict | None = None) -> Verdict:
+    def _started_verdict(self, unit: str, *objections: Verdict | None) -> Verdict:
         origin = "the unit that systemd generates from /etc/fstab" if self._units.is_generated(unit) else "its unit"
-        if obstacle := self._boot.unit_obstacle(unit) or self._requirement_obstacle(unit):
-            return obstacle
-        doubts = [doubt for doubt in (option_doubt, self._boot.starts.timeout_doubt(unit), self._boot.starts.doubt(unit)) if doubt]
-        if unread := next((doubt for doubt in doubts if doubt.is_unreadable), None):
-            return unread
-        return combined(doubts) if doubts else returns(f"the boot starts {origin}")
+        of_files = (self._boot.unit_obstacle(unit), self._requirement_obstacle(unit))
+        of_last_boot = (self._boot.starts.timeout_doubt(unit), self._boot.starts.doubt(unit))
+        return any_objection(*objections, *of_files, *of_last_boot) or returns(f"the boot starts {origin}")
 
     def _requirement_obstacle(self, unit: str) -> Verdict | None:
         """Return the verdict on a unit that requires another mount or a device that the boot cannot provide."""

@@ -7,9 +7,9 @@ from functools import cached_property
 from pathlib import Path
 
 from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT, LastStarts
-from agent.features.audit.layers.model import Layer, fails, not_checked, returns
+from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns
 from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.host.kernel.files import list_names, read_or_empty
 from apply.host.run_command import PROGRAM_SEARCH_PATH
 from apply.host.udev_database import handled_at, udev_record
@@ -69,7 +69,8 @@ class NextBoot:
             problem, cure = describe_stop(service)
             return fails(service.start.value, f"the unit {problem}", cure, code)
         if service.start is Start.ENABLED and not any(map(self.units.starts, (service.unit, *activators))):
-            if obstacle := self.unit_obstacle(service.unit, code):
+            obstacle = self.unit_obstacle(service.unit, code)
+            if obstacle and obstacle.result == DOES_NOT_RETURN:
                 return obstacle
             cure = "Enable it for a target that the boot reaches, such as multi-user.target, and unmask the targets before it"
             return fails("not-reached", "the unit is enabled, but the default target does not lead to it", cure, code)
@@ -77,22 +78,25 @@ class NextBoot:
 
     def unit_obstacle(self, unit: str, code: str = "") -> Verdict | None:
         """Return the verdict on a unit that may fail although the boot starts it, or None if it has everything that it needs."""
+        return any_objection(*self._unit_objections(unit, code))
+
+    def _unit_objections(self, unit: str, code: str) -> Iterator[Verdict | None]:
         blocker = self.units.blocker(unit)
         if blocker and (self.last.has_systemd or self.units.is_masked(blocker)):
             cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
-            return fails("requirement-missing", f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
+            yield fails("requirement-missing", f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
         if self._order.waits_for(unit, unit):
             settle = "Run `systemd-analyze verify default.target`, and remove one dependency of the cycle"
-            return not_checked(
+            yield not_checked(
                 "ordering-cycle",
                 f"{unit} is part of an ordering cycle, which systemd breaks by not starting one of its units",
                 settle,
                 code,
             )
         for file in self.units.files(unit):
-            if not self._runs_with(unit, file) and (doubt := self._file_doubt(unit, file, code)):
-                return doubt
-        return self._program_obstacle(self.units.programs(unit), code, unit)
+            if not self._runs_with(unit, file):
+                yield self._file_doubt(unit, file, code)
+        yield self._program_obstacle(self.units.programs(unit), code, unit)
 
     def has_mounted_as_written(self, unit: str) -> bool:
         """Return whether systemd has mounted an entry since the last change of its files."""
@@ -146,7 +150,7 @@ class NextBoot:
         if not self.has_udev:
             return []
         if name not in self._software:
-            obstacle = self._program_obstacle(programs, "") or self._rule_obstacle(rules) or self.module_obstacle(modules)
+            obstacle = any_objection(self._program_obstacle(programs, ""), self._rule_obstacle(rules), self.module_obstacle(modules))
             if absent := [file for file in files if not (self.root / file.lstrip("/")).exists()]:
                 obstacle = fails("file-missing", f"its file {absent[0]} does not exist", "Restore that file")
             parts = [noun for noun, items in (("programs", programs), ("udev rules", rules)) if items]

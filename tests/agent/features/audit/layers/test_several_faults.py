@@ -4,8 +4,10 @@ from ipaddress import ip_interface
 
 import pytest
 
+from agent.features.audit.acceptances.covers import accepting_values
 from agent.features.audit.layers.model import combined, fails, not_checked, unreadable
 from apply.host.network.routes import Route
+from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 from tests.agent.features.audit.layers.network_host import NetworkHost
 
 pytestmark = pytest.mark.anyio
@@ -33,3 +35,44 @@ async def test_another_prefix_hides_no_lost_route(tmp_path):
     assert await host.verdict() == "10.0.1.11"
     host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
     assert await host.verdict() == "10.0.1.11 10.9.0.10"
+
+
+async def accept_everything(host):
+    outcomes, _ = await host.outcomes()
+    items = [(outcome.check.code, item.warning, item.places) for outcome in outcomes for item in outcome.acceptable]
+    stored = accepting_values(items, "intended", {})
+    assert stored and await open_faults(host, stored) == set()
+    return stored
+
+
+async def open_faults(host, stored):
+    outcomes, _ = await host.outcomes(stored)
+    warnings = [item.warning for outcome in outcomes for item in outcome.warnings if item.acceptance is None]
+    return {token for warning in warnings for token in warning.faults.split()}
+
+
+DROP_IN = "etc/systemd/system/srv-data.mount.d/a.conf"
+
+
+@pytest.mark.parametrize(
+    "first", [{DROP_IN: "[Unit]\nConditionPathExists=/a"}, {"etc/fstab": FSTAB_LINE.replace("ext4", "xfs")}], ids=["a doubt", "a fault"]
+)
+async def test_what_was_accepted_for_a_mount_hides_no_missing_requirement(host, first):
+    host.change(first)
+    stored = await accept_everything(host)
+    host.change({DROP_IN.replace("a.conf", "b.conf"): "[Unit]\nRequires=dev-absent.device"})
+    assert "requirement-missing" in await open_faults(host, stored)
+
+
+async def test_an_accepted_doubt_about_a_service_hides_no_missing_program(host):
+    host.change({"etc/systemd/system/multipathd.service.d/a.conf": "[Unit]\nConditionPathExists=/a"})
+    stored = await accept_everything(host)
+    host.change({"usr/sbin/multipathd": None})
+    assert await open_faults(host, stored) == {"program-missing"}
+
+
+async def test_an_accepted_fault_of_a_record_hides_no_other(host):
+    host.record(1, "automatic", "node.session.scan = manual")
+    stored = await accept_everything(host)
+    host.record(1, "automatic", "node.session.scan = manual", "node.conn[0].timeo.login_timeout = 0")
+    assert len(await open_faults(host, stored)) == 2
