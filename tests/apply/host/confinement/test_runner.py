@@ -65,7 +65,14 @@ async def test_no_modifying_program_runs(programs: ConfinedRunner) -> None:
 
 @pytest.mark.parametrize(
     ("user", "read_only", "expected"),
-    [(0, [], True), (0, ["/", "/etc"], True), (0, ["/", "/var/log"], True), (0, ["/", "/etc", "/var/log"], False), (1000, [], False)],
+    [
+        (0, [], True),
+        (0, ["/", "/etc"], True),
+        (0, ["/", "/var/log"], True),
+        (0, ["/etc", "/var/log"], True),
+        (0, ["/", "/etc", "/var/log"], False),
+        (1000, [], False),
+    ],
 )
 def test_only_root_outside_the_unit_needs_the_launcher(
     monkeypatch: pytest.MonkeyPatch, user: int, read_only: list[str], expected: bool
