@@ -16,21 +16,27 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
+from agent.features.audit.layers.model import combined, fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
+from apply.host.network.arp import answers_for_others, running_sysctls
 from apply.host.network.routes import MAIN_TABLE, Route
-from apply.volumes.boot.network.files import mentioning, mentions, with_contents
+from apply.volumes.boot.iscsi_settings import initramfs_may_log_in
+from apply.volumes.boot.network.cloud_init import rewritten_links
+from apply.volumes.boot.network.files import first_with, mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, pending_name, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, Obstacle, Plan, PlannedLink
 from apply.volumes.boot.network.routing import planned_routes, rival_route
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link, stack_of
+from apply.volumes.boot.network.sysctls import StoredSysctls
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
-_SETTLE = "Apply the configuration with its manager, or reboot once while the host is empty"
+OTHER_PREFIX = "other-prefix"
+_SETTLE = f"Check that the files of the network manager set this up. Then {REBOOT_OR_ACCEPT}"
+"""Applying the files would interrupt a path, and settle nothing, because only a boot vouches for them."""
 _SETTLE_SCRIPT = "Move it into the configuration of the network manager"
+_SETTLE_CLOUD_INIT = "Keep cloud-init from writing it, with the line 'network: {config: disabled}' in /etc/cloud/cloud.cfg.d/99-network.cfg"
 _BY_LAST_BOOT = "it came up during the last boot, and its files have not changed since"
 _SCRIPTS = (
     "etc/rc.local",
@@ -66,18 +72,23 @@ class _Claim(NamedTuple):
 class NetworkVerdicts:
     """The verdicts of one reading. All methods block."""
 
-    def __init__(self, host: NetworkHost, plans: Sequence[Plan], flows: Collection[Flow], *, has_early_login: bool) -> None:
+    def __init__(self, host: NetworkHost, plans: Sequence[Plan], flows: Collection[Flow], kernel_options: Collection[str]) -> None:
         self.links = host.links
         self._host = host
         self._plans = plans
         self._flows = flows
-        self._has_early_login = has_early_login
+        self._kernel_options = kernel_options
+        self._has_early_login = initramfs_may_log_in(host.root, kernel_options)
         self._started = [plan for plan in plans if plan.service.start is not Start.UNKNOWN and not plan.service.stays_stopped]
 
     def service(self, name: str) -> Service | None:
         """Return the unit that must start for a link."""
         claim = self._claim(name)
         return claim.service if claim else next((plan.service for plan in self._incomplete if _files_about(name, plan)), None)
+
+    def files(self) -> list[Path]:
+        """Return the configuration of the managers that start at boot."""
+        return [file for plan in self._started for file in plan.files]
 
     def unmarked_in(self, name: str) -> str:
         """Return the file that defines a link without starting it, if there is one."""
@@ -91,23 +102,58 @@ class NetworkVerdicts:
 
     def interface(self, name: str) -> Verdict:
         """Return whether a link starts as it runs now."""
+        verdicts = [*self._planned_interface(name), *self._doubts_beyond_plans(name)]
+        objections = [verdict for verdict in verdicts if verdict.result != RETURNS]
+        return combined(objections) if objections else verdicts[0]
+
+    def _doubts_beyond_plans(self, name: str) -> Iterator[Verdict]:
+        if name in self._rewritten:
+            reason = "cloud-init may write its file again at the next boot, which undoes any edit"
+            yield not_checked("rewritten-at-boot", reason, _SETTLE_CLOUD_INIT)
+        if neighbour := self._answered_after_boot(name):
+            reason = (
+                f"no file in /etc/sysctl.d has its ARP settings, so after a boot it may take the traffic of {neighbour} in the same subnet"
+            )
+            settle = f"Add the line 'net/ipv4/conf/{name}/arp_ignore = 1' to /etc/sysctl.d/90-storage.conf, and likewise arp_announce = 2"
+            yield not_checked("arp-settings", reason, settle)
+
+    @cached_property
+    def _rewritten(self) -> set[str]:
+        return rewritten_links(self._host, self._plans, self._kernel_options, [flow.source for flow in self._flows])
+
+    def _answered_after_boot(self, name: str) -> str:
+        """Return an interface of another path for which a link ignores ARP requests now, but not with the stored settings."""
+        own = [flow for flow in self._flows if flow.source.interface == name and flow.peer.version == 4]
+        others = [flow.source for flow in self._flows if flow.source.interface != name]
+        neighbours = [other.interface for other in others if any(other.address.ip in flow.source.address.network for flow in own)]
+        if not neighbours or answers_for_others(name, running_sysctls(self._host.root / "proc")):
+            return ""
+        if not answers_for_others(name, StoredSysctls(self._host).of_interface):
+            return ""
+        for plan in self._started:
+            has_command = first_with([*plan.files, *self._own_programs(plan)], r"^[^#\n]*arp_(ignore|filter)") is not None
+            if has_command and self._last_boot_vouches(plan, own):
+                return ""
+        return min(neighbours)
+
+    def _planned_interface(self, name: str) -> Iterator[Verdict]:
+        """Yield a verdict for each difference and each doubt. If all of them return, the first has the evidence."""
         link, claim, flows = self.links[name], self._claim(name), self._flows_over(name)
         if claim is None or claim.link.obstacle is not None:
-            return self._unstarted(link, claim, flows)
+            yield self._unstarted(link, claim, flows)
+            return
         if link.kind == HARDWARE and not claim.link.sets_name and (obstacle := lost_name(self._host, link)):
-            return fails(*obstacle, INTERFACE_NOT_STARTED)
-        evidence = f"{claim.plan.manager} starts it with the same MTU"
-        doubt = next(self._doubts(link, claim), None)
-        verdict = self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
-        cure, objections = f"Correct the configuration of {claim.plan.manager}", []
+            yield fails(*obstacle, INTERFACE_NOT_STARTED)
+        cure = f"Correct the configuration of {claim.plan.manager}"
         for fault, problem, value in self._differences(link, claim):
             renamed = self._pending_rename(value) if fault == "port-missing" else None
-            verdict = renamed or self._missing(Obstacle(fault, problem, cure), value, flows, claim)
-            if verdict.result != RETURNS:
-                objections.append(verdict)
-        if objections:
-            return _combined(objections)
-        return not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
+            yield renamed or self._missing(Obstacle(fault, problem, cure), value, flows, claim)
+        if claim.plan.lost_wait:
+            yield not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit")
+        evidence = f"{claim.plan.manager} starts it with the same MTU"
+        for doubt in self._doubts(link, claim):
+            yield self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
+        yield returns(evidence, INTERFACE_NOT_STARTED)
 
     def address(self, flow: Flow) -> Verdict:
         """Return whether the source of a flow returns on its interface, with its prefix."""
@@ -121,7 +167,7 @@ class NetworkVerdicts:
         manager = claim.plan.manager if claim else "the network manager"
         cure = f"Give {name} the address {address} in the configuration of {manager}"
         if claim and (planned := next((planned for planned in claim.link.addresses if planned.ip == address.ip), None)):
-            return fails("other-prefix", f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
+            return fails(OTHER_PREFIX, f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
         obstacle = Obstacle("address-missing", f"{manager} would not give {name} the address {address}", cure)
         verdict = self._missing(obstacle, str(address.ip), [flow], claim)
         return self._unless_renamed(verdict, name)
@@ -150,7 +196,8 @@ class NetworkVerdicts:
         if not planned and flow.is_bound and flow.peer.version == 4 and not route.gateway:
             # The kernel then treats the peer as a neighbour. Whether it accepts the replies depends on rp_filter.
             why = f"the connection is bound to {route.interface}, which would have no route to {flow.peer}"
-            return not_checked("bound-without-route", why, "Bind it to the interface in the peer's network, or configure a route")
+            settle = "Configure a route, or bind it to the interface in the peer's network. A new login interrupts this path"
+            return not_checked("bound-without-route", why, settle)
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"
         problem = f"the route to {flow.peer} goes {_way(route)} now, but after a boot {instead}"
         cure = f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}"
@@ -361,13 +408,6 @@ class NetworkVerdicts:
             return mtu_from_udev(self._host, link) or link.initial_mtu
         inherited = [self._planned_mtu(self.links[lower]) for lower in link.lowers if link.kind != BOND]
         return min(inherited, default=ETHERNET_MTU)
-
-
-def _combined(objections: Sequence[Verdict]) -> Verdict:
-    """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
-    worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
-    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
-    return replace(worst[0], evidence=evidence, faults=" ".join(dict.fromkeys(verdict.faults for verdict in worst)))
 
 
 def _with_cause(obstacle: Obstacle, plans: Sequence[Plan]) -> Obstacle:
