@@ -170,7 +170,7 @@ async def test_a_needed_namespace_that_stays_away_is_one_problem(host, is_in_sta
     await host.reboot()
     assert list(await host.problems()) == ([] if is_in_status else [LUN_MISSING_AFTER_BOOT])
     assert [(code, item.luns) for code, item in host.last if isinstance(item, Warn)] == [(LUN_MISSING_AFTER_BOOT, [NAMESPACE])]
-    assert all("host NQN" in item.cure for _, item in host.last if isinstance(item, Warn))
+    assert all("host NQN" in item.cure.text for _, item in host.last if isinstance(item, Warn))
 
 
 @pytest.mark.parametrize("peer_has_it", [False, True])

@@ -257,7 +257,7 @@ async def test_a_boot_onto_the_snapshot_is_an_error_until_the_move_is_accepted(h
         await host.boot_on(COPY, kind)
         [(code, warning)] = (await host.problems()).items()
         assert code == RUNNING_ON_COPY and f"runs on {OTHER}, which is a copy of its LUN {WWID}" in warning.evidence
-    assert "unmap" not in warning.cure.lower() and "import" not in warning.cure
+    assert warning.cure.offers_acceptance and "unmap" not in warning.cure.text.lower() and "import" not in warning.cure.text
     host.accept(code, warning)
     assert RUNNING_ON_COPY not in await host.problems(requested=False)
     assert [(content.original, list(content.strayed)) for content in host.facts.returned.copies] == [(OTHER, [])]
