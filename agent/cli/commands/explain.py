@@ -1,6 +1,5 @@
 """The `pathmesh explain` command, which describes a problem code. It needs no agent."""
 
-import textwrap
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
@@ -9,6 +8,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from apply.host.distribution import host_distribution
 from store.codes.distributions import adapt_hint
@@ -65,22 +65,17 @@ def _similar_codes(word: str) -> list[str]:
 
 
 def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[str]:
-    width = max(console.size.columns - _LABEL_WIDTH, 40)
     yield "Code:".ljust(_LABEL_WIDTH) + body["code"]
     yield "Severity:".ljust(_LABEL_WIDTH) + console.paint(body["severity"], body["severity"])
-    yield from _field("Meaning:", body["description"], width)
-    yield from _field("Causes:", body["causes"], width)
+    yield from _field(console, "Meaning:", body["description"])
+    yield from _field(console, "Causes:", body["causes"])
     steps = with_installed_pages(body["hint"]) or (_NO_ACTION if body["code"] in CONDITIONS else _SEE_MESSAGE)
-    yield from _field("What to do:", steps if steps.endswith((".", "?")) else f"{steps}.", width)
+    yield from _field(console, "What to do:", steps if steps.endswith((".", "?")) else f"{steps}.")
     if names := sorted(placeholders(body["hint"])):
-        yield from _field("", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.", width)
+        yield from _field(console, "", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.")
     if page := installed_page(body["page"]):
         yield "Manual:".ljust(_LABEL_WIDTH) + page
 
 
-def _field(label: str, text: str, width: int) -> Iterator[str]:
-    """Yield a labelled, wrapped text. A command in backticks stays on one line, so that it can be pasted."""
-    parts = text.split("`")
-    parts[1::2] = [command.replace(" ", "\0") for command in parts[1::2]]
-    for number, line in enumerate(textwrap.wrap("`".join(parts), width, break_long_words=False, break_on_hyphens=False)):
-        yield ("" if number else label).ljust(_LABEL_WIDTH) + line.replace("\0", " ")
+def _field(console: Console, label: str, text: str) -> Iterator[str]:
+    return wrap_lines(console, [label.ljust(_LABEL_WIDTH) + text] if text else [], indent=_LABEL_WIDTH)

@@ -9,27 +9,34 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import MISSING, ColouredCell, TableCell, printable
 
 _GAP = 2
+_HANGING_INDENT = 4
 _WORD = re.compile(r"( *)((?:`[^`]*`|[^ ])+)")
 """A word with the spaces before it. A command in backticks is one word, so that it can be copied from one line."""
 _COLOR = re.compile(r"\x1b\[\d+m")
 
 
-def wrap_lines(console: Console, lines: Iterable[str]) -> Iterator[str]:
-    """Wrap lines to the terminal. Output to a pipe is wrapped only if COLUMNS is set, so that `grep` finds whole messages."""
+def wrap_lines(console: Console, lines: Iterable[str], *, indent: int | None = None) -> Iterator[str]:
+    """Wrap lines to the terminal. Output to a pipe is wrapped only if COLUMNS is set, so that `grep` finds whole messages.
+
+    A command in backticks is never split. Do not pass a line with a command that has none. The further rows of a line start in the
+    column `indent`, or else four columns after the line's own start.
+    """
     if not (sys.stdout.isatty() or os.environ.get("COLUMNS")):
         yield from lines
         return
     width = console.size.columns
     for line in lines:
-        yield from _wrap(line, width)
+        # The demo's commands are longer, and their node can be named by words that would move to the next row.
+        yield from _wrap(console.pastable(line), width, indent)
 
 
-def _wrap(line: str, width: int) -> Iterator[str]:
-    indent, current = " " * (len(line) - len(line.lstrip(" ")) + 4), ""
+def _wrap(line: str, width: int, indent: int | None = None) -> Iterator[str]:
+    margin = " " * (len(line) - len(line.lstrip(" ")) + _HANGING_INDENT if indent is None else indent)
+    current = ""
     for spaces, word in _WORD.findall(line.rstrip(" ")):  # the search would start again at each trailing space
         if current and len(_COLOR.sub("", current + spaces + word)) > width:
             yield current
-            current = indent + word
+            current = margin + word
         else:
             current += spaces + word
     yield current

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 from typing import TYPE_CHECKING
 
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
 from agent.cli.screens.status_luns import format_paths
 from agent.cli.terminal.console import Console
@@ -47,7 +48,7 @@ def matrix_screen(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[
     rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural_key(_name(row, aliases))))
     width = console.size.columns
     (header, *body), footer = (_full_table(console, rows, aliases), []) if console.verbose else _fitted_table(console, rows, aliases, width)
-    footer, notes = _wrapped(footer, width), _wrapped(_notes(rows, aliases), width)
+    footer, notes = list(wrap_lines(console, footer)), list(wrap_lines(console, _notes(rows, aliases)))
     if max_lines is not None:
         available, needed = max_lines - 1 - len(footer), list(accumulate(map(len, body)))
         notes = notes if needed[-1] + len(notes) <= available else []
@@ -137,12 +138,6 @@ def _name(row: "RowJson", aliases: Mapping[str, str]) -> str:
 
 def _width(title: str, column: Sequence[ColouredCell]) -> int:
     return max(len(title), *(len(printable(cell.text)) for cell in column))
-
-
-def _wrapped(lines: Sequence[str], width: int) -> list[str]:
-    return [
-        part for line in lines for part in textwrap.wrap(line, max(width, 20), subsequent_indent="    ", break_on_hyphens=False) or [""]
-    ]
 
 
 def _short_cell(cell: "ResourceCellJson | None") -> ColouredCell:

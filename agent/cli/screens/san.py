@@ -1,9 +1,9 @@
 """The screen of `pathmesh san ls`: the causes, one table for each kind of part, and the proposed controllers."""
 
-import textwrap
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, TableCell, printable_line
 
@@ -30,19 +30,15 @@ _OPTIONAL = ("ID", "FABRIC")
 def san_screen(console: Console, body: "SanJson") -> Iterator[str]:
     """Yield the lines of the screen."""
     width = console.size.columns
-    blocks = [[line for cause in body["causes"] for line in _wrap(cause["message"], width)]]
+    blocks = [list(wrap_lines(console, (printable_line(cause["message"]) for cause in body["causes"]), indent=0))]
     for kind, header in _TABLES.items():
         if parts := [part for part in body["parts"] if part["kind"] == kind]:
             blocks.append(_table(console, header, sorted(parts, key=_name), width))
-    blocks.append(list(_controller_advice(body, width)))
+    blocks.append(list(_controller_advice(console, body)))
     if confirmations := [[entry["id"], entry["message"]] for entry in body.get("confirmations", ())]:
         blocks.append(console.table_lines(("CONFIRMATION", "FACT"), confirmations))
     for number, block in enumerate(filter(None, blocks)):
         yield from ["", *block] if number else block
-
-
-def _wrap(text: str, width: int) -> list[str]:
-    return textwrap.wrap(printable_line(text), width, break_long_words=False, break_on_hyphens=False)
 
 
 def _name(part: "SanPartJson") -> str:
@@ -80,12 +76,12 @@ def _cell(part: "SanPartJson", title: str) -> TableCell:
     return str(part.get(title.lower()))
 
 
-def _controller_advice(body: "SanJson", width: int) -> Iterator[str]:
+def _controller_advice(console: Console, body: "SanJson") -> Iterator[str]:
     """Yield the proposals, each with its command, or else how to label the ports whose controller is unknown."""
     if body["proposals"]:
-        yield from _wrap("Proposed controllers. Check them on the array before you confirm them:", width)
+        yield from wrap_lines(console, ["Proposed controllers. Check them on the array before you confirm them:"], indent=0)
         for proposal in body["proposals"]:
-            yield from (f"  {line}" for line in _wrap(f"{proposal['controller']}: {proposal['basis']}", width - 2))
+            yield from wrap_lines(console, ["  " + printable_line(f"{proposal['controller']}: {proposal['basis']}")], indent=2)
             yield f"    {printable_line(proposal['command'])}"
     elif any(part["kind"] == "array-port" and not part["controller"] for part in body["parts"]):
         yield "To set the controller of array ports, run:"

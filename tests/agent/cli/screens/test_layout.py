@@ -95,6 +95,19 @@ def test_wrapping_ignores_colours_and_keeps_commands_whole(monkeypatch: pytest.M
     assert list(wrap_lines(Console(), [line * 3])) == [line * 3], "a pipe gets whole lines"
 
 
+def test_further_rows_start_in_the_given_column(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "20")
+    assert list(wrap_lines(Console(), ["label:  one two three four"], indent=8)) == ["label:  one two", "        three four"]
+
+
+def test_a_command_of_the_demo_fits_and_keeps_its_node(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv("COLUMNS", "32")
+    console = Console()
+    console.demo = True
+    console.lines(wrap_lines(console, ["Then run `pathmesh doctor` on n2 or `pathmesh status`"], indent=0))
+    assert capsys.readouterr().out.splitlines() == ["Then run", "`pathmesh demo on n2 doctor` on", "n2 or `pathmesh --demo status`"]
+
+
 @pytest.mark.parametrize("length", [4, 20, 49, 50, 70])
 def test_lun_ls_fits_80_columns(run: Any, fake_agent: Any, length: int) -> None:
     luns = fake_agent.status["luns"]
