@@ -6,6 +6,7 @@ import pytest
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.readers.subjects import USED_BY_STOPS, SubjectReader
+from agent.host.storage.releases import ReleaseTracker
 from agent.reports.san import ok_to_stop
 from apply.cells.audit.proxmox import ProxmoxFacts
 from scripts.benchmarks.load.namespaces import write_subsystem
@@ -42,8 +43,9 @@ def cluster():
             yield cluster
 
 
-def test_a_quick_detach_is_quiet_and_an_outage_leaves_a_missing_mount(cluster):
-    root, [node] = cluster.root, cluster.nodes
+def test_a_quick_detach_is_quiet_and_an_outage_leaves_a_missing_mount(cluster, monkeypatch):
+    root, [node], scans, update = cluster.root, cluster.nodes, [], ReleaseTracker.update
+    monkeypatch.setattr(ReleaseTracker, "update", lambda *given, **options: scans.append(given[1]) or update(*given, **options))
 
     def codes():
         return [problem["code"] for problem in node.get("/v1/status")["problems"]]
@@ -55,6 +57,10 @@ def test_a_quick_detach_is_quiet_and_an_outage_leaves_a_missing_mount(cluster):
         cluster.wait(4)
         assert codes() == []
 
+    for nsids in ((1,), (1, 2)):  # A poll alone would see at most one of these changes.
+        mount(root, *nsids)
+        cluster.wait(3.5)
+        assert sum(map(bool, scans[-1].uses.values())) == len(nsids)
     write_subsystem(root, 1)
     mount(root, 1)
     cluster.wait_for("the namespace is lost", codes)

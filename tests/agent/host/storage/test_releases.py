@@ -1,11 +1,13 @@
 """The detach of namespaces, from the kernel's files through the scan of the users to the subsystem's cell."""
 
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from agent.cluster.san.patterns import subsystem_patterns
 from agent.host.storage.users import UserScanner
 from apply.config.model import Lun
 from apply.health.baseline import decode_baseline, encode_baseline
@@ -142,6 +144,31 @@ async def test_a_user_that_began_after_the_last_scan_is_found_on_the_removed_dev
     assert await host.is_lost()
 
 
+@pytest.mark.parametrize("holder", ["container", "lazy unmount"])
+async def test_an_unmount_is_no_release_while_the_file_system_stays_mounted(host, holder, monkeypatch):
+    await host.attach(MOUNTED)
+    read = host.scanner.open_files.read
+    with monkeypatch.context() as patch:
+        host.show(UNUSED)
+        if holder == "container":
+            patch.setattr(host.scanner.open_files, "read", lambda fresh: read(fresh=fresh)._replace(mounted=frozenset({"259:1"})))
+        else:
+            (host.files.root / "sys/fs/ext4/nvme0n1").mkdir(parents=True)
+            host.now += 2 * DETACH_SECONDS
+        await host.settle()
+    shutil.rmtree(host.files.root / "sys/fs", ignore_errors=True)
+    host.show(UNUSED, exists=False)
+    assert await host.is_lost()
+
+
+async def test_only_the_last_mount_of_a_device_releases_it(host):
+    await host.attach(MOUNTED)
+    [mount] = device_mounts(host.files.root)
+    host.unmounts.update(host.files.root, [mount, mount._replace(where="/mnt/bound")], [mount], host.now)
+    host.show(UNUSED, exists=False)
+    assert await host.is_lost()
+
+
 async def test_a_removal_during_the_scan_is_no_release(host, monkeypatch):
     await host.attach(OPEN)
     read = host.scanner.open_files.read
@@ -182,6 +209,13 @@ async def test_an_unused_namespace_whose_paths_have_failed_is_lost(host, fault):
     await host.attach(UNUSED, **fault)
     host.show(UNUSED, exists=False, controllers=())
     assert {CONTROLLER_LOST, NAMESPACE_LOST} <= set(await host.settle())
+
+
+async def test_a_subsystem_without_namespaces_is_lost_if_its_controllers_have_failed(host):
+    await host.attach(UNUSED, exists=False)
+    await host.attach(UNUSED, exists=False, controllers=CONNECTING)
+    host.show(UNUSED, exists=False, controllers=())
+    assert CONTROLLER_LOST in await host.settle()
 
 
 async def test_a_standby_path_and_a_path_that_has_recovered_are_no_faults(host):
@@ -225,6 +259,8 @@ async def test_the_controllers_of_an_unused_subsystem_may_go_one_by_one_for_a_wh
     await host.attach(UNUSED)
     host.show(UNUSED, controllers=controllers)
     assert await host.settle() == ("unexpected", DETACHING)
+    [cell] = (cell for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM)
+    assert subsystem_patterns(cell)[0][WWID].detaching
     assert await host.poll(DETACH_SECONDS) == ("degraded", CONTROLLER_LOST)
 
 
