@@ -29,6 +29,8 @@ class Step(NamedTuple):
 
     template: str
     role: Role = Role.FIRST
+    retires: str = ""
+    """The WWID or the placeholder of the LUN that the step offers to retire, in case the array has removed it."""
 
     @property
     def text(self) -> str:
@@ -68,8 +70,12 @@ class Advice(NamedTuple):
 
     def rewritten(self, rewrite: Callable[[str], str]) -> "Advice":
         """Return the advice with a function applied to each template. The roles and the traits stay."""
-        steps = tuple(Step(rewrite(step.template), step.role) for step in self.steps)
+        steps = tuple(step._replace(template=rewrite(step.template)) for step in self.steps)
         return self if steps == self.steps else self._replace(steps=steps, text=Advice.of(*steps).text)
+
+    def only(self, keeps: Callable[[Step], bool]) -> "Advice":
+        """Return the advice with some of its steps. Its translation no longer fits, but it stays general if it was."""
+        return Advice.of(*filter(keeps, self.steps), is_general=self.is_general)._replace(default_of=self.default_of)
 
     def with_problem_ids(self, ids: Sequence[str]) -> "Advice":
         """Return the advice with these IDs in its `pathmesh accept`. Without any, nothing can be accepted, so that step is removed."""
@@ -90,6 +96,7 @@ class Advice(NamedTuple):
 
 
 NO_ADVICE = Advice.of()
+RETIRE_IF_REMOVED = Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA, retires="LUN")
 Hint = Advice | str
 """What to do. A string is one `FIRST` step, whatever its words."""
 

@@ -169,7 +169,7 @@ WAITING_IO = APPLY_CODES.error(
     "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
     Advice.of(
         "Restore a path",
-        Step("If the array has removed the LUN, run `pathmesh lun retire WWID --dead`", Role.LOSES_DATA),
+        Step("If the array has removed the LUN, run `pathmesh lun retire WWID --dead`", Role.LOSES_DATA, retires="WWID"),
         Step("To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`", Role.LOSES_DATA),
     ),
     harmless_in_trial=True,

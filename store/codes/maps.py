@@ -1,11 +1,13 @@
 """Problem codes that explain a LUN's state on a node, and flags for LUNs that work but need attention."""
 
-from store.codes.advice import Advice, Role, Step
+from store.codes.advice import RETIRE_IF_REMOVED, Advice, Role, Step
 from store.codes.entry import CodeGroup, Effect
 
 CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
 """multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
 ADD_PATH_COMMAND = f"{CHECK_WWID_COMMAND} && multipathd add path PATH"
+
+_RETIRE_IF_INTENDED = Step("If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA, retires="LUN")
 
 MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.", describes_map=True)
 
@@ -39,7 +41,7 @@ PATH_REASSIGNED = MAP_CODES.warning(
     Advice.of(
         "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of "
         "NODE, and only then rescan the dropped device",
-        Step("If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+        _RETIRE_IF_INTENDED,
     ),
     overrules_paths=True,
 )
@@ -96,9 +98,8 @@ WRONG_DISK = MAP_CODES.error(
     Advice.of(
         "First unmap the other disk from NODE on the array, unless it is the array's stand-in for an unmapped LUN 0. "
         "Until then, do not rescan, restore paths or unmount, because every write can damage that disk",
-        Step(
-            "Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose", Role.LOSES_DATA
-        ),
+        "Then map this LUN under its old number",
+        _RETIRE_IF_INTENDED,
         "Check the data of both disks",
     ),
     risks_data=True,
@@ -226,7 +227,7 @@ ALL_PATHS_FAILED = MAP_CODES.error(
     "alle Pfade sind ausgefallen",
     Advice.of(
         "Restore at least one path. Check the fabric, the array ports and the cables",
-        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+        RETIRE_IF_REMOVED,
     ),
     stops_io=True,
 )
@@ -236,7 +237,7 @@ NO_PATHS = MAP_CODES.error(
     "die Map hat keine Pfade",
     Advice.of(
         "Check the LUN masking, and the zoning or the logins of this node, then run `pathmesh lun rescan`",
-        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+        RETIRE_IF_REMOVED,
     ),
     stops_io=True,
 )
@@ -442,7 +443,7 @@ IO_HANGS = FLAG_CODES.error(
     "I/O hängt, weil kein Pfad nutzbar oder die Map angehalten ist",
     Advice.of(
         "Restore a path (`pathmesh lun show LUN` lists the failed ones)",
-        Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA),
+        RETIRE_IF_REMOVED,
         Step("To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP` on NODE", Role.LOSES_DATA),
         "The option `no-path-retry` limits how long I/O is queued",
     ),

@@ -16,6 +16,7 @@ LOSES_DATA = re.compile(
     r"|fuser --kill |virsh (?:--connect \S+ )?(?:destroy|detach-disk) )"
 )
 """The commands that discard data or writes. `tests/store/codes/test_hint_programs.py` lists all other commands as harmless."""
+_OFFERS_RETIREMENT = re.compile(r"If [^`]*`pathmesh lun retire ([^ `]+) --dead`")
 _ACCEPT = "`pathmesh accept ID "
 _DETAILS = "`pathmesh node maps NODE` shows"
 _COMMAND_OR_FULL_STOP = re.compile(r"`[^`]*`|(\. )(?=[A-Z`])")
@@ -50,6 +51,8 @@ def _sentences(text: str) -> Iterator[str]:
 def _step(sentence: str) -> Step:
     if sentence.startswith(BY_HAND_MARKER):
         return Step(sentence.removeprefix(BY_HAND_MARKER), Role.BY_HAND)
+    if offer := _OFFERS_RETIREMENT.match(sentence):
+        return Step(sentence, Role.LOSES_DATA, retires=offer[1])
     if LOSES_DATA.search(sentence):
         return Step(sentence, Role.LOSES_DATA)
     if _ACCEPT in sentence:

@@ -15,6 +15,7 @@ from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import impact_json
 from agent.cluster.diagnosis.impact.namespaces import namespace_rows
+from agent.cluster.diagnosis.reached_luns import is_reached_by_others
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
@@ -262,8 +263,9 @@ async def post_accept_paths(node: Node, request: Request) -> JsonResponse[Accept
         accepted = await accept_paths(node.view, node.writer, wwid, body.nodes, shown=body.shown, **options)
         losses = {name: lost for name, lost in losses.items() if name in accepted.paths}
     dot = await accept_namespaces(node.writer, wwid, losses, **options) or accepted.edit
+    row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
     response: AcceptedPathsJson = {
-        "accepted": [_acceptance_json(accepted, name, node.view.config.command_name(wwid)) for name in accepted.paths],
+        "accepted": [_acceptance_json(accepted, name, node.view.config.command_name(wwid), row) for name in accepted.paths],
         "left_out": [{"node": name, "code": code} for name, code in accepted.left_out.items()],
         "edit": str(dot) if dot else None,
         "dry_run": query_flag(request, "dry_run"),
@@ -275,7 +277,7 @@ async def post_accept_paths(node: Node, request: Request) -> JsonResponse[Accept
     return json_response(response)
 
 
-def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str) -> NodeAcceptanceJson:
+def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str, row: Row | None) -> NodeAcceptanceJson:
     paths = accepted.paths[node]
     entry: NodeAcceptanceJson = {"node": node, "paths": list(paths.kept), "given_up": list(paths.given_up)}
     if paths.failing:
@@ -284,7 +286,7 @@ def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str) -> NodeA
         entry["warning"] = warning
     if node in accepted.still_expected:
         entry["still_expected"] = True
-        entry["hint"] = lost_lun_hint(lun_name)
+        entry["hint"] = lost_lun_hint(lun_name, is_reached=is_reached_by_others(row, [node]))
     return entry
 
 

@@ -1,6 +1,6 @@
 """The hints that replace a code's general hint when the view of the SAN shows where the fault is."""
 
-from store.codes.advice import Advice, Role, Step
+from store.codes.advice import RETIRE_IF_REMOVED, Advice, Role, Step
 from store.codes.maps import ALL_PATHS_FAILED, CHECK_FLAPPING_PATH, FLAPPING_ENDS, NO_PATHS, NOT_VISIBLE, PATH_FAILED, PATH_SUSPECT
 
 PLANNED_HINT = Advice.of("No action is required during the maintenance. Run `pathmesh san ls` to see the state of the ports", key="planned")
@@ -25,7 +25,6 @@ OTHER_LUNS_WORK = "Other LUNs work through the same ports"
 
 _MAPPING = "Check on the array that the LUN is online and mapped to the hosts"
 _MAPPING_AND_RESCAN = f"{_MAPPING}, then run `pathmesh lun rescan`"
-_RETIRE = Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA)
 _SHOW_PATH = Step("`pathmesh node maps NODE` shows the failed path", Role.DETAILS)
 # multipathd checks paths one by one, so the first failed path of a dead port looks the same, and so does the last one to recover.
 _ONE_LUN = Advice.of(
@@ -41,20 +40,14 @@ _RESTORE = "Restore at least one path"
 ON_WORKING_LINKS = {
     PATH_FAILED: _ONE_LUN,
     PATH_SUSPECT: _ONE_LUN,
-    ALL_PATHS_FAILED: Advice.of(_MAPPING, _RETIRE, key="lun", is_general=True),
-    NO_PATHS: Advice.of(_MAPPING_AND_RESCAN, _RETIRE, is_general=True),
+    ALL_PATHS_FAILED: Advice.of(_MAPPING, RETIRE_IF_REMOVED, key="lun", is_general=True),
+    NO_PATHS: Advice.of(_MAPPING_AND_RESCAN, RETIRE_IF_REMOVED, is_general=True),
     NOT_VISIBLE: Advice.of(_MAPPING_AND_RESCAN, is_general=True),
 }
 """By code, for a LUN whose down paths lead through ports that work."""
 BEHIND_FAILED_PART = {
     PATH_FAILED: Advice.of(_PARTS, _SHOW_PATH, is_general=True),
     PATH_SUSPECT: Advice.of(_PARTS, _SHOW_PATH, is_general=True),
-    ALL_PATHS_FAILED: Advice.of(_RESTORE, _PARTS, _RETIRE, is_general=True),
+    ALL_PATHS_FAILED: Advice.of(_RESTORE, _PARTS, RETIRE_IF_REMOVED, is_general=True),
 }
 """By code, for a LUN whose down paths all belong to causes."""
-WITH_REASON = {
-    PATH_FAILED: Advice.of(_SHOW_PATH),
-    PATH_SUSPECT: Advice.of(_SHOW_PATH),
-    ALL_PATHS_FAILED: Advice.of(_RESTORE, _RETIRE),
-}
-"""By code, for a symptom of a problem whose next step names the reason."""

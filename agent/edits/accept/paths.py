@@ -214,8 +214,10 @@ def _nothing_to_accept_error(lun: str, command_name: str, left_out: Mapping[str,
     return UsageError(f"no node sees a path of LUN {lun}", code="nothing-usable", hint=hint)
 
 
-def lost_lun_hint(lun: str) -> str:
+def lost_lun_hint(lun: str, *, is_reached: bool = False) -> str:
     """Return a hint for a LUN that will not come back, for cases in which accepting its paths does not clear the problem."""
+    if is_reached:
+        return "Other nodes still reach the LUN. If only they need it, list them in its option `nodes`"
     command = shell_command("pathmesh", "lun", "rm", lun)
     return f"If the LUN was removed permanently, run `{command}`. If only some nodes need it, list them in its option `nodes`"
 

@@ -141,7 +141,7 @@ async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers)
         hint = await _deletion_hint(host, wwid, answers)
     else:
         retire = shell_command("pathmesh", "lun", "retire", wwid, "--dead")
-        hint = f"If the LUN was removed on purpose, run `{retire}`. Otherwise map it again under its old number"
+        hint = f"Map the LUN again under its old number. If it was removed on purpose, run `{retire}` instead"
     return Finding(MAP_AT_RISK, message, f"{hint}. The apply continues automatically", ids=(wwid,))
 
 

@@ -14,10 +14,12 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
 from agent.cluster.diagnosis.outages import Outage, Rows
+from agent.cluster.diagnosis.reached_luns import without_removal
 from store.codes.advice import Advice
 from store.codes.finding import Finding
 from store.codes.maps import COMMON_CAUSE
 from store.codes.storages import LVM_BLOCKED
+from store.health.cells import MULTIPATH_MAP
 
 
 class _Member(NamedTuple):
@@ -94,7 +96,11 @@ class ProblemList:
         return [*groups, *further]
 
     def with_ids(self, item: Finding) -> Finding:
-        """Return a finding, grouped or not, with the IDs of those of its problems that can be accepted in its hint."""
+        """Return a finding, grouped or not, with the IDs of those of its problems that can be accepted in its hint.
+
+        The hint also loses its offer to retire a LUN that another node reaches, which a part of the evidence may not show.
+        """
+        item = without_removal(item, self._evidence.rows[MULTIPATH_MAP])
         if not item.offers_acceptance:
             return item
         groups = dict.fromkeys(member.group for member in self._members(item)[0])
@@ -117,7 +123,7 @@ class ProblemList:
         if not problems or any(problem.reason_step is None for problem in problems):
             return item
         if item.code != COMMON_CAUSE and item.cause in listed_causes:  # the cause has the step
-            return without_guesses(item)
+            return without_guesses(item, filter(None, (problem.reason_step for problem in problems)))
         return item._replace(advice=Advice.of(*dict.fromkeys(problem.advice for problem in problems)))
 
     @cached_property

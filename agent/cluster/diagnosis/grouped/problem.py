@@ -11,6 +11,7 @@ from agent.cluster.diagnosis.grouped.reason_choice import choose_step, planned_s
 from agent.cluster.diagnosis.nvme_standby import standby_candidates
 from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.diagnosis.rank import RANK_OK
+from agent.cluster.diagnosis.reached_luns import without_removal
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.diagnosis.redundancy import path_counts
 from agent.cluster.diagnosis.removed_paths import LOSS_CODES, removal_hint
@@ -59,7 +60,9 @@ class Problem(ProblemExtent):
     def symptoms(self) -> list[Finding]:
         """All findings, grouped for display, the worst first."""
         findings = sorted(self.findings, key=lead_order)
-        return [self._with_id(item) for item in self.grouped(map(without_guesses, findings) if self.reason_step else findings)]
+        if self.reason_step is not None:
+            findings = [without_guesses(item, [self.reason_step]) for item in findings]
+        return [without_removal(self._with_id(item), self.evidence.rows[MULTIPATH_MAP]) for item in self.grouped(findings)]
 
     @cached_property
     def message(self) -> str:

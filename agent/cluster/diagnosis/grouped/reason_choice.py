@@ -1,15 +1,15 @@
 """The rules for when the reasons of a problem's paths replace its usual next step. This module does no I/O."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from agent.cluster.diagnosis.cause_hints import WITH_REASON
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.steps import LOGGED_IN, ReasonStep, reason_step
 from apply.cells.path_reasons import DownPaths, Reason
+from store.codes.advice import Role, as_advice
 from store.codes.finding import Finding, Subject
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -67,9 +67,17 @@ def planned_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Rea
     return reason_step(paths, reasons, group.id)
 
 
-def without_guesses(item: Finding) -> Finding:
-    """Return a symptom without the parts that its usual hint suspects, because more is known."""
-    return item._replace(advice=WITH_REASON[item.code]) if item.code in WITH_REASON and item.has_general_advice else item
+def without_guesses(item: Finding, steps: Iterable[ReasonStep]) -> Finding:
+    """Return a symptom without its general steps, because those of its problems' reasons say what to do.
+
+    The pointers to details stay. So does the offer to retire the LUN, if the reason may be that the array has removed it.
+    """
+    if not item.has_general_advice:
+        return item
+    may_be_removed = any(Reason.LUN_REFUSED in (step.reason, *step.candidates) for step in steps)
+    return item._replace(
+        advice=as_advice(item.advice).only(lambda step: step.role is Role.DETAILS or (may_be_removed and bool(step.retires)))
+    )
 
 
 def _explains_flapping(entry: DownPaths) -> bool:

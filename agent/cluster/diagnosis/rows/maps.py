@@ -68,7 +68,7 @@ _FEW_PATHS_AND_NOT_CONFIGURED = Advice.of(
 _RESTORE_PATHS = "Restore the failed or lost paths"
 _HANGS_AND_NOT_WANTED = Advice.of(
     "Restore a path",
-    Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost)", Role.LOSES_DATA),
+    Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost)", Role.LOSES_DATA, retires="LUN"),
     Step(
         "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`", Role.BY_HAND
     ),

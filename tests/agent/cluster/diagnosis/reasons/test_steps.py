@@ -173,7 +173,7 @@ def test_an_entry_that_is_not_understood_leaves_the_usual_step(entry):
 def test_only_a_cable_that_the_evidence_allows_is_mentioned():
     with_cable = {key.partition(".")[0] for key, sentences in STEPS.items() if "cable" in "".join(sentences)}
     assert with_cable == {"no-link", "router-silent", "portal-silent", "left-fabric"}
-    assert "cable" in finding(PATH_FAILED).hint and "cable" not in without_guesses(finding(PATH_FAILED)).hint
+    assert "cable" in finding(PATH_FAILED).hint and "cable" not in without_guesses(finding(PATH_FAILED), []).hint
 
 
 def test_a_command_that_needs_an_agent_is_only_in_the_sentences_that_a_local_audit_omits():
