@@ -5,7 +5,6 @@ from store.codes.entry import CodeGroup
 MOUNT_CODES = CodeGroup(
     "File systems that are mounted on several nodes",
     "Each of the nodes has confirmed its mount after it saw the other's, so a failover raises neither code.",
-    risks_data=True,
 )
 
 MOUNTED_TWICE = MOUNT_CODES.error(
@@ -14,6 +13,7 @@ MOUNTED_TWICE = MOUNT_CODES.error(
     "Daten in Gefahr: mehrere Knoten haben ein Dateisystem zum Schreiben eingehängt",
     "Stop the programs that use the file system on all of these nodes now, and take a snapshot on the array. An unmount writes too, so "
     "decide which node has the data to keep before you unmount. Check the file system before one node mounts it again",
+    risks_data=True,
 )
 MOUNTED_BESIDE_WRITER = MOUNT_CODES.warning(
     "mounted-beside-writer",

@@ -25,7 +25,7 @@ async def test_an_error_has_only_its_own_guests_and_a_warning_is_no_error(memory
     assert (error["code"], error["names"], error["nodes"]) == ("all-paths-failed", [LUNS[3]], ["n2"])
     guests = {"running": [{"type": "vm", "id": 102, "name": "db"}], "omitted": 0, "complete": True}
     assert error["affects"] == [{"node": "n2", "storages": [], "guests": guests}]
-    assert error["since"] is not None and f"retire {LUNS[3]} --dead" in error["hint"]
+    assert error["since"] is not None and "mapped" in error["hint"] and "--dead" not in error["hint"], "the other node reaches it"
 
 
 async def port_and_lun_down(memory_cluster: Any, eventually: Any) -> San:

@@ -118,7 +118,7 @@ def is_unintended_error(problem: Problem) -> bool:
 def needs_own_acceptance(problem: Problem) -> bool:
     """Return whether it would be wrong to hide a problem from the audit alone."""
     is_about_paths = any(item.code in _ABOUT_PATHS and item.about is not Subject.STORAGE for item in problem.findings)
-    is_about_disk = PRODUCT_DIFFERS in problem.codes or not RISKS_DATA.isdisjoint(problem.codes)
+    is_about_disk = not problem.codes.isdisjoint({PRODUCT_DIFFERS, *RISKS_DATA, *MOUNT_CODES.entries})
     return problem.severity is Severity.ERROR or problem.outage is not None or is_about_paths or is_about_disk
 
 

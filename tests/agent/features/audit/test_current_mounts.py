@@ -204,5 +204,6 @@ def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
     cluster.wait_for(
         "the warning", lambda: [(item["code"], item["severity"]) for item in shown(n1)] == [("mounted-beside-writer", "warning")], 20, 1
     )
+    assert n1.run("accept", shown(n1)[0]["id"], "--reason", "x", check=False).returncode
     describe(n1)
     cluster.wait_for("the end", lambda: not shown(n1) and not shown(n2), 10, 1)
