@@ -203,11 +203,16 @@ def _subsystem_cell(
     ids = _identities(subsystem.controllers)
     remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
     awaited = _awaited_controllers(subsystem, was_connected=any(entry is not None and entry.last_class is not None for entry in remembered))
+    # Only a controller that has been live has paths. Like a blocked path, it gets no time unless it was seen working.
+    with_paths = {name for namespace in subsystem.namespaces for name in namespace.ana}
+    unseen = {
+        name for name in with_paths & ids.keys() if (before.get((subsystem.nqn, ids[name], 0)) or PathMemory(None)).last_class is None
+    }
 
     def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
         raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else classify_nvme_path(controller.state, ana)
         key = (subsystem.nqn, ids[controller.name], nsid)
-        seconds = TRANSIENT_SECONDS if controller_works(controller.state) else BLOCKED_SECONDS
+        seconds = TRANSIENT_SECONDS if controller_works(controller.state) else 0.0 if controller.name in unseen else BLOCKED_SECONDS
         cls, memory[key] = debounce_class(raw, before.get(key), now, seconds)
         if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
             return cls, ANA_INACCESSIBLE if controller_works(controller.state) else CONTROLLER_LOST

@@ -1,6 +1,7 @@
 """Native NVMe: reading subsystems from sysfs and diagnosing their health."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -270,6 +271,14 @@ def test_a_namespace_without_a_working_path_always_fails_its_subsystem(polls: li
         works = any(state == "live" and ana != "inaccessible" for state, ana in ((first, a), (second, b)))
         assert works or cell.state == "failed"
         assert not works or "io-hangs" not in cell.detail["flags"]
+
+
+def test_a_reconnecting_controller_that_was_not_seen_working_is_lost_at_once_unless_it_is_new() -> None:
+    reconnecting = subsystem("live", "connecting", BOTH)
+    assert [cell.reasons for cell in diagnose(reconnecting, reconnecting, step=1.0)] == [("controller-lost",)] * 2
+    assert diagnose(subsystem("live", "live", BOTH), reconnecting, step=1.0)[-1].state == "healthy"
+    new = replace(reconnecting, namespaces=(Namespace(1, "eui.1", 512, {"nvme0": "optimized"}),))
+    assert diagnose(new)[0].state == "healthy"
 
 
 def test_a_failed_namespace_is_listed_however_many_there_are() -> None:
