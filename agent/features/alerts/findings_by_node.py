@@ -177,6 +177,8 @@ def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
     counts, lost = detail.paths, tuple(map(cell.real_path, detail.missing_paths))
     expected = max(counts["expected"] or 0, counts["visible"])
     # A path that has been blocked for long is already gone, so that its failure is no further loss.
-    long_blocked = [path for path in detail.path_ids(PathClass.SUSPECT) if path in detail.blocked_paths]
+    # A controller is suspect for no other reason.
+    is_map = effective.cell.kind == MULTIPATH_MAP
+    long_blocked = [path for path in detail.path_ids(PathClass.SUSPECT) if not is_map or path in detail.blocked_paths]
     gone = (*map(cell.real_path, sorted([*failed_paths(detail), *long_blocked])), *lost)
     return PathSummary(counts["usable"], expected, gone, effective.state, lost, io_fails(effective))
