@@ -189,11 +189,10 @@ def _conflicts_of(conflicts: Collection[str], wwid: str) -> list[Finding]:
 async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:
     """Return a LUN's paths as each node last reported them. A cell whose state is unknown shows the last report, marked as such."""
     wwid, _ = _resolve_lun(node, request)
-    kind = NVME_SUBSYSTEM if wwid in node.view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = node.view.matrix.rows(kind).get(wwid)
+    row = node.view.matrix.row_with_paths(wwid)
     if row is None:
         raise lun_names(node.view).not_found_error(request.path_params["wwid"])
-    nodes, reasons = {}, current_reasons(node.view, node.view.fresh_nodes())
+    kind, nodes, reasons = row.kind, {}, current_reasons(node.view, node.view.fresh_nodes())
     for name, effective in row.nodes.items():
         cell = effective.cell.decoded() if effective.cell is not None else None
         document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))

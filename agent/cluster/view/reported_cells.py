@@ -1,6 +1,6 @@
 """Read access to the cells (one resource's health on one node) that nodes last reported, live or as a snapshot for threads."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -11,6 +11,7 @@ from apply.cells.namespace_pages import SubsystemReader
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
+from apply.cells.situations import Situation, split_cell
 from apply.health.nvme.luns import disk_cells, supersedes
 from apply.multipathd.topology import DaemonSnapshot
 from store.health.cells import DIRECT_DISKS, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, SAN_PORTS, VISIBLE_LUNS, Cell, CellView
@@ -54,6 +55,16 @@ class ReportedCells(Protocol):
             return dict(self.subsystems(node))
         cells = (entry.cell for entry in self.entries(node).values())
         return {cell.id: cell for cell in cells if cell.kind == kind and cell.state != "absent"}
+
+    def cells_with_paths(self, node: str) -> dict[str, CellView]:
+        """Return the node's maps and NVMe subsystems by ID. Their paths have the same form."""
+        return {**self.maps(node).cells, **self.subsystems(node)}
+
+    def situations(self, node: str) -> Iterator[tuple[Situation, Sequence[str]]]:
+        """Yield each situation of the node's `cells_with_paths`, with the IDs of those that are in it."""
+        yield from self.maps(node).groups.items()
+        for nqn, cell in self.subsystems(node).items():
+            yield split_cell(cell).situation, [nqn]
 
     def namespaces(self, node: str) -> dict[str, Cell]:
         """Return the `disk_cells` of the node's NVMe subsystems. They are derived on each call."""

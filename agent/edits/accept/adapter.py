@@ -6,14 +6,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter
 from apply.cells.multipath_map import MapDetail
 from apply.health.adapter_replacement import Replacement, block_if_hiding_problems, find_replacements
 from apply.health.baseline import Baseline
 from store.errors import ConflictError, UsageError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM
+from store.health.cells import NODE_FACTS
 from store.health.matrix import CellState
 from store.limits import limit
 from store.replica.clocks import Dot
@@ -44,13 +43,12 @@ async def accept_adapter(
     not match the digest `shown`.
     """
     name = view.own_name
-    subsystems = view.cells_of(name, NVME_SUBSYSTEM)
-    cells = {**view.cells_of(name, MULTIPATH_MAP), **subsystems}
+    cells = view.cells_with_paths(name)
     if view.cell(name, NODE_FACTS, "node") is None or any(cell.state == CellState.UNKNOWN for cell in cells.values()):
         raise UsageError(f"the current paths of {name} are unknown", code="cell-unknown", hint="Run `pathmesh doctor` to find the cause")
-    monitored = {*subsystems, *(wwid for wwid, lun in view.config.model.luns.items() if lun.enabled)}
+    monitored = {*view.subsystems(name), *(wwid for wwid, lun in view.config.model.luns.items() if lun.enabled)}
     monitored_baselines = {wwid: baseline for wwid, baseline in baselines.items() if wwid in monitored}
-    peer_cells = [view.cells_of(peer, kind) for peer in view.fresh_nodes() if peer != name for kind in KINDS_WITH_PATHS]
+    peer_cells = [view.cells_with_paths(peer) for peer in view.fresh_nodes() if peer != name]
 
     def check_replacements() -> Iterator[tuple[str, Replacement]]:
         for wwid, replacement in find_replacements(

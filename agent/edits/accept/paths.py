@@ -116,8 +116,7 @@ async def accept_paths(
 
 def plan_paths(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> AcceptedPaths:
     """Return what `accept_paths` would accept, or raise its errors. Nothing is written."""
-    kind = NVME_SUBSYSTEM if wwid in view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = view.matrix.rows(kind).get(wwid)
+    row = view.matrix.row_with_paths(wwid)
     if row is None:
         suggestion = WwidDigits(view.config.model.luns).contained_in(wwid)
         hint = f"Did you mean {suggestion}?" if suggestion else "Run `pathmesh lun ls` to list the configured LUNs"
@@ -128,7 +127,7 @@ def plan_paths(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> Acc
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report LUN {lun}", code="not-found")
-        cell = view.cell(name, kind, wwid)
+        cell = view.cell(name, row.kind, wwid)
         if freshness.get(name) is not Freshness.FRESH or cell is None or cell.state == "unknown":
             if nodes is not None:
                 raise UsageError(

@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.labels import CONFIRMED_PREFIX
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
@@ -18,7 +19,7 @@ from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.nvme.standby import STANDBY_PREFIX, standby_subsystems
 from store.errors import UsageError, abbreviate_list, list_nodes, quote_for_message
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
+from store.health.cells import MULTIPATH_MAP
 from store.replica.audit_user import audit_user_of
 from store.replica.replica import Replica
 
@@ -70,14 +71,14 @@ def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
 def _accepted_paths(view: ClusterView) -> Iterator[StoredAcceptance]:
     """Yield one acceptance for the keys `ack/<node>/<name>` that one edit has written."""
     config, now = view.config, time.time()
-    luns, subsystems = view.matrix.rows(MULTIPATH_MAP), view.matrix.rows(NVME_SUBSYSTEM)
+    known = {name for kind in KINDS_WITH_PATHS for name in view.matrix.rows(kind)}
     by_edit = defaultdict(list)
     written_expiry: dict[str, float] = {}  # an edit may have thousands of keys, which all expire together
     for key, (edit, options) in config.acks.items():
         node, _, name = key.removeprefix("ack/").partition("/")
         kind = "namespaces" if name.startswith(ACCEPTANCE_PREFIX) else "paths"
         name = name.removeprefix(ACCEPTANCE_PREFIX)
-        if node not in config.members or not (name in luns or name in subsystems):
+        if node not in config.members or name not in known:
             continue
         if (written := options.get("expires", "")) not in written_expiry:
             written_expiry[written] = parse_acceptance(options, edit).expires

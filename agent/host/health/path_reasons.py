@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from math import inf
 from pathlib import Path
 
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.patterns import may_have_down_paths
 from agent.cluster.san.ports import path_ends
 from agent.host.hba_ports import port_sysfs
@@ -23,7 +24,7 @@ from apply.reconcile.maps.disabled_queueing import array_setting
 from apply.volumes.boot.iscsi_settings import read_iscsi_settings
 from apply.volumes.usage import can_run_guests
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.cells import Cell
 from store.threads import run_in_thread
 
 READ_SECONDS, SAMPLE_SECONDS = 10.0, 2.0
@@ -74,7 +75,7 @@ class ReasonReader:
     def follow(self, polled: Sequence[Cell]) -> bool:
         """Take the down paths from the cells of a poll. Return True if there are new ones, so that the job must be woken."""
         before, known = self._suspects_by_cell, self._suspects
-        unwell = (cell for cell in polled if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) and may_have_down_paths(cell))
+        unwell = (cell for cell in polled if cell.kind in KINDS_WITH_PATHS and may_have_down_paths(cell))
         self._suspects_by_cell = {id(cell): before.get(id(cell)) or (cell, list(suspects_of(cell))) for cell in unwell}
         self._suspects = [suspect for _, suspects in self._suspects_by_cell.values() for suspect in suspects]
         self._results = self._still_valid(self._results)

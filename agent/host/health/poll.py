@@ -10,6 +10,7 @@ import structlog
 
 from agent.base.clock_corrections import ClockCorrections
 from agent.base.debounce import wait_for_event
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
@@ -48,7 +49,7 @@ from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell, changed_by_identity, mark_unknown
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, changed_by_identity, mark_unknown
 from store.kv import Records
 from store.replica import feature_level
 
@@ -288,9 +289,7 @@ class PollLoop:
             return self.collector.facts.state == "running" or self._needs_no_daemon()
         except Exception as error:  # the loop must survive whatever the host's files and replies contain
             log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
-            self._cells = [
-                mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
-            ]
+            self._cells = [mark_unknown(cell, NOT_COLLECTED) if cell.kind in KINDS_WITH_PATHS else cell for cell in self._cells]
             return False
 
     def _cells_after_grace(self) -> list[Cell]:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Protocol
 
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.cluster.diagnosis.rows.map_classes import MapRowBuilder
@@ -107,6 +108,11 @@ class Matrix:
     def rows(self, kind: str) -> Mapping[str, Row]:
         """Return the rows of one kind, keyed and sorted by id."""
         return self.rows_by_kind().get(kind, {})
+
+    def row_with_paths(self, name: str) -> Row | None:
+        """Return the row of the LUN or the NVMe subsystem with this ID."""
+        rows = self.rows_by_kind()
+        return next((rows[kind][name] for kind in reversed(KINDS_WITH_PATHS) if name in rows[kind]), None)
 
     def rows_by_kind(self) -> Mapping[str, Mapping[str, Row]]:
         """Return the rows of all kinds."""

@@ -21,7 +21,7 @@ from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.config.lun_names import WwidDigits, closest_name
 from apply.options.wwid_notations import PARTITION, interpret_wwid, strip_decoration
 from store.document import WWID_PREFIX, Document
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
+from store.health.cells import NVME_SUBSYSTEM, CellView
 from store.health.detail import read_detail
 
 MatchField = Literal["name", "wwid", "former", "device", "serial", "port", "guest", "part", "near"]
@@ -173,7 +173,7 @@ def _reported_luns(cells: ReportedCells, nodes: Sequence[str]) -> set[str]:
     """Return the LUNs and subsystems that any of these nodes sees, with or without a map."""
     wwids: set[str] = set()
     for node in nodes:
-        wwids.update(cells.cells_of(node, MULTIPATH_MAP), cells.cells_of(node, NVME_SUBSYSTEM))
+        wwids.update(cells.cells_with_paths(node))
         wwids.update(lun.wwid for lun in cells.visible_luns(node))
     return wwids
 

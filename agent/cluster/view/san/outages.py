@@ -7,6 +7,7 @@ from typing import Protocol
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
@@ -20,7 +21,7 @@ from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.matrix.rows import Matrix
 from agent.cluster.view.san.index import SanIndex
 from store.codes.maps import ANA_INACCESSIBLE, CONTROLLER_LOST
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import Row
 
 
@@ -115,7 +116,7 @@ class SanOutages:
         if not (parts := self.parts_in_maintenance()):
             return frozenset()
         blames = _Blames(self._view.san(), (), parts.values())
-        paths = {path["id"] for cell in cells if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) for path in cell.detail.get("path_list", ())}
+        paths = {path["id"] for cell in cells if cell.kind in KINDS_WITH_PATHS for path in cell.detail.get("path_list", ())}
         return frozenset(path for path in paths if blames.of_path(node, path).planned)
 
 

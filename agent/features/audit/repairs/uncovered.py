@@ -23,7 +23,6 @@ from apply.cells.multipath_map import MapDetail
 from store.codes.audit.boot import SINGLE_INTERFACE
 from store.codes.audit.failover import SINGLE_PHYSICAL_PORT
 from store.codes.maps import SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
-from store.health.cells import NVME_SUBSYSTEM
 
 SHARED_LINK_CODES = frozenset({SINGLE_INTERFACE, SINGLE_PHYSICAL_PORT})
 """The checks that can warn once a lost path is no longer expected."""
@@ -82,10 +81,8 @@ async def _silenced_luns(view: ClusterView) -> dict[str, Collection[str]]:
 
 
 def _details(view: ClusterView, node: str) -> Iterator[tuple[Collection[str], MapDetail]]:
-    for situation, wwids in view.maps(node).groups.items():
+    for situation, wwids in view.situations(node):
         yield wwids, situation.detail
-    for nqn, cell in view.cells_of(node, NVME_SUBSYSTEM).items():
-        yield [nqn], cell.read(MapDetail)
 
 
 def _accepted_luns(view: ClusterView, node: str) -> set[str]:

@@ -12,7 +12,6 @@ from apply.cells.audit.boot import BootFacts, Start
 from apply.cells.audit.names import NameFacts
 from apply.cells.guests import Guest
 from apply.host.identity.transports import is_in_session
-from store.health.cells import NVME_SUBSYSTEM
 
 
 def examined_json(evidence: AuditEvidence, san: San) -> AuditExaminedJson:
@@ -65,7 +64,7 @@ def luns_json(evidence: AuditEvidence, san: San) -> list[AuditLunJson]:
 def has_storage(evidence: AuditEvidence, node: str) -> bool:
     """Return whether a node has a LUN, or anything that shows that it expects one."""
     cells, boot = evidence.cells, evidence.reading(node, BootFacts).facts or BootFacts()
-    if cells.maps(node).cells or cells.cells_of(node, NVME_SUBSYSTEM) or cells.direct_disks(node).disks:
+    if cells.cells_with_paths(node) or cells.direct_disks(node).disks:
         return True
     if any(not lun.local for lun in cells.visible_luns(node)):
         return True

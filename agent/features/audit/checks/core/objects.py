@@ -9,7 +9,6 @@ from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
-from apply.cells.situations import split_cell
 from apply.host.identity.transports import is_in_session
 from store.codes.maps import DETACHING
 from store.health.cells import NVME_SUBSYSTEM
@@ -64,8 +63,7 @@ def unchecked_luns(check: Check, evidence: AuditEvidence, results: Sequence[Resu
 
 def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Doubt, Sequence[str]]]:
     """Yield the maps and NVMe subsystems of a node that no check can examine, each group with the reason."""
-    subsystems = [(split_cell(cell).situation, [nqn]) for nqn, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items()]
-    for situation, luns in (*evidence.cells.maps(node).groups.items(), *subsystems):
+    for situation, luns in evidence.cells.situations(node):
         state, has_path = situation.fields.state, situation.detail.paths["usable"] > 0
         if DETACHING in situation.fields.reasons or state == "missing":
             continue
