@@ -56,7 +56,7 @@ def _split(cell: Cell) -> list[Cell]:
     for name in _devices([*cell.detail.get("lost_namespaces", ()), *first]):
         if name in users and (size := _size({name: users[name]})) <= bytes_left:
             detail["namespace_users"][name], bytes_left = users.pop(name), bytes_left - size
-    details = [{"namespaces": page} for page in _filled_pages(others)]
+    details: list[_Plain] = [{"namespaces": page} for page in _filled_pages(others)]
     details += [{"namespace_users": dict(page)} for page in _filled_pages(sorted(users.items()))]
     pages = [
         Cell(NVME_NAMESPACES, _page_id(cell.id, number), "healthy", (), page, {}, cell.observed_at)
