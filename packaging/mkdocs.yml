@@ -44,15 +44,9 @@ nav:
       - how-to/reboot-a-host.md
   - Manage the configuration:
       - getting-started/take-over.md
-      - how-to/find-new-luns.md
       - how-to/luns.md
-      - how-to/grow-a-lun.md
-      - how-to/retire-a-lun.md
-      - how-to/vendor-settings.md
-      - how-to/try-a-change.md
-      - how-to/undo-and-conflicts.md
-      - how-to/iscsi.md
-      - how-to/shared-lvm.md
+      - how-to/configuration.md
+      - how-to/iscsi-and-lvm.md
       - how-to/boot-from-san.md
       - how-to/proxmox.md
   - Maintain Pathmesh:
@@ -78,12 +72,9 @@ nav:
       - reference/settings.md
       - reference/codes.md
       - reference/situations.md
-      - reference/apply.md
       - reference/problems.md
       - reference/path-reasons.md
       - reference/luns.md
-      - reference/tasks.md
-      - reference/storages.md
       - reference/nvme.md
       - reference/audit.md
       - reference/san.md
@@ -91,10 +82,6 @@ nav:
       - reference/times.md
       - reference/demo-setups.md
       - reference/cluster.md
-      - reference/alerts.md
-      - reference/web-page.md
-      - reference/metrics.md
-      - reference/dump.md
       - reference/api.md
       - reference/files-and-ports.md
       - reference/limits.md

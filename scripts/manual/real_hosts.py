@@ -22,8 +22,8 @@ REMOVE_ARCHIVE = Excerpt(_STANDALONE, "## Remove")
 BOOT_FROM_SAN = Excerpt("docs/how-to/boot-from-san.md")
 
 # tests/host/test_manual.py runs these.
-ISCSI = Excerpt("docs/how-to/iscsi.md")
-SHARED_LVM = Excerpt("docs/how-to/shared-lvm.md")
+ISCSI = Excerpt("docs/how-to/iscsi-and-lvm.md", "## Set up iSCSI", "## Set up shared LVM")
+SHARED_LVM = Excerpt("docs/how-to/iscsi-and-lvm.md", "## Set up shared LVM", "## Storages")
 UNINSTALL = Excerpt(_UNINSTALL)
 PROXMOX = Excerpt("docs/how-to/proxmox.md")
 

@@ -21,7 +21,6 @@ from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
 
 pytestmark = pytest.mark.slow
 DOCS = Path(__file__).parents[2] / "docs"
-REFERENCE = (DOCS / "reference/dump.md").read_text()
 HOW_TO = (DOCS / "how-to/scripting.md").read_text()
 
 
@@ -49,7 +48,7 @@ def test_the_dump_matches_its_schema_and_contains_no_secret(node: Node, check_fa
     text = node.run("dump").stdout
     dump = msgspec.json.decode(text, type=DumpJson)
     assert {*json.loads(text), "unavailable"} == set(DumpJson.__annotations__)
-    assert all(f"`{section}`" in REFERENCE for section in DumpJson.__annotations__)
+    assert all(f"`{section}`" in HOW_TO for section in DumpJson.__annotations__)
     assert all(dump[section] for section in ("events", "history", "rollout", "storages", "findings")) and dump["maps"]["nodes"][1]["maps"]
     secrets = [re.findall(r"secret = (.+)", file.read_text())[0] for file in (node.directory / "keys").iterdir()]
     assert not [secret for secret in (*secrets, token) if secret in text]

@@ -77,5 +77,5 @@ def test_a_failure_of_the_last_hour_is_exported_but_leaves_the_status(lone: Any,
 
 
 def test_the_manual_has_every_metric() -> None:
-    manual = (Path(__file__).parents[3] / "docs/reference/metrics.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/how-to/monitoring.md").read_text()
     assert [name for name in METRICS if f"`{name}`" not in manual] == []

@@ -46,7 +46,7 @@ def test_equivalent_notations_give_the_same_result(data: bytes) -> None:
 
 
 def test_the_example_in_the_manual_is_valid() -> None:
-    manual = (Path(__file__).parents[3] / "docs/how-to/iscsi.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/how-to/iscsi-and-lvm.md").read_text()
     found = parse_chap_file(FILE, manual.partition("```toml\n")[2].partition("```")[0].encode())
     assert (len(found.logins), len(found.discoveries), found.errors) == (2, 1, ())
 
