@@ -163,7 +163,10 @@ OPTIONS_BY_KEYWORD: Mapping[str, Option] = {option.keyword: option for option in
 
 STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
     Scope.MULTIPATH: StorageType("A storage whose volumes are LUNs: `pathmesh storage add multipath ID`.", offers_maps=True),
-    Scope.ISCSI: StorageType("An iSCSI target: `pathmesh storage add iscsi ID target=IQN portals=ADDRESS,…`. See [Storages](storages.md)."),
+    Scope.ISCSI: StorageType(
+        "An iSCSI target: `pathmesh storage add iscsi ID target=IQN portals=ADDRESS,…`. "
+        "See [Set up iSCSI](../how-to/iscsi-and-lvm.md#set-up-iscsi)."
+    ),
     Scope.FC: StorageType("LUNs that are connected over Fibre Channel: `pathmesh storage add fc ID`.", offers_maps=True),
     Scope.NVME: StorageType("NVMe namespaces whose paths multipathd manages: `pathmesh storage add nvme ID`.", offers_maps=True),
     Scope.LVM: StorageType("An LVM volume group: `pathmesh storage add lvm ID vgname=VG`."),

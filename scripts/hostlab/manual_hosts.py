@@ -10,7 +10,7 @@ from scripts.hostlab.node import SETTINGS, Node, each
 TARGET = "iqn.2001-05.com.example:a"
 PORTALS = ("10.0.1.10", "10.0.2.10")
 CHAP = ("n1", "at least 12 letters", "array", "another password")
-"""The credentials for mutual CHAP that docs/how-to/iscsi.md shows. The array accepts no others."""
+"""The credentials for mutual CHAP that docs/how-to/iscsi-and-lvm.md shows. The array accepts no others."""
 COMMAND_SECONDS = 180.0
 
 _INSTALL = """

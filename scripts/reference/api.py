@@ -26,7 +26,8 @@ versions may add fields to a response. For an introduction, see [Scripting](../h
 ## Access
 
 Operations marked **W** require [write access](security.md#access-on-a-host). If you set `web.listen`, the same operations are served on
-that port to a browser with a [session](web-page.md#sessions). There, a write request needs an `Origin` header that matches the page.
+that port to a browser with a [session](../how-to/web-page.md#sessions). There, a write request needs an `Origin` header that
+matches the page.
 
 ## Requests
 

@@ -19,7 +19,7 @@ This page lists the [options](../getting-started/concepts.md#options-and-setting
 - *Since* is the first release of multipath-tools that supports the option. A node with an older release omits the option and reports this.
 - If no default is listed, the option is unset by default, or its default depends on other factors.
 
-To set a multipath option that is not listed here, use the [overrides](../how-to/vendor-settings.md#add-a-device-section).
+To set a multipath option that is not listed here, use the [overrides](../how-to/configuration.md#add-a-device-section).
 
 `pathmesh config export` prints the configuration as text. `pathmesh config edit` and `pathmesh config apply FILE` read the same format,
 which is that of Proxmox VE's `storage.cfg` (SectionConfig). Each section consists of a line `kind: name`, one indented line `option value`
@@ -49,7 +49,7 @@ _DEFAULTS = """\
 ## defaults
 
 Set these options with `pathmesh defaults set OPTION=VALUE`. They apply to all configured LUNs, with
-[some exceptions](apply.md#which-option-wins).
+[some exceptions](../how-to/configuration.md#which-option-wins).
 """
 _WWID = """\
 ## wwid

@@ -8,7 +8,7 @@ from store.codes.entry import CodeGroup, Severity, described_codes
 SETTINGS_CODES = CodeGroup(
     "Multipath options",
     "These codes are reported when you make a change, and `pathmesh status` lists those that persist. Most concern a single option. See\n"
-    "also [the order of precedence](apply.md).",
+    "also [the order of precedence](../how-to/configuration.md#which-option-wins).",
 )
 
 ARRAY_KEEPS_ITS_OWN = SETTINGS_CODES.warning(

@@ -129,7 +129,7 @@ RETIRED_MAP_BACK = RETIRE_CODES.warning(
     "the LUN was retired, but it has a map again",
     "die LUN wurde stillgelegt, hat aber wieder eine Map",
     "Do not unmap the LUN yet, because I/O to its map could hang. Run `pathmesh lun retire LUN` again. If the map keeps returning, "
-    "or if you need the LUN, see docs/how-to/retire-a-lun.md",
+    "or if you need the LUN, see docs/how-to/luns.md#retire-a-lun",
     overrules_paths=False,
 )
 RETIRED_PATHS_BACK = RETIRE_CODES.info(

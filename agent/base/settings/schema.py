@@ -279,7 +279,7 @@ class ProxmoxSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertsSettings:
-    """The destinations of this node's alerts. See [Alerts](alerts.md)."""
+    """The destinations of this node's alerts. See [Alerts](../how-to/alerts.md)."""
 
     mail_to: tuple[str, ...] = _setting((), MailAddresses(), "The mail addresses that receive alerts.")
     mail_from: str | None = _setting(

@@ -42,7 +42,7 @@ _OPENINGS = {
 }
 
 AlertMessage = dict[str, Any]
-"""The JSON document that a webhook or a program receives (docs/reference/alerts.md). A mail uses its `subject` and `text`."""
+"""The JSON document that a webhook or a program receives (docs/how-to/alerts.md). A mail uses its `subject` and `text`."""
 
 
 class Origin(NamedTuple):
