@@ -63,6 +63,8 @@ class Outage(NamedTuple):
     """The NVMe subsystems of the namespaces among `luns`."""
     harmed: Mapping[str, frozenset[str]] = {}
     """By node, the LUNs and subsystems that this cause harms. Unlike `luns`, it lacks those that have no path for another reason."""
+    charged_to_others: Mapping[str, frozenset[str]] = {}
+    """By node, the LUNs and subsystems that have no path through this part, but whose outage belongs to another cause."""
     own_paths_left: int = 0
     """Like `paths_left`, but only of the `harmed` LUNs."""
     direct: frozenset[Location] = frozenset()
@@ -104,12 +106,16 @@ class Outage(NamedTuple):
 
     def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "Outage":
         """Return the outage with the harm that it does to these nodes, and to these LUNs and subsystems or else to all."""
-        harmed = {node: names if ids is None else names.intersection(ids) for node, names in self.harmed.items() if node in nodes}
+
+        def selected(by_node: Mapping[str, frozenset[str]]) -> dict[str, frozenset[str]]:
+            return {node: names if ids is None else names.intersection(ids) for node, names in by_node.items() if node in nodes}
+
+        narrowed = self._replace(harmed=selected(self.harmed), charged_to_others=selected(self.charged_to_others))
         remainder = self.remainder.within(nodes, ids)
         if remainder is self.remainder:
-            return self._replace(harmed=harmed)
+            return narrowed
         planned = self.planned or (self.is_in_maintenance and remainder.fewest > 0)
-        return self._replace(harmed=harmed, remainder=remainder, own_paths_left=remainder.fewest, planned=planned)._reworded()
+        return narrowed._replace(remainder=remainder, own_paths_left=remainder.fewest, planned=planned)._reworded()
 
     def finding(self) -> Finding:
         """Return the finding that names the cause."""

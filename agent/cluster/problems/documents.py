@@ -80,7 +80,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
         return []
     view, luns = source.view, defaultdict[tuple[str, str, str], set[str]](set)
     own_links = problem.outage.links if problem.outage is not None and problem.outage.parts else None
-    for node, names in problem.places.items():
+    for node, names in problem.places_of_paths.items():
         for row in (row for kind in KINDS_WITH_PATHS for name in names if (row := view.matrix.rows(kind).get(name))):
             cell = row.nodes[node].cell if node in row.nodes else None
             for path, state in _unwell_paths(cell.read(MapDetail)) if cell is not None else ():

@@ -52,6 +52,8 @@ class PartKind(StrEnum):
 
 NAMED_KINDS = frozenset(PartKind) - {PartKind.LINK, PartKind.NODE_CONTROLLER, PartKind.HOST}
 """The kinds that `san ls` lists and that commands accept. The others only describe causes."""
+ARRAY_SIDE = frozenset({PartKind.LINK, PartKind.ARRAY_PORT, PartKind.NODE_CONTROLLER, PartKind.CONTROLLER, PartKind.ARRAY})
+"""The kinds whose failure leaves a host port its link to a switch."""
 KIND_ORDER = {kind: rank for rank, kind in enumerate(PartKind)}
 
 

@@ -106,6 +106,18 @@ class Group(NamedTuple):
     luns: frozenset[str]
 
 
+class LinkTimes(NamedTuple):
+    """How many seconds before a node's latest change of a link each link last changed, by host port and array port.
+
+    The links that are not listed are at least `others` seconds older than that change.
+    """
+
+    changed: Mapping[tuple[str, str], float] = {}
+    others: float = 0
+    latest: float = 0
+    """The time of the latest change by the node's wall clock."""
+
+
 class SanNode(Struct, frozen=True):
     """One node and its last report."""
 
@@ -122,6 +134,7 @@ class SanNode(Struct, frozen=True):
     """The NQN of each native NVMe namespace by WWID. Findings and matrix rows refer to the subsystem."""
     detaching: tuple[Group, ...] = ()
     """The maps that are presumed to be detaching. They are not in `groups`, and count only before a part is stopped."""
+    link_times: LinkTimes = LinkTimes()
 
     @property
     def fresh(self) -> bool:

@@ -189,7 +189,8 @@ class ClusterView(ReportedCells):
 
     def san_causes(self) -> list[Cause]:
         """Return the causes of the failed and lost paths. While all maps are healthy, this builds no snapshot."""
-        return self.san_index.causes(lambda causes: recent_failures(self, causes))
+        in_maintenance = list(self.san_outages.parts_in_maintenance().values())
+        return self.san_index.causes(lambda causes: recent_failures(self, causes), in_maintenance)
 
     def outages(self) -> Outages:
         """Return the causes that name a part of the SAN, with the findings that they and the parts in maintenance explain."""

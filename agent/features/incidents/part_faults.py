@@ -95,9 +95,9 @@ class PartFaults:
         return not_working(self._san, suspects) if is_down else suspects
 
     def _shares(self, cause: Cause) -> tuple[list[Share], dict[str, set[str]]]:
-        """Return the harm of a cause, and by node the LUNs that have no path for a reason of their own. Those have their own fault."""
+        """Return the harm of a cause, and by node the LUNs that have no path for another reason. Those belong to another fault."""
         shares = [Share(path.link.node, path.luns, 0, True) for path in cause.direct]
-        dead: dict[str, set[str]] = defaultdict(set)
+        dead: dict[str, set[str]] = defaultdict(set, {node: set(luns) for node, luns in cause.charged_to_others.items()})
         for node, affected in cause.affected.items():
             for pattern, luns in self._san.nodes[node].groups:
                 common = luns if luns is affected else luns & affected

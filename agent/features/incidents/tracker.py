@@ -157,7 +157,7 @@ class Tracker:
         # The narrowest episode comes first, so that a wider one ends when only an older failure is left.
         family.sort(key=lambda episode: (episode.incident.headline.level, len(episode.links)))
         if fault.headline.id:
-            owners = [episode for episode in family if _continues(fault, episode)][:1]
+            owners = [episode for episode in family if _continues(fault, episode) and not self._is_beside(fault, episode)][:1]
         else:
             fault = self._assign_known_resources(fault, family)
             if not fault.affected:
@@ -173,6 +173,11 @@ class Tracker:
                 others = [episode for episode in others if episode.incident.luns.keys() <= free]
             owners += self._precursors(fault, others, now)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
+
+    def _is_beside(self, fault: Fault, episode: Episode) -> bool:
+        """Return whether the episode has a wider fault that contains this one, which is then a second failure and no remainder."""
+        of_parts = (other for other in self._assigned.get(episode, ()) if other.headline.level is Level.PART)
+        return bool(fault.links) and any(fault.links < other.links for other in of_parts)
 
     def _precursors(self, fault: Fault, episodes: Sequence[Episode], now: float) -> list[Episode]:
         """Return the episodes of which the fault is a wider form. A part can fail in several steps, each soon after the one before."""

@@ -12,8 +12,8 @@ A storage that only repeats the state of its LUNs joins their problem. One that 
 Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
 LUNs or nodes are then merged, as far as `group_findings` does (`merging.py`).
 
-Rule 2 also covers `path-reassigned` and a `lun retire --dead` that waits. Under rule 4, each of the failed parts is an error. A failed
-port does not list a LUN that is dead for another reason, or that LUN's guests.
+Rule 2 also covers `path-reassigned` and a `lun retire --dead` that waits. Under rule 4, each part that is charged with the outage is
+an error (`agent.cluster.san.faults.charges`). A failed port does not list a LUN that is dead for another reason, or that LUN's guests.
 """
 
 from collections import defaultdict

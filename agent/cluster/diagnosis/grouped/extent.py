@@ -48,12 +48,13 @@ class ProblemExtent:
     @cached_property
     def nodes(self) -> list[str]:
         """The affected nodes."""
-        return sorted(set(self.places).union(*{item.nodes for item in self.findings}))
+        return sorted(set(self.places_of_paths).union(*{item.nodes for item in self.findings}))
 
     @cached_property
     def ids(self) -> list[str]:
         """The affected LUNs, subsystems and storages."""
-        return sorted({name for item in self.findings for name in item.ids}.union(*set(self.harmed.values())))
+        of_cause = {*self.harmed.values(), *self._charged_to_others.values()}
+        return sorted({name for item in self.findings for name in item.ids}.union(*of_cause))
 
     @cached_property
     def places(self) -> Places:
@@ -70,6 +71,15 @@ class ProblemExtent:
         for node, harmed in self.harmed.items():
             places[node] |= dict.fromkeys(sorted(harmed - places[node].keys()))
         return {node: list(names) for node, names in places.items() if names}
+
+    @cached_property
+    def places_of_paths(self) -> Places:
+        """The `places`. If a failed part has none, because other problems have all its outages, the places of these outages."""
+        return self.places or {node: sorted(names) for node, names in self._charged_to_others.items() if names}
+
+    @property
+    def _charged_to_others(self) -> Mapping[str, frozenset[str]]:
+        return {} if self.outage is None or any(self.harmed.values()) else self.outage.charged_to_others
 
     @cached_property
     def places_without_disk(self) -> Places:

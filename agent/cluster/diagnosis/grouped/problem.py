@@ -80,8 +80,8 @@ class Problem(ProblemExtent):
         if not evidence.reasons:
             return None
         if self.severity is Severity.INFO and self.group.planned:
-            return planned_step(self.group, self.places, evidence.reasons)
-        return choose_step(self.group, self.places, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
+            return planned_step(self.group, self.places_of_paths, evidence.reasons)
+        return choose_step(self.group, self.places_of_paths, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
 
     @property
     def next_step(self) -> str:

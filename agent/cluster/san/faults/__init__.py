@@ -2,7 +2,7 @@
 
 A link is up if any path over it works, including a standby path. It is down if none works and at least one has failed or is lost. A part
 is a *suspect* if it has a link that is down and none that is up. The causes are the fewest suspects that cover all down links. A cause
-that leaves a LUN without a path is an error.
+that is charged with a LUN without a path (`charges.py`) is an error.
 
 These cases have special rules:
 
@@ -11,6 +11,7 @@ These cases have special rules:
 - Both ends of one link are suspects, and the host port does not report that it has no link. The message names both ends of the link. The
   ID remains that of the host port.
 - Several combinations of parts explain the down links equally well. The cause names the other combinations too.
+- Two causes share links, or a cause contains a part in maintenance that is down. A narrower part may be named (`overlaps.py`).
 - Some LUNs have lost their path over a link, and others have not. The cause reports that paths are failing, because the others usually
   follow within `max_polling_interval`. If all of these paths are lost, as after a boot, it reports them as missing.
 - One node has just lost its paths to an array port, a controller or a fabric, and the others still report theirs as up. The message names

@@ -3,13 +3,13 @@
 A cause states what the hosts see, not what is broken.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
 from agent.cluster.san.faults.direct_paths import DirectPath
 from agent.cluster.san.faults.remainder import Remainder
-from agent.cluster.san.parts import Link, Part
+from agent.cluster.san.parts import ARRAY_SIDE, Link, Part
 from agent.responses.san import SanCauseJson
 
 
@@ -28,6 +28,7 @@ class Harm(NamedTuple):
 
     luns: Mapping[str, frozenset[str]]
     paths_left: int
+    direct: tuple[DirectPath, ...] = ()
 
 
 class Cause(NamedTuple):
@@ -64,9 +65,13 @@ class Cause(NamedTuple):
     flapping: bool = False
     """Whether the part fails repeatedly. It may be up or down now."""
     own: Harm | None = None
-    """The harm without the LUNs that have also lost their other paths although no part has failed there. None if there are none."""
-    others_unmapped: bool = False
-    """Whether all LUNs without a path look unmapped, so that they would have none even if the part worked."""
+    """The harm without the LUNs that have no path because of another fault. None if there are none."""
+    charged_to_others: Mapping[str, frozenset[str]] = {}
+    """By node, the affected LUNs whose outage belongs to other causes (`agent.cluster.san.faults.charges`)."""
+    is_behind_another: bool = False
+    """Whether the paths would be down anyway, so that only host ports without a link show this fault."""
+    is_blameless: bool = False
+    """Whether each LUN without a path looks unmapped or is charged to another cause."""
     unconfirmed: Part | None = None
     """A part that only other nodes clear, which have not had time to notice a failure (`agent.cluster.san.faults.unconfirmed`)."""
 
@@ -81,6 +86,11 @@ class Cause(NamedTuple):
     """Whether a `failing` part has no failed path, but lacks the devices of some LUNs, as it does while they return after a boot."""
     remainder: Remainder = Remainder()
     """The paths that are left, whose sentences end the messages of a part that is down."""
+
+    def is_explained_by(self, in_maintenance: Iterable[Part]) -> bool:
+        """Return whether the maintenance of these parts, which have only their certain links, explains the down links."""
+        parts = (part for part in in_maintenance if not (self.is_behind_another and part.kind in ARRAY_SIDE))
+        return not self.sick_links and not (self.links | self.failing_links).difference(*(part.links for part in parts))
 
     @property
     def current_message(self) -> str:

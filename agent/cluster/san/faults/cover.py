@@ -23,6 +23,8 @@ class Explanation(NamedTuple):
 
     suspect: Suspect
     alternatives: tuple[tuple[Suspect, ...], ...] = ()
+    is_behind_another: bool = False
+    """Whether the paths would be down anyway, so that only host ports without a link show this fault."""
 
 
 def explain_links(parts: Iterable[Part], bad: Set[Link], good: Set[Link]) -> list[Explanation]:

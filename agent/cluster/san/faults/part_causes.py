@@ -5,19 +5,19 @@ from collections.abc import Callable, Iterable, Sequence, Set
 from typing import NamedTuple
 
 from agent.cluster.san.faults.causes import Cause, CauseKind, Harm
+from agent.cluster.san.faults.charges import Charges
 from agent.cluster.san.faults.cover import Explanation, Suspect
 from agent.cluster.san.faults.direct_paths import DirectPath, are_unplugged, direct_paths, lost_direct_paths, unplugged_ports
 from agent.cluster.san.faults.losses import Loss, looks_unmapped, luns_by_node, observed_groups, paths_left_of
 from agent.cluster.san.faults.remainder import PathsLeft, Remainder
 from agent.cluster.san.graph import LinkState, San
-from agent.cluster.san.parts import Link, Part, PartKind
+from agent.cluster.san.parts import ARRAY_SIDE, Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, PathState
 from agent.cluster.san.wording import either, paths_of, paths_through
 from store.errors import abbreviate_list, amount
 
 BETWEEN_PARTS = frozenset({PartKind.LINK, PartKind.NODE_CONTROLLER})
 """The kinds that are connections between physical parts. A cause prefers to name a physical part."""
-_ARRAY_SIDE = frozenset({PartKind.LINK, PartKind.ARRAY_PORT, PartKind.NODE_CONTROLLER, PartKind.CONTROLLER, PartKind.ARRAY})
 _CLEARED_OR_NAMED = frozenset({PartKind.HOST_PORT, PartKind.ADAPTER, PartKind.HOST, PartKind.ARRAY_PORT})
 """The parts that the link of a host port clears, and the array ports, which the sentence then names anyway."""
 _MAX_NAMED_PORTS = 3
@@ -90,8 +90,8 @@ class PartCauses:
         self._fewest_paths = min(pattern.paths_up for pattern in patterns)
         self._counts_all_luns = not self._direct and not any(pattern.truncated for pattern in patterns)
 
-    def build(self, explanation: Explanation) -> Cause:
-        """Build the cause for one suspect."""
+    def build(self, explanation: Explanation, charges: Charges | None = None) -> Cause:
+        """Build the cause for one suspect. Without `charges`, it has the outage of every LUN that has only faulty links."""
         parts = self._likely_parts(explanation.suspect)
         alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
         failing = parts[0].links & self._partly_down
@@ -111,11 +111,14 @@ class PartCauses:
             flapping=links <= self._down_again,
         )
 
-        # A LUN that has also lost its paths over sound links is not this part's harm.
-        dead_anyway = [loss for loss in losses if not paths_left_of(loss.group.pattern) and not self._faulty.issuperset(loss.links)]
-        own = [loss for loss in losses if loss not in dead_anyway]
-        own_left = _fewest_paths_left(own, direct)
-        remainder = self._remainder(own or losses, direct, len(affected), others_dead=bool(own and dead_anyway))
+        own, dead_anyway, of_others = self._split_losses(losses, parts[0].id, charges)
+        own_direct = tuple(path for path in direct if charges is None or parts[0].id in charges.charged([path.link]))
+        direct_of_others = [path for path in direct if path not in own_direct]
+        has_other_faults = bool(dead_anyway or of_others or direct_of_others)
+        own_left = _fewest_paths_left(own, own_direct)
+        has_own_outage = own_left == 0 and bool(own or own_direct or dead_anyway)
+        others_dead = bool(of_others or direct_of_others or (own and dead_anyway))
+        remainder = self._remainder(own or dead_anyway, own_direct, len(affected), others_dead=others_dead)
 
         only_link = self._undecided_link(parts)
         place = paths_through(only_link or parts[0])
@@ -132,6 +135,7 @@ class PartCauses:
             kind=CauseKind.FAILING if failing else CauseKind.DOWN,
             parts=parts,
             alternatives=alternatives,
+            is_behind_another=explanation.is_behind_another,
             links=links - failing,
             failing_links=failing,
             affected=affected,
@@ -150,9 +154,24 @@ class PartCauses:
             only_missing=extent.only_missing,
             remainder=remainder,
             flapping=extent.flapping,
-            own=Harm(luns_by_node(own, direct), own_left) if dead_anyway else None,
-            others_unmapped=own_left > 0 and all(looks_unmapped(loss, self._down) for loss in dead_anyway),
+            own=Harm(luns_by_node(own, own_direct), own_left, own_direct) if has_other_faults else None,
+            charged_to_others=luns_by_node(of_others, direct_of_others),
+            is_blameless=not has_own_outage and all(looks_unmapped(loss, self._down) for loss in dead_anyway),
         )
+
+    def _split_losses(self, losses: Sequence[Loss], cause_id: str, charges: Charges | None) -> tuple[list[Loss], list[Loss], list[Loss]]:
+        """Return this cause's own harm, the LUNs that have also lost their paths over sound links, and the outages of other causes."""
+        own, dead_anyway, of_others = [], [], []
+        for loss in losses:
+            if paths_left_of(loss.group.pattern):
+                own.append(loss)
+            elif not self._faulty.issuperset(loss.links):
+                dead_anyway.append(loss)
+            elif charges is None or cause_id in charges.charged(loss.links):
+                own.append(loss)
+            else:
+                of_others.append(loss)
+        return own, dead_anyway, of_others
 
     def _paths_down(self, links: Set[Link], losses: Sequence[Loss], direct: Sequence[DirectPath]) -> int:
         """Return the number of down paths over the links. A direct use counts only if no map has counted its path."""
@@ -167,7 +186,7 @@ class PartCauses:
         """
         parts: Sequence[Part] = suspect.parts
         if are_unplugged(self._san, suspect.links, self._unplugged):
-            parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
+            parts = [part for part in parts if part.kind not in ARRAY_SIDE] or parts
         return tuple(sorted(parts, key=lambda part: part.kind in BETWEEN_PARTS))
 
     def _undecided_link(self, parts: Sequence[Part]) -> Part | None:
@@ -208,7 +227,7 @@ class PartCauses:
             PathsLeft(node, luns, paths_left_of(pattern), pattern.truncated, subsystems=self._san.nodes[node].subsystems)
             for node, (pattern, luns), _ in losses
         ]
-        of_all = self._counts_all_luns and self._fewest_paths >= min(share.paths for share in shares)
+        of_all = self._counts_all_luns and self._fewest_paths >= min((share.paths for share in shares), default=0)
         shares += [PathsLeft(path.link.node, path.luns, 0, is_direct=True) for path in direct]
         return Remainder(shares, affected_nodes, of_all, others_dead)
 

@@ -37,7 +37,7 @@ class Remainder(NamedTuple):
     of_all: bool = False
     """Whether no other LUN of the cluster has fewer paths."""
     others_dead: bool = False
-    """Whether `shares` lack affected LUNs that have no path for a reason of their own."""
+    """Whether `shares` lack affected LUNs that have no path because of another fault."""
     lacks_nodes: bool = False
     lacks_luns: bool = False
     """Whether a selection has left out other nodes, or other LUNs of its own nodes."""
@@ -72,6 +72,8 @@ class Remainder(NamedTuple):
             yield _UNKNOWN
         elif self.shares and not (without_path or direct):
             yield self._paths_sentence()
+        elif self.others_dead and not self.shares:
+            yield "The affected LUNs have no path because of another fault."
 
     def _no_path_sentence(self, shares: Sequence[PathsLeft], noun: str, detail: str = "") -> str:
         count = len(frozenset().union(*(share.luns for share in shares)))

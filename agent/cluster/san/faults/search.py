@@ -1,15 +1,19 @@
 """The search for the causes of failed, lost and sick paths: the fewest parts of the SAN, or the LUNs, that explain them.
 
-The result depends only on the snapshot, so all nodes name the same causes.
+The result depends only on the snapshot and on the parts in maintenance, so all nodes name the same causes.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence, Set
 
+from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.last_paths import with_certain_links
 from agent.cluster.san.faults.causes import Cause, CauseKind
+from agent.cluster.san.faults.charges import Charges
 from agent.cluster.san.faults.cover import explain_links
 from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.faults.losses import Loss, find_losses, looks_unmapped, luns_by_node, observed_groups, paths_left_of
+from agent.cluster.san.faults.overlaps import Overlaps
 from agent.cluster.san.faults.part_causes import BETWEEN_PARTS, PartCauses
 from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
 from agent.cluster.san.graph import LinkState, San
@@ -27,13 +31,13 @@ _SICK_WORDING = {
 """The prefix of the ID, the condition of the paths, and the last sentence."""
 
 
-def find_causes(san: San, lun_name: Callable[[str], str] = str) -> list[Cause]:
+def find_causes(san: San, lun_name: Callable[[str], str] = str, in_maintenance: Sequence[Part] = ()) -> list[Cause]:
     """Return the causes, the most serious first. `lun_name` returns the name to show for a WWID.
 
     A single path gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says it all.
     The down paths of a node in maintenance are ignored, but its working links still clear a part.
     """
-    down, observed = _down_causes(san, lun_name), observed_groups(san)
+    down, observed = _down_causes(san, lun_name, in_maintenance), observed_groups(san)
     explained = {link for cause in down for link in cause.links | cause.failing_links}
     sick = [_sick_cause(part, CauseKind.SICK) for part in trace_sick_paths(san, observed, PathState.SICK)]
     # A node in maintenance may have restarted and forgotten the failures, so its links do not clear a flapping part.
@@ -42,7 +46,7 @@ def find_causes(san: San, lun_name: Callable[[str], str] = str) -> list[Cause]:
     return [*down, *sorted(sick, key=lambda cause: (-cause.paths, cause.id))]
 
 
-def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
+def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Sequence[Part]) -> list[Cause]:
     losses = find_losses(san)
     if not losses:
         return []
@@ -55,8 +59,14 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
     builder = PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
     parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]
-    causes = [builder.build(explanation) for explanation in explain_links(parts, down | failing, good)]
-    causes = _without_guesses_about_one_lun(causes, losses, unplugged_ports(san))
+    planned = [with_certain_links(Exposures(san), part) for part in in_maintenance]
+    explanations = Overlaps(san, down | failing, good, planned).corrected(explain_links(parts, down | failing, good))
+    causes = [builder.build(explanation) for explanation in explanations]
+    explanation_of = {cause.id: explanation for cause, explanation in zip(causes, explanations, strict=True)}
+    causes = [cause for cause in _without_guesses_about_one_lun(causes, losses, unplugged_ports(san)) if cause.paths > 1]
+    if len(explanations) > 1 and not all(cause.paths_left for cause in causes):
+        charges = Charges(causes, planned)
+        causes = [cause if cause.paths_left else builder.build(explanation_of[cause.id], charges) for cause in causes]
     causes += _lun_causes(unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
 

@@ -44,7 +44,8 @@ def trace_sick_paths(san: San, observed: Sequence[tuple[str, Group]], state: Pat
         return []
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in counts}
     traced = []
-    for suspect, _ in explain_links(san.parts, set(counts), good - ignored):
+    for explanation in explain_links(san.parts, set(counts), good - ignored):
+        suspect = explanation.suspect
         users = tuple(user for link in sorted(suspect.links) for user in groups[link])
         traced.append(SickPart(suspect.parts, suspect.links, sum(counts[link] for link in suspect.links), users))
     return [part for part in traced if part.paths > 1]

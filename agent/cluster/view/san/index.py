@@ -5,7 +5,7 @@ all LUNs in its situation, and a node whose reports did not change keeps its gro
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from typing import Protocol
 
@@ -15,13 +15,13 @@ from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.nvme_sources import nvme_sources, with_sources
-from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import Group, Pattern, SanNode
+from agent.cluster.san.parts import Link, Part
+from agent.cluster.san.paths import Group, LinkTimes, Pattern, SanNode
 from agent.cluster.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns, with_direct_ports
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.reported_cells import ReportedCells
-from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
+from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
 from apply.cells.node_maps import NO_MAPS
 from apply.cells.ports import PortFacts
 from apply.cells.situations import MapCell
@@ -66,6 +66,8 @@ class _NodeIndex:
         self._direct: list[tuple[str, Pattern]] = []
         self._gaps: tuple[Gap, ...] = _NO_REPORT
         self._ports = PortFacts()
+        self._link_times = LinkTimes()
+        self._last_link_change = 0.0
         self._grouped: tuple[_MinPaths, tuple[Group, ...]] | None = None
 
     def update(self) -> None:
@@ -106,11 +108,14 @@ class _NodeIndex:
         if nvme_sources(before) != nvme_sources(self._ports):
             self._grouped = None
         ages = self._cells.cell(self._name, *LINK_AGES_CELL)
-        is_simulated = ages is not None and ages.read(LinkAges).simulated
+        report_of_ages = ages.read(LinkAges) if ages is not None else LinkAges()
+        if report_of_ages.last_change != self._last_link_change:  # a repeated report must cause no new snapshot
+            self._last_link_change = report_of_ages.last_change
+            self._link_times = _link_times(report_of_ages, ages.observed_at if ages is not None else 0)
         gaps = {
             Gap.NO_MULTIPATHD: facts.daemon not in ("running", "busy", "not-installed"),
             Gap.OMITTED_MAPS: facts.omits_maps,
-            Gap.UNKNOWN_USERS: not report.complete and not is_simulated,
+            Gap.UNKNOWN_USERS: not report.complete and not report_of_ages.simulated,
         }
         self._gaps = tuple(gap for gap, applies in gaps.items() if applies)
         if self._cells.cell(self._name, NODE_FACTS, "node") is None:
@@ -129,7 +134,7 @@ class _NodeIndex:
         groups = self._grouped[1]
         if detaching := tuple(group for group in groups if group.pattern.detaching):
             groups = tuple(group for group in groups if not group.pattern.detaching)
-        return SanNode(self._name, groups, freshness, maintenance, left, gaps, self._ports, self._subsystem_of, detaching)
+        return SanNode(self._name, groups, freshness, maintenance, left, gaps, self._ports, self._subsystem_of, detaching, self._link_times)
 
     def _group(self, default: int, overrides: Mapping[str, int]) -> tuple[Group, ...]:
         luns: dict[Pattern, list[str]] = defaultdict(list)
@@ -144,6 +149,15 @@ class _NodeIndex:
         for wwid, pattern in (*self._direct, *(item for patterns, _ in self._subsystems.values() for item in patterns.items())):
             luns[with_sources(pattern, sources)].append(wwid)
         return tuple(Group(pattern, _shared_luns(frozenset(luns[pattern]))) for pattern in sorted(luns))
+
+
+def _link_times(ages: LinkAges, reported_at: float) -> LinkTimes:
+    """Return the ages in a form that does not depend on when they were reported."""
+    if not ages.changed or len(ages.changed) > MAX_CHANGED_LINKS:
+        return LinkTimes()
+    latest = min(link.seconds for link in ages.changed)
+    changed = {(link.host_port, link.array_port): round(link.seconds - latest, 0) for link in ages.changed}
+    return LinkTimes(changed, round(ages.others - latest, 0), reported_at - latest)
 
 
 @lru_cache(maxsize=16)
@@ -170,7 +184,7 @@ class SanIndex:
         self._nodes: dict[str, _NodeIndex] = {}
         self._min_paths: tuple[ConfigView, _MinPaths] | None = None
         self._san: San | None = None
-        self._causes: tuple[San, ConfigView, list[Cause]] | None = None
+        self._causes: tuple[San, ConfigView, Sequence[Part], list[Cause]] | None = None
         self._with_unconfirmed: tuple[frozenset[Link], list[Cause]] | None = None
 
     def snapshot(self) -> San:
@@ -211,16 +225,18 @@ class SanIndex:
         freshness = self._note_changes()
         return any(index.may_have_down_paths() and freshness[name] is Freshness.FRESH for name, index in self._nodes.items())
 
-    def causes(self, find_recent: Callable[[list[Cause]], frozenset[Link]] = lambda _causes: frozenset()) -> list[Cause]:
+    def causes(
+        self, find_recent: Callable[[list[Cause]], frozenset[Link]] = lambda _causes: frozenset(), in_maintenance: Sequence[Part] = ()
+    ) -> list[Cause]:
         """Return the current causes. The caller must not change the list. `find_recent` returns their links that have just failed."""
         if not self.has_down_paths():
             self._causes = self._with_unconfirmed = None
             return []
         san, config = self.snapshot(), self._view.config
-        if self._causes is None or self._causes[0] is not san or self._causes[1] is not config:
-            self._causes = (san, config, find_causes(san, config.command_name))
+        if self._causes is None or self._causes[0] is not san or self._causes[1] is not config or self._causes[2] != in_maintenance:
+            self._causes = (san, config, in_maintenance, find_causes(san, config.command_name, in_maintenance))
             self._with_unconfirmed = None
-        causes = self._causes[2]
+        causes = self._causes[3]
         if not (recent := find_recent(causes)):
             return causes
         if self._with_unconfirmed is None or self._with_unconfirmed[0] != recent:

@@ -9,8 +9,8 @@ from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
-from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.last_paths import with_certain_links
 from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.faults.losses import failed_on_working_links, fully_explained
@@ -44,9 +44,8 @@ class _Blames:
     def __init__(self, san: San, causes: Sequence[Cause], parts: Collection[Part]) -> None:
         self.in_maintenance = frozenset(link for part in parts for link in part.links)
         exposures = Exposures(san)  # a fabric also contains the links that only may pass through it
-        self.planned = frozenset(
-            link for part in parts for link in part.links if exposures.of(link, [part]).dependence is Dependence.CERTAIN
-        )
+        self.planned_parts = [with_certain_links(exposures, part) for part in parts]
+        planned = frozenset(link for part in self.planned_parts for link in part.links)
         cause_of = {link: cause.id for cause in causes for link in cause.links | cause.failing_links}
         sick_cause_of = {link: cause.id for cause in causes if cause.kind is CauseKind.SICK for link in cause.sick_links}
         flapping_cause_of = {link: cause.id for cause in causes if cause.flapping for link in _links(cause)}
@@ -55,7 +54,7 @@ class _Blames:
         for link in san.links:
             port_cause = next((cause_at[port] for port in _ports(link) if port in cause_at), "")
             sick_cause, flapping_cause = sick_cause_of.get(link, ""), flapping_cause_of.get(link, "")
-            self._by_link[link] = Blame(cause_of.get(link, ""), link in self.planned, sick_cause, flapping_cause, port_cause)
+            self._by_link[link] = Blame(cause_of.get(link, ""), link in planned, sick_cause, flapping_cause, port_cause)
         self._by_array_port: dict[tuple[str, str], set[Blame]] = defaultdict(set)
         for link, blame in self._by_link.items():
             self._by_array_port[link.node, link.array_port].add(blame._replace(port_cause=""))
@@ -151,7 +150,8 @@ def _links(cause: Cause) -> frozenset[Link]:
 def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
     links, sick = _links(cause), bool(cause.sick_links)
     subsystems = frozenset().union(*(_subsystems(san, node, luns) for node, luns in cause.affected.items()))
-    harmed, paths_left = cause.own or (cause.affected, cause.paths_left)
+    harmed, paths_left, direct = cause.own or (cause.affected, cause.paths_left, cause.direct)
+    is_in_maintenance = cause.is_explained_by(blames.planned_parts)
     return Outage(
         cause.id,
         (cause.link or cause.parts[0]).title if cause.parts else "",
@@ -162,15 +162,16 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         tuple(sorted(frozenset().union(*cause.affected.values()))),
         tuple(sorted(cause.affected)),
         links,
-        planned=not sick and (cause.paths_left > 0 or cause.others_unmapped) and links <= blames.planned,
+        planned=is_in_maintenance and (cause.paths_left > 0 or cause.is_blameless),
         is_unplugged=not unplugged_ports(san).isdisjoint((link.node, link.host_port) for link in links),
-        is_in_maintenance=not sick and links <= blames.planned,
+        is_in_maintenance=is_in_maintenance,
         remainder=cause.remainder,
         sick=sick,
         summary=cause.summary,
         flapping=cause.flapping,
         subsystems=subsystems,
         harmed={node: _resources(san, node, luns) for node, luns in harmed.items()},
+        charged_to_others={node: _resources(san, node, luns) for node, luns in cause.charged_to_others.items()},
         own_paths_left=paths_left,
         touches_maintenance=not links.isdisjoint(blames.in_maintenance),
         unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.parts[0].kind in NAMED_KINDS else "",
@@ -179,7 +180,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         array_side_opening=cause.array_side_opening,
         array_side_summary=cause.array_side_summary,
         first_part=cause.parts[0].title if cause.parts else "",
-        direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
+        direct=frozenset((path.link.node, lun) for path in direct for lun in path.luns),
     )
 
 

@@ -34,6 +34,7 @@ def _planned_controller(site, rng):
     ports = [port.address for port in site.hosts.array_ports if port.owner == controller]
     site.cluster.run("san", "label", *ports, "--controller", "serviced")
     site.cluster.run("san", "maintenance", "serviced", "on")
+    site.planned.add(controller)
     site.hosts.fail(controller)
 
 

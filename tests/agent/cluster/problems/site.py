@@ -27,6 +27,8 @@ class Site:
     hosts: NightHosts
     inbox: list
     facts: dict = field(default_factory=dict)
+    planned: set = field(default_factory=set)
+    """The parts that a test has put into maintenance."""
 
     def settle(self, seconds=SETTLED):
         self.hosts.write()
@@ -61,8 +63,8 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(setup="pure-fc", **options):
-    """Yield a healthy cluster."""
+def running_site(setup="pure-fc", settings=None, **options):
+    """Yield a healthy cluster. `settings` replace those for the alerts."""
     inbox, facts, read = [], {}, UsableReader.read
 
     async def deliver(message):
@@ -76,7 +78,7 @@ def running_site(setup="pure-fc", **options):
         patch.object(loop, "configured_destinations", lambda *_: [Destination("inbox", "inbox", deliver)]),
         patch.object(UsableReader, "read", read_facts),
     ):
-        cluster = VirtualCluster(Path(directory), 3, {"alerts": {"program": "/bin/true", "gather_seconds": 20}})
+        cluster = VirtualCluster(Path(directory), 3, settings or {"alerts": {"program": "/bin/true", "gather_seconds": 20}})
         hosts = NightHosts(cluster.directory, 3, 3, **{"guests": True, "setup": setup, **options})
         hosts.write()
         if hosts.iops:

@@ -1,8 +1,12 @@
-"""For each kind of fault and for seeded pairs, `check`, the audit, `doctor`, the metrics and the alert have the problems of the status."""
+"""For each kind of fault and for seeded pairs, `check`, the audit, `doctor`, the metrics and the alert have the problems of the status.
+
+The problems of a pair must also agree with the true faults.
+"""
 
 import pytest
 
 from tests.agent.cluster.problems.faults import PAIRS, SAMPLED_PAIRS, SETUPS, kinds_on, pair, site_with
+from tests.agent.cluster.problems.truth_rules import violations
 from tests.agent.reports.scrapes import PROBLEM_RULES, alerts_of, evaluate, lasting
 from tests.agent.sequences import same_problems
 
@@ -71,6 +75,7 @@ def test_one_fault(setup, kind):
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=() if seed < 2 else pytest.mark.nightly) for seed in PAIRS])
 def test_two_faults(seed):
     with site_with(*pair(seed), seed) as site:
+        assert violations(site) == []
         assert_all_agree(site)
         problems = site.problems()
         scrapes = {node: site.run("metrics", on=node).stdout for node, process in site.cluster._tasks if process == "agent"}
