@@ -15,6 +15,8 @@ from store.errors import abbreviate_list, amount, list_nodes
 
 GUEST_REFRESH_SECONDS = 30.0
 """How often the guests of all affected LUNs are read again. In between, only newly affected LUNs are visited."""
+FIRST_REPORTS_SECONDS = 60.0
+"""Within this time, all nodes report a failure."""
 
 
 class Course:
@@ -164,6 +166,9 @@ class Course:
         elif self._settles_doubt(main):
             incident.headline = current
             incident.parts.clear()
+        elif self._was_not_the_node(main, seen, now):
+            incident.headline, episode.links = current, set(main.links)
+            incident.parts.clear()
         elif main.links >= episode.links and not incident.headline.suspects <= current.suspects:
             # A part that works while the whole failure lasts is not its cause.
             incident.headline = replace(incident.headline, suspects=incident.headline.suspects & current.suspects)
@@ -178,6 +183,13 @@ class Course:
         incident.failures += relapsed
         incident.planned &= main.planned
         return relapsed
+
+    def _was_not_the_node(self, main: Fault, seen: Observation, now: float) -> bool:
+        """Return whether a node was named only because it was the first to report a shared part, beside a failure of its own port."""
+        episode = self._episode
+        names_node = episode.incident.headline.id.startswith("host:") and main.headline.level is Level.PART
+        is_recent = now - episode.grew_at < FIRST_REPORTS_SECONDS
+        return names_node and is_recent and main.links < episode.links <= seen.down_links
 
     def _settles_doubt(self, main: Fault) -> bool:
         """Return whether the failure is unchanged, but a node that has returned confirms or clears its subject."""

@@ -8,7 +8,7 @@ from tests.agent.cluster.san.setups.admin import targets
 
 pytestmark = pytest.mark.slow
 
-SAMPLE = (2, 24, 28)
+SAMPLE = (2, 24, 28, 182)
 ORDERS_IN_CI = {"pure-fc": Order.MAINTENANCE_FIRST, "me5-iscsi": Order.FAILURE_FIRST, "nvme-tcp": Order.MAINTENANCE_FIRST}
 
 
