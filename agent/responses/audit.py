@@ -24,6 +24,18 @@ class AuditReasonJson(TypedDict):
     reason: str
 
 
+class AuditFoldJson(AuditPlaceJson):
+    """Equal warnings or gaps as one finding. The first of them has this as its `fold`, and the others have `is_repeat`.
+
+    `text` omits the objects, which `where` lists. If the `steps` differ, each begins with its objects. `accept_command` can be empty.
+    """
+
+    text: str
+    steps: list[str]
+    ids: list[str]
+    accept_command: str
+
+
 class AuditWarningJson(AuditPlaceJson):
     """A warning. `title` names the fault, and `broken` is whether it has an effect now.
 
@@ -41,6 +53,8 @@ class AuditWarningJson(AuditPlaceJson):
     severity: NotRequired[str]
     broken: NotRequired[bool]
     problems: NotRequired[list[str]]
+    fold: NotRequired[AuditFoldJson]
+    is_repeat: NotRequired[bool]
 
 
 class AuditDoubtJson(TypedDict):
@@ -54,7 +68,8 @@ class AuditDoubtJson(TypedDict):
 class AuditGapJson(AuditPlaceJson):
     """The reason why something was not checked. `cure` would settle it, and `accept` has the layers for which an admin can vouch.
 
-    `problems` has the IDs of the report's problems that cause it.
+    `problems` has the IDs of the report's problems that cause it. With `is_limit`, this kind of audit can never settle it, and it
+    affects neither answer.
     """
 
     reason: str
@@ -62,6 +77,9 @@ class AuditGapJson(AuditPlaceJson):
     accept: NotRequired[list[AuditDoubtJson]]
     needs_cluster: NotRequired[bool]
     problems: NotRequired[list[str]]
+    is_limit: NotRequired[bool]
+    fold: NotRequired[AuditFoldJson]
+    is_repeat: NotRequired[bool]
 
 
 class AuditNoteJson(AuditPlaceJson):
@@ -216,7 +234,8 @@ class AuditOutageJson(TypedDict):
 class AuditAnswerJson(TypedDict):
     """The worst answer to one question, and the nodes that have it. `by_node` omits the nodes on which there is nothing to examine.
 
-    On the nodes in `accepted`, a no is intended, or a yes depends on an acceptance. Only failover has the other fields.
+    On the nodes in `accepted`, a no is intended, or a yes depends on an acceptance. `doubts` has one reason for each node that
+    cannot tell. Only failover has the other fields.
     `not_checked` has the codes of checks beyond the host that a yes does not wait for. `reasons` has the first causes of a "cannot tell".
     """
 
@@ -224,6 +243,7 @@ class AuditAnswerJson(TypedDict):
     nodes: list[str]
     by_node: dict[str, AuditAnswer]
     accepted: list[str]
+    doubts: NotRequired[dict[str, str]]
     paths_down: NotRequired[list[str]]
     not_checked: NotRequired[list[str]]
     reasons: NotRequired[list[str]]

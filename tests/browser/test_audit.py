@@ -1,9 +1,14 @@
 """The Audit panel."""
 
+import multiprocessing
+from concurrent.futures import ProcessPoolExecutor
+
 from playwright.sync_api import expect
 
+from agent.cli.commands.audit.page import report_page
 from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.sample import write_hand_made_lun
+from tests.agent.features.audit.test_folds import blacklisted_report
 
 
 def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible):
@@ -22,7 +27,7 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         page.get_by_text("not applicable").first.click()
         expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
         expect(page.locator(".audit > section")).to_contain_text("The array's own state")
-        expect(page.locator("[data-question=reboot]")).to_contain_text("Reboot: cannot tell on n1.")
+        expect(page.locator("[data-question=reboot]")).to_contain_text("Reboot: cannot tell on n1. Reason for the doubt: ")
         page.get_by_text("What a reboot must restore").click()
         expect(page.get_by_text("claim the LUN under this name")).to_be_visible()
         axe(page, "audit")
@@ -34,3 +39,24 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
             expect(check).to_contain_text(text)
         expect(german.locator("[data-question=reboot]")).to_contain_text("Neustart: ja auf n1 (bis auf akzeptierte Befunde).")
         accessible(german)
+
+
+def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, visit):
+    # Virtual time replaces the clocks and the event loop of its whole process.
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        report = pool.submit(blacklisted_report).result(120)
+    [fold] = [warning["fold"] for check in report["checks"] for warning in check["warnings"] if "fold" in warning]
+    page = visit(cluster.nodes[0], "#/audit", loses=True, viewport={"width": 390, "height": 844}).page
+    page.route("**/v1/audit?*", lambda route: route.fulfill(json=report))
+    page.reload()
+    expect(page.get_by_text("2 findings need attention")).to_be_visible()
+    finding = page.locator(".audit > .audit-checks > [data-code=layer-not-persistent]")
+    for text in (fold["where"], fold["steps"][0], fold["accept_command"]):
+        expect(finding).to_contain_text(text)
+
+    phone = page.context.new_page()
+    phone.set_content(report_page(report))
+    assert phone.evaluate("document.documentElement.scrollWidth") <= 390
+    narrowest = "Math.min(...[...document.querySelectorAll('dd, td')].map((cell) => cell.offsetWidth))"
+    assert phone.evaluate(narrowest) > 300
+    phone.screenshot(path="/tmp/d4-phone.png", full_page=True)

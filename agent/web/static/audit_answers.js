@@ -6,10 +6,11 @@ import { formatNumber, t } from "./strings.js";
 
 /** The state whose icon and colour each answer uses, the worst first. */
 const STATES = { no: "failed", "cannot-tell": "unknown", yes: "healthy" };
+const MAX_REASONS = 3;
 
 /** Return one paragraph for failover and one for a reboot. */
 export function answerViews({ answers: { failover, reboot } }) {
-  return [answerView("failover", failover, [...caveats(failover), ...outageSentences(failover.outage)]), answerView("reboot", reboot, [])];
+  return [answerView("failover", failover, [...caveats(failover), ...outageSentences(failover.outage)]), answerView("reboot", reboot, [...doubtSentences(reboot)])];
 }
 
 function answerView(question, answer, sentences) {
@@ -29,17 +30,28 @@ function hosts({ by_node: byNode, accepted }) {
   return parts;
 }
 
-function* caveats({ answer, paths_down: pathsDown, not_checked: codes, reasons }) {
+function* doubtSentences({ doubts, paths_down: pathsDown = [] }) {
+  const doubted = Object.keys(doubts).filter((node) => !pathsDown.includes(node));
+  const reasons = [...new Set(doubted.map((node) => doubts[node]))];
+  for (const reason of reasons.slice(0, MAX_REASONS)) {
+    const nodes = doubted.filter((node) => doubts[node] === reason);
+    yield t(nodes.length === Object.keys(doubts).length ? "audit.doubt" : "audit.doubt-on", { reason, nodes: abbreviate(nodes) });
+  }
+  if (reasons.length > MAX_REASONS) yield t("audit.more-doubts");
+}
+
+function* caveats(failover) {
+  const { answer, paths_down: pathsDown, not_checked: codes } = failover;
   if (pathsDown.length) yield t("audit.paths-down", { nodes: abbreviate(pathsDown) });
-  else if (reasons.length) yield t("audit.doubt", { reason: reasons[0] });
+  yield* doubtSentences(failover);
   if (answer === "yes" && codes.length) yield t("audit.beyond", { list: codes.map((code) => t(`audit.beyond.${code}`)).join(", ") });
 }
 
 function* outageSentences({ seconds, shortest, is_uniform: isUniform, not_queued: notQueued, unknown }) {
   if (shortest) {
-    const time = seconds === null ? t("audit.outage.unlimited") : `${formatNumber(seconds)} s`;
     const needsPlace = !isUniform && shortest.where !== notQueued?.where;
-    yield t("audit.outage.shortest", { time: needsPlace ? `${time} (${shortest.where})` : time });
+    if (seconds === null) yield t("audit.outage.unlimited");
+    else yield t(needsPlace ? "audit.outage.shortest-for" : "audit.outage.shortest", { time: `${formatNumber(seconds)} s`, place: shortest.where });
   }
   if (notQueued) yield t("audit.outage.not-queued", { place: notQueued.where });
   if (unknown) yield t("audit.outage.unknown", { place: unknown.where });

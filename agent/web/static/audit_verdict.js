@@ -8,8 +8,11 @@ const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken 
 /** Return a field of the report in the page's language. */
 export const translated = (item, field) => item[language === "de" ? `${field}_de` : field];
 
+/** Return warnings or gaps without those that the agent has folded into an earlier one, which then has the fields of its fold. */
+export const folded = (entries) => entries.filter((entry) => !entry.is_repeat).map((entry) => ({ text: entry.evidence ?? entry.reason, steps: [entry.cure], ...entry, ...entry.fold }));
+
 /** Return all warnings, each with the `code` of its check. */
-export const allWarnings = ({ checks }) => checks.flatMap((check) => check.warnings.map((warning) => ({ ...warning, code: check.code })));
+export const allWarnings = ({ checks }) => checks.flatMap((check) => folded(check.warnings).map((warning) => ({ ...warning, code: check.code })));
 
 /** Return the warnings that are not accepted, the worst first. */
 const openWarnings = (report) => allWarnings(report).filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
@@ -26,8 +29,10 @@ export function auditVerdict(report) {
   const open = openFindings(report);
   // An acceptance may stand for a layer that was not checked.
   const isSound = Object.values(report.answers).every(({ answer }) => answer === "yes");
-  const verdict = report.verdict === "passed" && (!isSound || report.summary.accepted) ? "no-warnings" : report.verdict;
-  const words = t(`audit.verdict.${verdict}`, { n: open.length || report.summary.not_checked });
+  const incomplete = report.checks.filter(({ status, not_checked: gaps }) => status === "not-checked" && gaps.some((gap) => !gap.is_limit));
+  const hasOnlyLimits = report.verdict === "not-checked" && incomplete.length === 0;
+  const verdict = hasOnlyLimits || (report.verdict === "passed" && (!isSound || report.summary.accepted)) ? "no-warnings" : report.verdict;
+  const words = t(`audit.verdict.${verdict}`, { n: open.length || incomplete.length });
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
   return { words, style: report.verdict === "passed" && isSound ? "healthy" : "unknown" };
 }

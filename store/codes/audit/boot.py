@@ -89,5 +89,5 @@ LAYER_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
     "layer-not-persistent",
     "the next boot would not restore a layer between a LUN and its user",
     "das nächste Booten würde eine Schicht zwischen einer LUN und ihrem Nutzer nicht wiederherstellen",
-    "Follow the cure that `pathmesh audit` shows for the layer. If your own script or a cluster manager sets it up, accept the warning",
+    "Follow the step that `pathmesh audit` shows for the layer. If your own script or a cluster manager sets it up, accept the warning",
 )

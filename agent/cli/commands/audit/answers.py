@@ -1,5 +1,6 @@
 """The two lines with which the report begins, in the terminal and on the HTML page."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -7,6 +8,7 @@ from agent.responses.audit import AuditAnswerJson, AuditOutageJson, AuditReportJ
 from store.errors import abbreviate_list, list_nodes
 
 _MAX_LISTED_NODES = 6
+_MAX_LISTED_REASONS = 3
 _WORST_FIRST = ("no", "cannot-tell", "yes")
 _BEYOND_THE_HOST = {"single-point-of-failure": "controllers and fabrics", "large-frames-lost": "large frames"}
 _OLDER_AGENT = "The agent is too old to answer. Upgrade and restart it, or add --local."
@@ -27,9 +29,12 @@ def answer_lines(report: AuditReportJson) -> list[AnswerLine]:
         return [AnswerLine(question, "cannot-tell", "cannot tell.", _OLDER_AGENT) for question in ("Failover", "Reboot")]
     failover, reboot, count = report["answers"]["failover"], report["answers"]["reboot"], len(report["nodes"])
     of_failover = [*_caveats(failover), *(_outage(failover["outage"]) if "outage" in failover else ())]
+    of_reboot = list(_doubts(reboot))
+    if of_reboot and of_reboot == list(_doubts(failover)):
+        of_reboot = ["The doubt has the same reason."]
     return [
         AnswerLine("Failover", failover["answer"], _hosts(failover, count, "no LUN with several paths was found"), " ".join(of_failover)),
-        AnswerLine("Reboot", reboot["answer"], _hosts(reboot, count, "no LUN was found"), ""),
+        AnswerLine("Reboot", reboot["answer"], _hosts(reboot, count, "no LUN was found"), " ".join(of_reboot)),
     ]
 
 
@@ -50,18 +55,33 @@ def _hosts(answer: AuditAnswerJson, node_count: int, nothing: str) -> str:
 def _caveats(failover: AuditAnswerJson) -> Iterator[str]:
     if nodes := failover.get("paths_down"):
         yield f"Paths are down or unreliable on {abbreviate_list(nodes, _MAX_LISTED_NODES)}."
-    elif reasons := failover.get("reasons"):
-        yield f"{'One reason' if reasons[1:] else 'Reason'} for the doubt: {reasons[0].rstrip('.')}."
+    yield from _doubts(failover)
     if failover["answer"] == "yes" and (codes := failover.get("not_checked")):
         yield f"Not checked: {', '.join(_BEYOND_THE_HOST.get(code, code) for code in codes)}."
 
 
+def _doubts(answer: AuditAnswerJson) -> Iterator[str]:
+    """Yield the reasons of the nodes that cannot tell. Paths that are down have their own sentence."""
+    if "doubts" not in answer:  # an older agent has reasons only for failover, and not by node
+        yield from (f"Reason for the doubt: {reason.rstrip('.')}." for reason in answer.get("reasons", [])[:1])
+        return
+    by_reason = defaultdict(list)
+    for node, reason in answer["doubts"].items():
+        if node not in answer.get("paths_down", ()):
+            by_reason[reason].append(node)
+    for reason, nodes in list(by_reason.items())[:_MAX_LISTED_REASONS]:
+        place = "" if len(nodes) == len(answer["doubts"]) else f" on {abbreviate_list(nodes, _MAX_LISTED_NODES)}"
+        yield f"Reason for the doubt{place}: {reason.rstrip('.')}."
+    if len(by_reason) > _MAX_LISTED_REASONS:
+        yield "The reasons of the other nodes are listed below."
+
+
 def _outage(outage: AuditOutageJson) -> Iterator[str]:
     if shortest := outage["shortest"]:
-        time = "unlimited" if outage["seconds"] is None else f"{outage['seconds']} s"
+        effect = "I/O waits without a time limit" if outage["seconds"] is None else f"I/O errors begin after {outage['seconds']} s"
         is_named_next = outage["is_uniform"] or shortest == outage["not_queued"]
-        yield f"Shortest total outage survived: {time}{'' if is_named_next else ' (' + shortest['where'] + ')'}."
+        yield f"If all paths fail, {effect}{'' if is_named_next else ' (first for ' + shortest['where'] + ')'}."
     if not_queued := outage["not_queued"]:
         yield f"I/O is not queued for {not_queued['where']}."
     if unknown := outage["unknown"]:
-        yield f"The outage time is unknown for {unknown['where']}."
+        yield f"For {unknown['where']}, it is unknown how long I/O waits without a path."

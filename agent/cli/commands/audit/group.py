@@ -13,6 +13,7 @@ from agent.cli.commands.audit.outline import blocking_checks
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
 from agent.cli.commands.san.audit import send_acceptance
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, write_options
 from store.errors import PathmeshError, UsageError, abbreviate_list
@@ -33,8 +34,8 @@ MAX_WAITS = 9
 def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None, strict: bool) -> None:
     """Check whether failover and a reboot will work on every host.
 
-    The report begins with both answers: yes, no or cannot tell. Add -v to list all checks, the times of failover, and the layers
-    that a reboot must restore. The command changes nothing.
+    The report begins with both answers: yes, no or cannot tell. Equal warnings are one finding. Add -v to list each warning, all
+    checks, the times of failover, the layers that a reboot must restore, and what the audit cannot see. The command changes nothing.
 
     The exit status is 1 if there is a warning that has not been accepted.
 
@@ -62,7 +63,7 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
     elif console.output == "tsv":
         console.table(RECORD_FIELDS, list(records(report)))
     else:
-        console.lines(report_lines(report, console))
+        console.lines(wrap_lines(console, report_lines(report, console)))
     if html is not None:
         console.info(f"Saved the report to {html}.")
     if report["summary"]["warning"] or blocking_checks(report):

@@ -1,14 +1,23 @@
 """The content and order of the audit's report, which the terminal and the HTML page share. An older agent omits some fields."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_lines
-from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
+from agent.responses.audit import (
+    AuditCheckJson,
+    AuditFoldJson,
+    AuditGapJson,
+    AuditNoteJson,
+    AuditPlaceJson,
+    AuditReportJson,
+    AuditWarningJson,
+)
 from agent.responses.problems import ListedProblemJson
 from store.errors import amount
 
 CANNOT_SEE = "What the audit cannot see"
+STEP, IF_INTENDED, IF_IT_RETURNS = "step", "if intended", "if it returns"
 OTHER_PROBLEMS = "Other problems of the status, which do not affect the result"
 _MAX_LISTED_GUESTS = 20
 _NOUNS = {"nodes": "node", "arrays": "array", "luns": "LUN", "maps": "map", "paths": "path", "sessions": "iSCSI session", "guests": "guest"}
@@ -29,16 +38,18 @@ class Fault(NamedTuple):
     @property
     def findings(self) -> int:
         """The number of findings as a person counts them."""
-        return 1 if self.problem else len(self.warnings)
+        return 1 if self.problem else sum(not warning.get("is_repeat") for warning in self.warnings)
 
 
 class Gap(NamedTuple):
     """One reason why something was not checked, with all checks that it affects. `ids` are the node and the ID of each layer to accept."""
 
     text: str
-    step: str
+    steps: list[str]
     checks: list[AuditCheckJson]
     ids: list[tuple[str, str]]
+    accept_command: str = ""
+    """The one command for a folded gap, which has no `ids`."""
 
 
 def subject(report: AuditReportJson) -> str:
@@ -67,14 +78,18 @@ def verdict(report: AuditReportJson) -> str:
         return "No warnings, but the reboot could not be checked completely."
     if verdict_of(report) == "nothing-to-check":
         return "Nothing to check. No LUN, multipath map or iSCSI session was found."
-    if unchecked := report["summary"]["not_checked"]:
+    if unchecked := sum(map(_is_incomplete, report["checks"])):
         return f"No warnings, but {amount(unchecked, 'check')} could not be completed."
     if "examined" in report and not report["examined"]["maps"]:
         return "No warnings. There is no multipath map, so the checks of maps do not apply."
-    accepted = sum(len(fault.warnings) for fault in faults(report, accepted=True))
+    accepted = sum(fault.findings for fault in faults(report, accepted=True))
     if not has_passed(report):
         return f"No open warnings, and {amount(accepted, 'accepted finding')}." if accepted else "No warnings."
     return "Passed."
+
+
+def _is_incomplete(check: AuditCheckJson) -> bool:
+    return check["status"] == "not-checked" and not all(gap.get("is_limit") for gap in check["not_checked"])
 
 
 def has_passed(report: AuditReportJson) -> bool:
@@ -130,35 +145,60 @@ def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[t
     texts += [("Consequence", consequence) for consequence in consequences]
     has_agent = report["cluster"] is not None  # only an agent knows the start, and accepts the ID
     texts += [("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}")] if has_agent else []
-    texts += [("Next step", problem["hint"])] if problem["hint"] else []
+    texts += [(STEP, problem["hint"])] if problem["hint"] else []
     texts = [(label[:1].lower() + label[1:], text) for label, text in texts]
     return [*texts, ("ID", problem["id"])] if has_agent else texts
 
 
-def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]]:
-    """Return the labelled texts of a warning."""
-    texts = [("evidence", warning["evidence"]), ("where", where)]
+def warning_texts(warning: AuditWarningJson, fold: AuditFoldJson | None) -> list[tuple[str, str]]:
+    """Return the labelled texts of a warning, or of the fold that it begins."""
+    texts = [("evidence", fold["text"] if fold else warning["evidence"]), ("where", (fold or warning)["where"])]
     if warning["accepted"]:
         return [*texts, ("accepted", warning["accepted"]["reason"])]
-    return [*texts, ("consequence", warning["consequence"]), ("cure", warning["cure"])]
+    texts.append(("consequence", warning["consequence"]))
+    texts += [(STEP, step) for step in (fold["steps"] if fold else [warning["cure"]])]
+    if fold and fold["accept_command"]:
+        texts.append((IF_INTENDED, f"`{fold['accept_command']}`"))
+    return texts
 
 
-def gaps(report: AuditReportJson, *, with_explained: bool = True) -> list[Gap]:
-    """Return each reason once, except that of `cluster_checks`. If there is nothing to check, only the verdict matters.
-
-    Without `with_explained`, omit the gaps that one of the report's findings explains.
-    """
-    if verdict_of(report) == "nothing-to-check":
-        return []
+def gaps(report: AuditReportJson, *, with_explained: bool = True, folded: bool = True) -> list[Gap]:
+    """Return each reason once, except the audit's limits. Without `with_explained`, omit the gaps that one of the findings explains."""
     listed = set() if with_explained else {fault.problem["id"] for fault in faults(report, accepted=False) if fault.problem}
+
+    def is_shown(gap: AuditGapJson) -> bool:
+        is_explained = "problems" in gap and listed.issuperset(gap["problems"])
+        return not (gap.get("is_limit") or is_explained or (folded and gap.get("is_repeat")))
+
+    return _by_reason(report, is_shown, folded=folded)
+
+
+def cannot_see(report: AuditReportJson, *, with_codes: bool) -> Iterator[str]:
+    """Yield the limits that the checks have met on these nodes, and then the general blind spots."""
+
+    def named(checks: list[AuditCheckJson]) -> str:
+        return f" ({', '.join(check['code'] for check in checks)})" if with_codes else ""
+
+    for gap in _by_reason(report, lambda gap: gap.get("is_limit", False) and not gap.get("needs_cluster"), folded=False):
+        yield ". ".join([gap.text + named(gap.checks), *gap.steps]) + "."
+    if checks := cluster_checks(report):
+        yield f"{amount(len(checks), 'check')} that only `pathmesh audit` with the agents of a cluster can make{named(checks)}."
+    yield from (spot["text"] for spot in report.get("cannot_see", ()))
+
+
+def _by_reason(report: AuditReportJson, is_shown: Callable[[AuditGapJson], bool], *, folded: bool) -> list[Gap]:
+    if verdict_of(report) == "nothing-to-check":  # only the verdict matters
+        return []
     by_text: dict[str, Gap] = {}
     for check in report["checks"]:
-        for gap in check["not_checked"]:
-            is_explained = "problems" in gap and listed.issuperset(gap["problems"])
-            if gap.get("needs_cluster") or is_explained:
+        for gap in filter(is_shown, check["not_checked"]):
+            if folded and "fold" in gap:
+                fold = gap["fold"]
+                entry = Gap(located(fold["text"], fold), fold["steps"], [], [], fold["accept_command"])
+                by_text.setdefault(entry.text, entry).checks.append(check)
                 continue
             text = located(gap["reason"], gap)
-            entry = by_text.setdefault(text, Gap(text, gap.get("cure", ""), [], []))
+            entry = by_text.setdefault(text, Gap(text, [gap["cure"]] if gap.get("cure") else [], [], []))
             entry.checks.append(check)
             entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
     return list(by_text.values())
@@ -171,20 +211,17 @@ def cluster_checks(report: AuditReportJson) -> list[AuditCheckJson]:
     return [check for check in report["checks"] if any(gap.get("needs_cluster") for gap in check["not_checked"])]
 
 
-def cluster_checks_text(checks: list[AuditCheckJson]) -> str:
-    """Return the one sentence about these checks."""
-    return f"{amount(len(checks), 'check')} that only `pathmesh audit` with the agents of a cluster can make"
-
-
 def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
     """Return the labelled texts of a gap. Only a cluster stores acceptances."""
-    texts = [("to settle", gap.step)] if gap.step else []
+    texts = [(STEP, step) for step in gap.steps]
+    if gap.accept_command:
+        texts.append((IF_IT_RETURNS, f"`{gap.accept_command}`"))
     if gap.ids and report["cluster"] is not None:
         texts.append(("ID", gap.ids[0][1] if len(gap.ids) == 1 else ", ".join(f"{name} ({node})" for node, name in gap.ids)))
     return texts
 
 
-def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditNoteJson]]:
+def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditFoldJson, AuditGapJson, AuditNoteJson]]:
     """Yield the notes that need attention, or those that describe a sound setup."""
     for check in report["checks"]:
         yield from ((check, note) for note in check["notes"] if note.get("detail", False) == detail)

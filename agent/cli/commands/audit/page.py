@@ -41,9 +41,16 @@ svg path { fill: none; stroke: #1a7332; stroke-width: 1.2; }
 svg .down { stroke: #b3141e; stroke-width: 2.2; stroke-dasharray: 7 4; } svg .unknown { stroke: #57606a; stroke-dasharray: 2 3; }
 .error, .no { --colour: #b3141e; } .warning, .fails { --colour: #9a4d00; } .accepted { --colour: #0a58ad; }
 .passed, .yes, .returns { --colour: #1a7332; } .not-checked, .cannot-tell, .nothing-to-check, .info { --colour: #57606a; }
+@media screen and (max-width: 40rem) {
+body { margin: 1rem auto; padding: 0 0.75rem; overflow-wrap: anywhere; } h1 { font-size: 1.35em; } .answer b { font-size: 1.1em; }
+h3, h3 b, dl, table, tbody, tr, td { display: block; } dt { margin-top: 0.4em; } ul { padding-left: 1.2em; } thead { display: none; }
+tr { padding: 0.4em 0; border-bottom: 1px solid #d0d7de; } td { border: 0; padding: 0; } .layers tr td:nth-child(n) { width: auto; }
+table:not(.layers) td:first-child { font-weight: bold; } td[title]::before { content: attr(title) ": "; color: #57606a; }
+figure div { overflow-x: auto; } svg { min-width: 44rem; }
+}
 @media print { body { font-size: 9.5pt; max-width: none; margin: 0; padding: 0; } svg { max-height: 220mm; } }
 """
-_AGENTS_TEXTS = ("evidence", "consequence", "cure", "next step", "to settle")
+_AGENTS_TEXTS = ("evidence", "consequence", outline.STEP, outline.IF_INTENDED, outline.IF_IT_RETURNS)
 """The texts whose backticks mark commands. The others are names or reasons, which users have written."""
 _TIMES_CODE = "outage-tolerance"
 _MAX_LISTED_NODES = 8
@@ -75,7 +82,7 @@ def report_page(report: AuditReportJson) -> str:
         *_chapter(layers.TITLE, _layers(report)),
         *(_chapter("Inventory", _inventory(inventory)) if inventory else ()),
         *_chapter("Passed checks", _passed(report)),
-        *_chapter(outline.CANNOT_SEE, _list(spot["text"] for spot in report.get("cannot_see", ()))),
+        *_chapter(outline.CANNOT_SEE, _list(outline.cannot_see(report, with_codes=False))),
         "</html>\n",
     ]
     return "\n".join(lines)
@@ -103,9 +110,6 @@ def _gaps(report: AuditReportJson) -> Iterator[str]:
         titles = "All checks" if is_all else "".join(_list(check["title"] for check in gap.checks))
         yield _definitions(outline.gap_texts(gap, report), f"<dt>not proven</dt><dd>{titles}</dd>")
         yield "</section>"
-    if checks := outline.cluster_checks(report):
-        text = _markup(outline.cluster_checks_text(checks))
-        yield f'<section class="not-checked"><h3><b>not checked</b><span>{text}</span></h3></section>'
 
 
 def _layers(report: AuditReportJson) -> Iterator[str]:
@@ -126,7 +130,9 @@ def _faults(report: AuditReportJson, faults: Iterable[outline.Fault], names: Map
             luns = sorted(names[name] for name in fault.problem["ids"] if name in names)
             yield _definitions([*outline.problem_texts(fault.problem, report), *[("LUNs", ", ".join(luns))] * bool(luns)])
         for warning in fault.warnings if fault.problem is None else ():
-            yield _definitions([*outline.warning_texts(warning, warning["where"]), *_unnamed_luns(warning, names)])
+            if not warning.get("is_repeat"):
+                fold = warning.get("fold")
+                yield _definitions([*outline.warning_texts(warning, fold), *_unnamed_luns(fold or warning, names)])
         yield "</section>"
 
 
@@ -159,7 +165,7 @@ def _details(report: AuditReportJson, names: Mapping[str, str]) -> Iterator[str]
 def _diagram(inventory: AuditInventoryJson) -> Iterator[str]:
     if svg := san_svg(inventory["san"]):
         legend = "Each line links a host port to an array port. Solid: up. Dashed: paths are down. Dotted: unknown. Switches are not shown."
-        yield f'<figure>{svg}<figcaption class="muted">{legend}</figcaption></figure>'
+        yield f'<figure><div>{svg}</div><figcaption class="muted">{legend}</figcaption></figure>'
 
 
 def _inventory(inventory: AuditInventoryJson) -> Iterator[str]:
@@ -197,7 +203,9 @@ def _passed(report: AuditReportJson) -> Iterator[str]:
 
 def _table(header: Sequence[str], rows: Iterable[Sequence[object]], *, has_names: bool = False) -> Iterator[str]:
     show = _plain if has_names else _markup
-    lines = ["<tr>" + "".join(f"<td>{show(str(cell))}</td>" for cell in row) + "</tr>" for row in rows]
+    # A phone shows the cells below each other, and labels them with these titles. Two cells need none.
+    starts = [f'<td title="{name}">' if len(header) > 2 else "<td>" for name in header]
+    lines = ["<tr>" + "".join(f"{start}{show(str(cell))}</td>" for start, cell in zip(starts, row, strict=True)) + "</tr>" for row in rows]
     if lines:
         yield f"<table><thead><tr>{''.join(f'<th>{name}</th>' for name in header)}</tr></thead>"
         yield from (*lines, "</table>")

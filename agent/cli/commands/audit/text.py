@@ -1,6 +1,7 @@
 """The audit's report as lines for a terminal, and as records for scripts."""
 
 from collections.abc import Iterator
+from itertools import chain
 
 from agent.cli.commands.audit import layers, outline
 from agent.cli.commands.audit.answers import answer_lines
@@ -15,6 +16,7 @@ _COLOURS |= {"no": "error", "cannot-tell": "unknown", "yes": "healthy", "fails":
 _LABEL_WIDTH = len("not checked")
 _MAX_LISTED_CHECKS = 3
 _MAX_LISTED_LAYERS = 4
+_MAX_LISTED_STEPS = 8
 
 
 def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
@@ -35,11 +37,9 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         _note_lines(report, console),
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
         _layer_lines(report, console),
-        _passed_lines(report, console),
-        _advice_lines(report),
-        _blind_spot_lines(report),
     )
-    for section in sections:
+    ending = (_passed_lines(report, console), _advice_lines(report, console), _blind_spot_lines(report, console))
+    for section in (*sections, *(ending if console.verbose else [chain(*ending)])):
         if lines := list(section):
             yield from ("", *lines)
 
@@ -54,13 +54,19 @@ def _fault_lines(fault: outline.Fault, report: AuditReportJson, console: Console
         yield from _entry_lines(outline.problem_texts(fault.problem, report))
         return
     for warning in fault.warnings:
-        texts = outline.warning_texts(warning, warning["where"])
-        if report["cluster"] is not None:
-            texts.append(("ID", warning["id"]))
+        if warning.get("is_repeat") and not console.verbose:
+            continue
+        fold = None if console.verbose else warning.get("fold")
+        texts = outline.warning_texts(warning, fold)
+        if report["cluster"] is not None and not (fold and fold["accept_command"]):
+            texts.append(("ID", " ".join(fold["ids"]) if fold else warning["id"]))
         yield from _entry_lines(texts)
 
 
 def _entry_lines(texts: list[tuple[str, str]]) -> Iterator[str]:
+    steps = [index for index, (label, _) in enumerate(texts) if label == outline.STEP]
+    if len(omitted := steps[_MAX_LISTED_STEPS:]) > 1:  # only a fold has several, and -v unfolds it
+        texts = [*texts[: omitted[0]], (outline.STEP, f"Add -v for the other {len(omitted)} steps"), *texts[omitted[-1] + 1 :]]
     for index, (label, text) in enumerate(texts):
         yield f"  {' ' if index else '-'} {printable_line(label)}: {printable_line(text)}"
 
@@ -73,18 +79,15 @@ def _other_problem_lines(report: AuditReportJson, console: Console) -> Iterator[
 
 
 def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    for gap in outline.gaps(report, with_explained=console.verbose):
+    for gap in outline.gaps(report, with_explained=console.verbose, folded=not console.verbose):
         codes = abbreviate_list([check["code"] for check in gap.checks], len(gap.checks) if console.verbose else _MAX_LISTED_CHECKS)
         is_all = len(gap.checks) == len(report["checks"]) > _MAX_LISTED_CHECKS
         yield _labelled(console, "not-checked", f"{gap.text} ({'all checks' if is_all else codes})")
         yield from _entry_lines(outline.gap_texts(gap, report))
-    if checks := outline.cluster_checks(report):
-        codes = f" ({', '.join(check['code'] for check in checks)})" if console.verbose else ""
-        yield _labelled(console, "not-checked", outline.cluster_checks_text(checks) + codes)
 
 
 def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    """Yield the layers without their cures, which the findings above have."""
+    """Yield the layers without their steps, which the findings above have."""
     if not console.verbose or not report.get("layers"):
         return
     yield f"{layers.TITLE}:"
@@ -116,10 +119,10 @@ def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     if details := list(outline.notes(report, detail=True)):
         counts.append(f"{amount(len(details), 'note')} on times and settings")
     if counts:
-        yield f"{', '.join(counts)}. Add -v to list them{', and the layers that a reboot must restore' if report.get('layers') else ''}."
+        yield f"{', '.join(counts)}. Add -v for details."
 
 
-def _advice_lines(report: AuditReportJson) -> Iterator[str]:
+def _advice_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     for unused in report["unused_acceptances"]:
         yield printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}")
     if not report["refreshed"]:
@@ -127,16 +130,22 @@ def _advice_lines(report: AuditReportJson) -> Iterator[str]:
     faults = outline.faults(report, accepted=False)
     if report["cluster"] is not None and any(fault.problem for fault in faults):
         yield "Run `pathmesh status ID` for the symptoms and paths of a problem."
-    if report["cluster"] is not None and any(warning["accept_command"] for fault in faults for warning in fault.warnings):
+    warnings = (warning for fault in faults for warning in fault.warnings)
+    with_id = (warning for warning in warnings if console.verbose or not ("fold" in warning or warning.get("is_repeat")))
+    if report["cluster"] is not None and any(warning["accept_command"] for warning in with_id):
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
-    if report["cluster"] is not None and any(gap.ids for gap in outline.gaps(report)):
+    if report["cluster"] is not None and any(gap.ids for gap in outline.gaps(report, folded=not console.verbose)):
         yield "If you know that a layer returns although it was not checked, run `pathmesh accept ID --reason TEXT`."
 
 
-def _blind_spot_lines(report: AuditReportJson) -> Iterator[str]:
-    if spots := report.get("cannot_see"):
+def _blind_spot_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    texts = list(outline.cannot_see(report, with_codes=True))
+    if texts and console.verbose:
         yield f"{outline.CANNOT_SEE}:"
-        yield from (f"  - {printable_line(spot['text'])}" for spot in spots)
+        yield from (f"  - {printable_line(text)}" for text in texts)
+    elif texts:
+        example = "the array and the other nodes of a cluster" if outline.cluster_checks(report) else "the state of the array"
+        yield f"Add -v to list what the audit cannot see, such as {example}."
 
 
 def records(report: AuditReportJson) -> Iterator[list[str]]:

@@ -35,6 +35,7 @@ _ALLOW_PROBES = (
 )
 _LET_AGENT_RUN = "Let an agent run for a few minutes, and repeat the audit without `--local`"
 _READ_SWITCH = f"{steps.BEYOND_THE_AUDIT}. Read the error counters of the switch port"
+_PING_PATHS = f"{steps.BEYOND_THE_AUDIT}. Test each path over IP with `ping -M do` and full-size packets"
 _JUMBO_MTU = 9000
 """Larger MTUs count as equal to this one. Drivers and admins add different allowances for headers, such as 9014 and 9216."""
 _PING_HEADER_BYTES_IPV4, _PING_HEADER_BYTES_IPV6 = 28, 48
@@ -61,9 +62,7 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
         if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
             yield Examined(node, probed)
         if not facts.simulated and any(is_nvme(port.id) for port in evidence.cells.port_facts(node).array_ports):
-            yield NotChecked(
-                node, NVME_NOT_PROBED, settle=f"{steps.BEYOND_THE_AUDIT}. Test each path over IP with `ping -M do` and full-size packets"
-            )
+            yield NotChecked(node, NVME_NOT_PROBED, settle=_PING_PATHS, is_limit=True)
     if failures:
         probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, identify_arrays(evidence))
         for node, link in failures:
@@ -132,7 +131,10 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
 def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(PathFacts).items():
         for reason in facts.unchecked_counters:
-            yield NotChecked(node, reason, settle=_LET_AGENT_RUN if reason == READ_ONCE else _READ_SWITCH)
+            if reason == READ_ONCE:  # an agent reads them again, but a local audit never does
+                yield NotChecked(node, reason, settle=_LET_AGENT_RUN, is_limit=evidence.config is None)
+            else:
+                yield NotChecked(node, reason, settle=_READ_SWITCH, is_limit=True)
         fc_ports = [port for port in evidence.cells.port_facts(node).host_ports if medium_of(port.id) is Medium.FC]
         if (facts.links or fc_ports) and not facts.simulated and not facts.unchecked_counters:
             yield Examined(node, len(facts.links) + len(fc_ports))

@@ -56,6 +56,8 @@ class NotChecked(NamedTuple):
     """The verdict of a layer, if this only reports it."""
     faults: str | None = ""
     """The kinds of doubt, if an admin can accept it. See `Warn.faults`."""
+    is_limit: bool = False
+    """Whether this kind of audit can never settle it. Unless an answer needs the check, it is listed with what the audit cannot see."""
 
 
 class Note(NamedTuple):

@@ -14,7 +14,7 @@ Each `Check` declares its `Effect` on both questions.
 | none of these | yes | yes |
 """
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
@@ -34,6 +34,8 @@ MAX_REASONS = 8
 
 _AFTER_WARNING: Mapping[Effect, AuditAnswer] = {Effect.NONE: YES, Effect.DOUBTS: CANNOT_TELL, Effect.REFUTES: NO, Effect.NEEDED: NO}
 """The best answer that a warning with each effect allows."""
+_UNKNOWN_PATHS = "the state of a LUN's paths is unknown"
+_UNSOUND_PATHS = "paths are down or unreliable"
 _SOUND_STATES = frozenset({PathState.WORKING, PathState.STANDBY})
 
 
@@ -44,7 +46,8 @@ class _Tally:
     refuted: set[str] = field(default_factory=set)
     intended: set[str] = field(default_factory=set)
     """Refuted by something that an admin has accepted or configured."""
-    doubted: set[str] = field(default_factory=set)
+    doubted: dict[str, str] = field(default_factory=dict)
+    """Each with the first reason that was found."""
     vouched: set[str] = field(default_factory=set)
     """With an accepted finding that would otherwise prevent a yes."""
     examined: set[str] = field(default_factory=set)
@@ -57,35 +60,38 @@ class _Tally:
                 effect = effect_of(outcome.check, item.warning)
                 if effect == YES:
                     continue
-                if item.acceptance is None:
-                    nodes = self.refuted if effect == NO else self.doubted
+                nodes = [node for place in item.places for node in place.nodes]
+                if item.acceptance is not None:
+                    (self.intended if effect == NO and not acceptance_cures else self.vouched).update(nodes)
+                elif effect == NO:
+                    self.refuted.update(nodes)
                 else:
-                    nodes = self.intended if effect == NO and not acceptance_cures else self.vouched
-                nodes.update(node for place in item.places for node in place.nodes)
+                    self.doubted = dict.fromkeys(nodes, item.warning.evidence) | self.doubted
 
-    def json(self, members: Collection[str]) -> AuditAnswerJson:
+    def json(self, evidence: AuditEvidence) -> AuditAnswerJson:
         by_node = dict.fromkeys(self.examined, YES) | dict.fromkeys(self.doubted, CANNOT_TELL)
         by_node |= dict.fromkeys(self.refuted | self.intended, NO)
         answer = next((answer for answer in (NO, CANNOT_TELL, YES) if answer in by_node.values()), CANNOT_TELL)
         accepted = (self.intended - self.refuted) | {node for node in self.vouched if by_node.get(node) == YES}
         return {
             "answer": answer,
-            "nodes": sorted(node for node in by_node if by_node[node] == answer) or sorted(members),
+            "nodes": sorted(node for node in by_node if by_node[node] == answer) or sorted(evidence.nodes),
             "by_node": dict(sorted(by_node.items())),
             "accepted": sorted(accepted),
+            "doubts": {node: evidence.label_ports(why) for node, why in sorted(self.doubted.items()) if by_node[node] == CANNOT_TELL},
         }
 
 
 def reboot_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> AuditAnswerJson:
     """Return whether the storage of each node returns after a reboot."""
-    tally = _Tally(doubted={*evidence.skipped, *_possibly_without_agent(outcomes, evidence)})
+    tally = _Tally(doubted=_unexamined_nodes(outcomes, evidence))
     tally.add_warnings(outcomes, _effect_on_reboot, acceptance_cures=True)
     for node in evidence.nodes:
-        if any(blocks_reboot(outcome, evidence, node) for outcome in outcomes):
-            tally.doubted.add(node)
+        if blocking := [outcome for outcome in outcomes if blocks_reboot(outcome, evidence, node)]:
+            tally.doubted.setdefault(node, _first_gap(blocking, node))
         elif has_storage(evidence, node):
             tally.examined.add(node)
-    return tally.json(evidence.nodes)
+    return tally.json(evidence)
 
 
 def blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
@@ -105,24 +111,24 @@ def _effect_on_reboot(check: Check, warning: Warn) -> AuditAnswer:
 
 def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> AuditAnswerJson:
     """Return whether the LUNs in use of each node survive the failure of a path."""
-    tally = _Tally(doubted={*evidence.skipped, *_possibly_without_agent(outcomes, evidence)})
+    tally = _Tally(doubted=_unexamined_nodes(outcomes, evidence))
     tally.add_warnings(outcomes, _effect_on_failover)
     needed = [outcome for outcome in outcomes if outcome.check.failover is Effect.NEEDED]
     for node in evidence.nodes:
         may_have_luns = has_storage(evidence, node) or may_hide_storage(evidence, node)
-        if may_have_luns and any(_hides_failover(outcome, evidence, node) for outcome in needed):
-            tally.doubted.add(node)
+        if may_have_luns and (hiding := [outcome for outcome in needed if _hides_failover(outcome, evidence, node)]):
+            tally.doubted.setdefault(node, _first_gap(hiding, node))
     exemptions, paths_down = Exemptions(evidence), set()
     for san_node in evidence.san_nodes:
         for group in san_node.groups:
             _add_paths(tally, exemptions, san_node, group)
             if group.pattern.in_use is not InUse.NO and group.pattern.known and _has_unsound_path(group):
                 paths_down.add(san_node.name)
-    answer = tally.json(evidence.nodes)
+    answer = tally.json(evidence)
     answer["paths_down"] = sorted(paths_down)
     undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
     undecided.difference_update(evidence.skipped)  # their one reason covers all checks, and the report shows it once
-    # The screens show only the first reason, and a local audit does not wait for the checks that need a cluster.
+    # An older command line shows only the first reason, and a local audit does not wait for the checks that need a cluster.
     reasons = sorted(dict.fromkeys(_failover_doubts(outcomes, undecided)), key=lambda reason: reason == NEEDS_CLUSTER)
     answer["reasons"] = [evidence.label_ports(reason) for reason in reasons[:MAX_REASONS]]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
@@ -148,7 +154,7 @@ def _add_paths(tally: _Tally, exemptions: Exemptions, node: SanNode, group: Grou
     """Count the paths themselves, because a maintenance of the SAN, an acceptance or `min-paths` silences their warnings."""
     pattern = group.pattern
     if not pattern.known:
-        tally.doubted.add(node.name)
+        tally.doubted.setdefault(node.name, _UNKNOWN_PATHS)
         return
     if len(pattern.paths) > 1:
         tally.examined.add(node.name)
@@ -161,7 +167,7 @@ def _add_paths(tally: _Tally, exemptions: Exemptions, node: SanNode, group: Grou
     elif pattern.lacks_expected or (len(remaining) < len(pattern.paths) and not pattern.truncated and _share_a_port(remaining)):
         tally.refuted.add(node.name)
     elif _has_unsound_path(group):
-        tally.doubted.add(node.name)
+        tally.doubted.setdefault(node.name, _UNSOUND_PATHS)
 
 
 def _has_one_path_by_design(exemptions: Exemptions, node: SanNode, group: Group) -> bool:
@@ -196,9 +202,17 @@ def _unchecked_beyond_hosts(outcomes: Sequence[Outcome], by_node: Mapping[str, A
             yield outcome.check.code
 
 
-def _possibly_without_agent(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> set[str]:
-    gaps = (outcome.not_checked for outcome in outcomes if outcome.check.code == peers.NODE_WITHOUT_AGENT)
-    return {node for gap in gaps for places in gap.values() for place in places for node in place.nodes}.difference(evidence.nodes)
+def _unexamined_nodes(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> dict[str, str]:
+    """Return the nodes that are skipped or possibly have no agent, each with the reason."""
+    reasons = {}
+    for outcome in (outcome for outcome in outcomes if outcome.check.code == peers.NODE_WITHOUT_AGENT):
+        for reason, places in outcome.not_checked.items():
+            reasons |= {node: reason for place in places for node in place.nodes if node not in evidence.nodes}
+    return reasons | {node: doubt.why for node, doubt in evidence.skipped.items()}
+
+
+def _first_gap(outcomes: Sequence[Outcome], node: str) -> str:
+    return next((reason for outcome in outcomes for reason in _gaps(outcome, node)), "a check could not be made")
 
 
 def _gaps(outcome: Outcome, node: str) -> Iterator[str]:

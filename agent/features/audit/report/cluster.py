@@ -26,6 +26,7 @@ from agent.features.audit.model.check import Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.explained_gaps import link_gaps
+from agent.features.audit.report.folds import fold_report
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
 from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
@@ -77,6 +78,7 @@ async def audit_report_json(
     report = await run_in_thread(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
     add_problems(report, audit.links, partial(listed_problem_json, source=problems))
     link_gaps(report, audit.links.problems, audit.evidence)
+    await run_in_thread(fold_report, report, audit.outcomes, audit.evidence)
     if facts is not None:
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}

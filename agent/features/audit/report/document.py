@@ -159,6 +159,8 @@ def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJs
         place = _place_json(places, evidence)
         gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
         gaps[text]["cure"] = outcome.steps[text]
+        if text in outcome.limits:
+            gaps[text]["is_limit"] = True
     if NEEDS_CLUSTER in gaps:
         gaps[NEEDS_CLUSTER]["needs_cluster"] = True
     for doubt in outcome.doubts:

@@ -17,6 +17,7 @@ from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.model import steps
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json, status_of
+from agent.features.audit.report.folds import fold_report
 from agent.features.audit.report.local_problems import add_local_problems, local_findings, read_reasons, status_evidence
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
@@ -96,6 +97,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     san, strict_node = evidence.san, name if strict else ""
     report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
     add_local_problems(report, outcomes, evidence, status)
+    fold_report(report, outcomes, evidence)
     return report
 
 

@@ -1,7 +1,7 @@
 // The Audit panel: the report of `pathmesh audit`, with its two answers first and then the worst findings.
 
 import { get } from "../api.js";
-import { allWarnings, auditVerdict, openFindings, translated } from "../audit_verdict.js";
+import { allWarnings, auditVerdict, folded, openFindings, translated } from "../audit_verdict.js";
 import { answerViews } from "../audit_answers.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
@@ -102,7 +102,7 @@ class Audit {
     text(this.passedCount, t("audit.summary", { passed: passed.length, idle: idle.length }));
     fill(this.passed, ...rest);
     this.more.hidden = !rest.length;
-    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...blindSpots.map((spot) => h("li", {}, messageView(translated(spot, "text"))))));
+    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...limitItems(checks), ...blindSpots.map((spot) => h("li", {}, messageView(translated(spot, "text"))))));
   }
 }
 
@@ -129,7 +129,7 @@ function problemItem(problem, headlines) {
   return item(problem.severity, problem.code, view(title, false), details(
     ...guestEntries(problem),
     ...[...consequences].map((consequence) => [t("audit.consequence"), messageView(consequence)]),
-    ...(problem.hint ? [[t("problem.row.step"), view(step)]] : []),
+    ...(problem.hint ? [[t("audit.step"), view(step)]] : []),
     ["ID", h("code", { class: "problem-id" }, problem.id)],
     ...acceptCommands.map((acceptCommand) => [t("audit.accept"), command(acceptCommand)])));
 }
@@ -152,20 +152,28 @@ function checkItem(check) {
 function gapItems(checks) {
   const gaps = new Map();
   for (const check of checks) {
-    for (const { where, reason, cure, accept = [] } of check.not_checked) {
+    for (const { where, text: reason, steps, accept = [], fold } of folded(check.not_checked.filter((gap) => !gap.is_limit))) {
       const message = located(where, reason);
-      if (!gaps.has(message)) gaps.set(message, { cure, affected: [], commands: [] });
+      if (!gaps.has(message)) gaps.set(message, { steps, affected: [], commands: [] });
       gaps.get(message).affected.push(check);
-      gaps.get(message).commands.push(...accept.map((entry) => entry.command));
+      gaps.get(message).commands.push(...(fold ? [fold.accept_command].filter(Boolean) : accept.map((entry) => entry.command)));
     }
   }
-  return [...gaps].map(([message, { cure, affected, commands }]) => {
+  return [...gaps].map(([message, { steps, affected, commands }]) => {
     const titles = affected.length === checks.length ? [t("audit.all-checks")] : affected.map((check) => translated(check, "title"));
     const unproven = h("div", { lang: language }, titles.map((title) => h("div", {}, title)));
-    const entries = [[t("audit.settle"), messageView(cure)], ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
+    const entries = [...stepEntries(steps), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
     return item("not-checked", affected.length === 1 ? affected[0].code : "", inEnglish(message), details(...entries));
   });
 }
+
+/** Show the gaps that no repair can settle, and that affect neither answer. */
+function limitItems(checks) {
+  const limits = checks.flatMap((check) => check.not_checked.filter((gap) => gap.is_limit));
+  return [...new Set(limits.map(({ where, reason, cure }) => `${located(where, reason)}. ${cure}.`))].map((message) => h("li", {}, inEnglish(message)));
+}
+
+const stepEntries = (steps) => steps.map((step) => [t("audit.step"), messageView(step)]);
 
 /** Show equal mounts or guests with their layers, from top to bottom. */
 function stackItem({ nodes, layers }) {
@@ -183,11 +191,11 @@ function noteItems(checks, isDetail) {
 
 const inEnglish = (message) => messageView(message, { lang: "en" });
 
-function warningDetails({ accept_command: acceptCommand, evidence, where, consequence, cure, accepted }) {
+function warningDetails({ accept_command: acceptCommand, text: evidence, where, consequence, steps, accepted }) {
   const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
   if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
   const acceptance = acceptCommand ? [[t("audit.accept"), command(acceptCommand)]] : [];
-  return details(...facts, [t("audit.consequence"), messageView(consequence)], [t("audit.cure"), messageView(cure)], ...acceptance);
+  return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(steps), ...acceptance);
 }
 
 function details(...entries) {

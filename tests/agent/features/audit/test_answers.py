@@ -1,6 +1,7 @@
 """The two answers, the outage time, and the lines that show them."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -13,6 +14,7 @@ from agent.features.audit.checks.core.results import NEEDS_CLUSTER, run_check
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.answers import blocks_reboot
 from agent.features.audit.report.document import report_json
+from agent.features.audit.report.folds import fold_report
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.failover import FailoverFacts, FailoverGroup, PathTimeouts
@@ -28,6 +30,7 @@ from tests.agent.features.audit.test_report import BY_CODE, host, screen
 B = "3600b"
 FOUR = [f"fc:0x2100000e1e00010{own}>0x207000c0ff3a000{port}" for own, port in ((1, 1), (1, 3), (2, 2), (2, 4))]
 ONE_BY_DESIGN = {"expected": 1, "expected_source": "configured"}
+UNKNOWN_WAIT = "it is unknown how long I/O waits without a path"
 SOUND = host(lun(*FC))
 
 
@@ -43,7 +46,12 @@ def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
         items = [(outcome.check.code, item) for outcome in outcomes for item in outcome.acceptable]
         stored = {f"san/accepted/{item.id}": acceptance_value(code, item.warning, item.places, "why") for code, item in items}
         outcomes = [run_check(check, evidence, Acceptances(stored)) for check in checks]
-    return report_json(outcomes, evidence, cluster="san", refreshed=True, strict_node=strict_node)
+    report = report_json(outcomes, evidence, cluster="san", refreshed=True, strict_node=strict_node)
+    fold_report(report, outcomes, evidence)
+    for answer in report["answers"].values():
+        doubted = [node for node, own in answer["by_node"].items() if own == "cannot-tell"]
+        assert list(answer["doubts"]) == doubted and all(answer["doubts"].values())
+    return report
 
 
 def answers(report):
@@ -98,8 +106,8 @@ def test_each_node_has_its_own_answer_and_the_worst_is_first():
     report = report_of(*checks, skipped={"n3": "the node is in maintenance"}, n1=SOUND, n2=SOUND, empty=host())
     assert [(item["answer"], item["nodes"]) for item in report["answers"].values()] == [("no", ["n2"]), ("cannot-tell", ["n3"])]
     failover, reboot, *_ = screen(report).splitlines()
-    assert failover.startswith("Failover: no on n2; cannot tell on n3; yes on n1.")
-    assert reboot == "Reboot: cannot tell on n3; yes on n1, n2."
+    assert failover.startswith("Failover: no on n2; cannot tell on n3; yes on n1. Reason for the doubt: the node is in maintenance.")
+    assert reboot == "Reboot: cannot tell on n3; yes on n1, n2. The doubt has the same reason."
     assert failover.partition(".")[0] in report_page(report).partition("<h2>")[0]
 
 
@@ -157,8 +165,22 @@ def test_a_doubt_about_failover_has_its_reason(code, result):
     harmless = giving("single-point-of-failure", NotChecked("n1", "y")), giving("vg-hidden", Warn("n1", "y"))
     report = report_of(*harmless, giving(code, result, result._replace(node="n2"), Warn("n2", "y")), n1=SOUND, n2=SOUND)
     assert report["answers"]["failover"]["reasons"][0] == "x"
-    assert all("for the doubt: x." in form for form in (screen(report).splitlines()[0], report_page(report)))
+    assert all(re.search(r"for the doubt( on pve9)?: x\.", form) for form in (screen(report).splitlines()[0], report_page(report)))
     assert report_of(*harmless)["answers"]["failover"]["reasons"] == []
+
+
+@pytest.mark.parametrize(("code", "result"), [("vg-hidden", GAP), ("running-on-copy", WARNING)])
+def test_each_doubt_about_a_reboot_has_its_reason(code, result):
+    harmless = giving("slow-failover", NotChecked("n1", "y"))
+    report = report_of(harmless, giving(code, result), skipped={"n2": "late"}, n1=SOUND, n2=SOUND)
+    assert report["answers"]["reboot"]["doubts"] == {"n1": "x", "n2": "late"}
+    for form in (screen(report).splitlines()[1], report_page(report)):
+        assert "doubt on n1: x." in form and "doubt on n2: late." in form
+
+
+def test_paths_that_are_down_do_not_hide_the_reason_of_another_node():
+    report = report_of(giving("slow-failover", NotChecked("n2", "x")), n1=host(lun(*FC, classes="active marginal")), n2=SOUND)
+    assert "unreliable on n1. Reason for the doubt on n2: x." in screen(report)
 
 
 def test_a_check_that_needs_a_cluster_is_the_last_reason_for_a_local_doubt():
@@ -206,18 +228,18 @@ def native(transport):
 @pytest.mark.parametrize(
     ("cells", "sentences"),
     [
-        (times((60, 60)), "Shortest total outage survived: 65 s."),
-        (times((UNLIMITED, UNLIMITED)), "Shortest total outage survived: unlimited."),
-        (times((UNLIMITED, 30)), f"Shortest total outage survived: 35 s ({B} on n1)."),
-        (times((60, 0)), f"Shortest total outage survived: 5 s. I/O is not queued for {B} on n1."),
-        (times((60, 0), used_by=None), f"Shortest total outage survived: 5 s. I/O is not queued for {B} on n1."),
-        (times((60, 0), used_by=()), "Shortest total outage survived: 65 s."),
-        (times((60, None)), f"Shortest total outage survived: 65 s. The outage time is unknown for {B} on n1."),
-        ([*times((60, 60)), facts_cell("boot-luns", times((60, 60))[-2], "old")], f"The outage time is unknown for {A}, {B} on n1."),
-        ([*times((60, 60)), facts_cell("failover", times((60, 60))[-1], "old")], f"The outage time is unknown for {A}, {B} on n1."),
-        ([*times((60, 0)), lun(FC[0], wwid=B, used_by=POD)], "Shortest total outage survived: 65 s."),
-        (native("nvme"), "Shortest total outage survived: 600 s."),
-        (native("nvme-fc"), "The outage time is unknown for nqn.a on n1."),
+        (times((60, 60)), "If all paths fail, I/O errors begin after 65 s."),
+        (times((UNLIMITED, UNLIMITED)), "If all paths fail, I/O waits without a time limit."),
+        (times((UNLIMITED, 30)), f"If all paths fail, I/O errors begin after 35 s (first for {B} on n1)."),
+        (times((60, 0)), f"If all paths fail, I/O errors begin after 5 s. I/O is not queued for {B} on n1."),
+        (times((60, 0), used_by=None), f"If all paths fail, I/O errors begin after 5 s. I/O is not queued for {B} on n1."),
+        (times((60, 0), used_by=()), "If all paths fail, I/O errors begin after 65 s."),
+        (times((60, None)), f"If all paths fail, I/O errors begin after 65 s. For {B} on n1, {UNKNOWN_WAIT}."),
+        ([*times((60, 60)), facts_cell("boot-luns", times((60, 60))[-2], "old")], f"For {A}, {B} on n1, {UNKNOWN_WAIT}."),
+        ([*times((60, 60)), facts_cell("failover", times((60, 60))[-1], "old")], f"For {A}, {B} on n1, {UNKNOWN_WAIT}."),
+        ([*times((60, 0)), lun(FC[0], wwid=B, used_by=POD)], "If all paths fail, I/O errors begin after 65 s."),
+        (native("nvme"), "If all paths fail, I/O errors begin after 600 s."),
+        (native("nvme-fc"), f"For nqn.a on n1, {UNKNOWN_WAIT}."),
     ],
 )
 def test_the_line_for_failover_has_the_shortest_outage_of_the_luns_in_use(cells, sentences):

@@ -171,7 +171,8 @@ def test_every_form_ends_with_the_blind_spots_that_apply(boot):
     report = report_of(evidence_of(n1=host(lun("a"), boot=boot)), check(IO_FAILING))
     assert ("chap" in [spot["topic"] for spot in report["cannot_see"]]) == (boot is SESSION)
     last = report["cannot_see"][-1]["text"]
-    assert screen(report).endswith(last) and last in list(records(report))[-1] and last in report_page(report)[-200:]
+    assert last not in screen(report) and "cannot see" in screen(report).splitlines()[-1]
+    assert screen(report, verbose=True).endswith(last) and last in list(records(report))[-1] and last in report_page(report)[-200:]
 
 
 @pytest.mark.parametrize("boots_from_map", [False, True])
@@ -239,7 +240,7 @@ def test_the_page_has_the_inventory_the_diagram_and_the_times(cluster, tmp_path)
     assert output.splitlines()[4] == "Examined: 2 nodes, 1 array, 12 LUNs, 24 maps, 96 paths, 12 guests"
     report, page = cluster.get("/v1/audit?inventory=1&strict=1"), (tmp_path / "a.html").read_text()
     assert SchemaCheck().response("GET", "/v1/audit", report) == []
-    assert all(f"<td>{entry['wwid']}</td>" in page for entry in report["inventory"]["luns"])
+    assert all(f">{entry['wwid']}</td>" in page for entry in report["inventory"]["luns"])
     assert page.count('<path class="up"') == 8 and "Failover and outage times" in page
 
 

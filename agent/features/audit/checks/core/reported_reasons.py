@@ -43,6 +43,11 @@ _STEPS = {
 }
 
 
+def is_limit(reason: str) -> bool:
+    """Return whether no repair can settle a reason. Only an audit without an agent reports that it has seen no write."""
+    return reason in (usable.NATIVE_NVME, usable.NOT_WRITTEN, failing_io.NO_COUNTERS) or reason.endswith(file_systems.NO_SIGNAL)
+
+
 def step_for_reported(reason: str, default: str = steps.REMOVE_CAUSE) -> str:
     """Return the step that would settle a reason. Any other value than these constants is the text of an error."""
     return _STEPS.get(reason, default)

@@ -56,6 +56,8 @@ class Outcome(NamedTuple):
     """They are kept only for the checks of the next boot."""
     steps: Mapping[str, str] = {}
     """The step that would settle each reason in `not_checked`."""
+    limits: frozenset[str] = frozenset()
+    """The reasons in `not_checked` that are limits of the audit, and that neither answer depends on."""
 
     @property
     def acceptable(self) -> list[FoldedWarning]:
@@ -91,6 +93,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
             (warnings if is_accepted else doubts).append(doubt)
         if not is_accepted:
             gaps.append(gap)
+    is_needed = Effect.NEEDED in (check.failover, check.reboot)
     return Outcome(
         check,
         sorted(warnings, key=lambda item: item.acceptance is not None),
@@ -101,6 +104,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         doubts,
         objections if check.reboot is Effect.NEEDED else (),
         {gap.reason: gap.settle for gap in gaps},
+        frozenset() if is_needed else frozenset(gap.reason for gap in gaps if gap.is_limit),
     )
 
 
@@ -110,7 +114,7 @@ def _with_step(gap: NotChecked) -> NotChecked:
 
 def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
     """Return a layer that is not checked in the form of a warning. Its acceptance does not cover a real warning about the layer."""
-    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}", faults=gap.faults)
+    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}", verdict=gap.verdict, faults=gap.faults)
     [(_, acceptance)] = acceptances.split(check.code, warning)
     places = [Place((gap.node,), tuple(sorted(gap.luns)))]
     name = acceptance.id if acceptance else warning_id(check.code, warning, places)
@@ -120,7 +124,7 @@ def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> Folded
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
     """Return the results of the check's own rules, and of the layers that it reports."""
     if not _can_run(check, evidence):
-        return [NotChecked(node, NEEDS_CLUSTER, settle=steps.USE_CLUSTER) for node in evidence.nodes]
+        return [NotChecked(node, NEEDS_CLUSTER, settle=steps.USE_CLUSTER, is_limit=True) for node in evidence.nodes]
     try:
         results = list(check.run(evidence))
         return [*results, *layer_results(check.code, evidence, results)]

@@ -1,0 +1,123 @@
+"""Equal verdicts are one finding for people, and stay separate for scripts."""
+
+import shlex
+from contextlib import contextmanager
+
+import pytest
+
+from agent.cli.commands.audit import outline
+from agent.cli.commands.audit.page import report_page
+from agent.cli.commands.audit.text import records
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.report import folds
+from agent.features.audit.report.document import report_json
+from apply.cells.audit.layers import Verdict
+from scripts.cluster.san import SimulatedSan
+from scripts.cluster.san_sample import configure
+from tests.agent.api.schema_check import SchemaCheck
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
+from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.test_answers import SOUND, giving, report_of
+from tests.agent.features.audit.test_report import screen
+
+CODE = "layer-not-persistent"
+
+
+def fails(name, evidence="a rule hides it", cure="Narrow the rule", node="n1", **fields):
+    return Warn(node, f"map {name}: {evidence}", cure, key=f"map {name}", verdict=Verdict(evidence=evidence), **fields)
+
+
+def folds_of(report):
+    return [entry["fold"] for check in report["checks"] for entry in (*check["warnings"], *check["not_checked"]) if "fold" in entry]
+
+
+def test_equal_verdicts_are_one_finding_with_all_objects_and_one_command():
+    report = report_of(giving(CODE, fails("a"), fails("<b>"), fails("c", node="n2")), n1=SOUND, n2=SOUND)
+    [fold], ids = folds_of(report), [warning["id"] for warning in report["checks"][0]["warnings"]]
+    assert (fold["where"], fold["ids"]) == ("map <b>, a on n1; c on n2", ids) and len(set(ids)) == 3
+    for form in (screen(report), report_page(report)):
+        assert form.count("a rule hides it") == form.count("Narrow the rule") == form.count("pathmesh accept") == 1
+        assert fold["accept_command"] in form and "1 finding needs" in form
+    assert "&lt;b&gt;, a on n1" in report_page(report)
+    assert all(f"ID: {name}" in screen(report, verbose=True) for name in ids)
+    assert [row[2] for row in records(report) if row[0] == CODE] == ids
+
+
+@pytest.mark.parametrize("other", [fails("b", "it has no entry"), fails("b", broken=True), fails("b", consequence="Data is lost")])
+def test_other_verdicts_stay_apart(other):
+    assert folds_of(report_of(giving(CODE, fails("a"), other))) == []
+
+
+@pytest.mark.parametrize("fields", [{"problems": ["p"]}, {"accept_command": ""}, {"accepted": {"reason": "why"}, "accept_command": ""}])
+def test_a_warning_that_is_judged_differently_is_not_folded(fields):
+    evidence = evidence_of(n1=SOUND)
+    outcomes = [run_check(giving(CODE, fails("a"), fails("b")), evidence, Acceptances({}))]
+    report = report_json(outcomes, evidence, cluster="san", refreshed=True)
+    first, second = report["checks"][0]["warnings"]
+    first.update(fields)
+    if "accepted" in fields:
+        second["accept_command"] = ""
+    folds.fold_report(report, outcomes, evidence)
+    assert folds_of(report) == []
+
+
+def test_each_object_keeps_its_own_step():
+    report = report_of(giving(CODE, *(fails(f"m{number}", cure=f"Allow m{number}") for number in range(20))))
+    assert "map m3 on n1: Allow m3" in screen(report) and "the other 12 steps" in screen(report)
+    assert all("Allow m19" in form for form in (screen(report, verbose=True), report_page(report)))
+
+
+def test_the_warnings_of_a_rule_are_folded_by_their_key():
+    sessions = (Warn("n1", f"the session to {name} has no record", key=name) for name in ("iqn.a", "iqn.b"))
+    [fold] = folds_of(report_of(giving("session-not-persistent", *sessions)))
+    assert (fold["text"], fold["where"]) == ("the session to … has no record", "iqn.a, iqn.b on n1")
+
+
+@pytest.mark.parametrize("accept", [False, True])
+def test_equal_doubts_are_folded_also_when_they_are_accepted(accept):
+    verdict = Verdict(evidence="a rule may hide it")
+    doubts = (NotChecked("n1", f"map {name}: {verdict.evidence}", layer=f"map {name}", can_accept=True, verdict=verdict) for name in "ab")
+    report = report_of(giving(CODE, *doubts), accept=accept)
+    [fold] = folds_of(report)
+    assert len(fold["ids"]) == 2 and bool(fold["accept_command"]) != accept
+    findings = screen(report).partition("Examined")[2]
+    assert findings.count(verdict.evidence) == 1 and " ".join(fold["ids"]) in findings
+
+
+def test_no_command_has_more_ids_than_the_agent_accepts(monkeypatch):
+    monkeypatch.setattr(folds, "MAX_IDS", 3)
+    assert [len(fold["ids"]) for fold in folds_of(report_of(giving(CODE, *map(fails, "abcde"))))] == [3, 2]
+
+
+@contextmanager
+def blacklisting_cluster():
+    with virtual_cluster() as cluster:
+        san = SimulatedSan(cluster.directory, 2, guests=True)
+        san.write()
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait(3 * POLL_SECONDS)
+            (cluster.directory / "n2/etc/conf.d/site.conf").write_text('blacklist {\n devnode "^sd"\n}\n')
+            yield cluster
+
+
+def blacklisted_report():
+    with blacklisting_cluster() as cluster:
+        return cluster.get("/v1/audit?inventory=1")
+
+
+@pytest.mark.slow
+def test_one_blacklist_line_is_one_finding_for_the_unused_maps_and_its_command_works(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "60")
+    with blacklisting_cluster() as cluster:
+        text = cluster.run("audit", check=False).stdout
+        assert text.count("site.conf") == 2
+        [command] = [part for part in text.split("`")[1::2] if part.startswith("pathmesh accept") and " ID " not in part]
+        assert "\n" not in command
+        cluster.run(*shlex.split(command)[1:])
+        report = cluster.get("/v1/audit?refresh=0")
+        assert SchemaCheck().response("GET", "/v1/audit", report) == []
+        assert [fault.code for fault in outline.faults(report, accepted=False)] == ["map-not-persistent"]
+        assert [(fault.code, fault.findings) for fault in outline.faults(report, accepted=True)] == [(CODE, 1)]
