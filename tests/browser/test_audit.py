@@ -59,4 +59,3 @@ def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, v
     assert phone.evaluate("document.documentElement.scrollWidth") <= 390
     narrowest = "Math.min(...[...document.querySelectorAll('dd, td')].map((cell) => cell.offsetWidth))"
     assert phone.evaluate(narrowest) > 300
-    phone.screenshot(path="/tmp/d4-phone.png", full_page=True)

@@ -30,6 +30,8 @@ PROBE_INTERVAL_SECONDS = 600.0
 FAILING_ROUNDS = 3
 MAX_ROUNDS = 4
 """One lost small ping must not hide a failure. A request may wait for a running probe, so two probes must fit into its 7 seconds."""
+NOT_SOFTWARE = "only software iSCSI can be probed"
+NO_SEGMENT_SIZE = "the kernel does not report the session's segment size"
 
 Pings = Callable[[PingTarget, int], AsyncGenerator[Round, None]]
 """A function like `ping_rounds`."""
@@ -77,7 +79,7 @@ class MtuProbe:
         """Return what to ping, or the result if no ping is to be sent."""
         connection = session.connection
         if not session.is_software:
-            return _Result(unchecked="only software iSCSI can be probed")
+            return _Result(unchecked=NOT_SOFTWARE)
         if connection is None:
             return _Result(unchecked="the session has no connection")
         largest_packet = session.tcp.packet_bytes if session.tcp is not None else session.mtu
@@ -86,7 +88,7 @@ class MtuProbe:
         if not self._enabled:
             return _Result(unchecked="the setting `multipath.mtu_probe` is off")
         if session.tcp is None:
-            return _Result(unchecked="the kernel does not report the session's segment size")
+            return _Result(unchecked=NO_SEGMENT_SIZE)
         return PingTarget(connection.source, connection.peer, connection.device, largest_packet)
 
     async def _probe(self, target: PingTarget) -> _Result:

@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from agent.responses.audit import AuditAnswerJson, AuditOutageJson, AuditReportJson
+from agent.cli.commands.audit.outline import brief_place
+from agent.responses.audit import AuditAnswerJson, AuditOutageJson, AuditPlaceJson, AuditReportJson
 from store.errors import abbreviate_list, list_nodes
 
 _MAX_LISTED_NODES = 6
@@ -23,12 +24,12 @@ class AnswerLine(NamedTuple):
     details: str
 
 
-def answer_lines(report: AuditReportJson) -> list[AnswerLine]:
+def answer_lines(report: AuditReportJson, *, brief: bool = False) -> list[AnswerLine]:
     """Return the line for failover and the line for a reboot."""
     if "answers" not in report:
         return [AnswerLine(question, "cannot-tell", "cannot tell.", _OLDER_AGENT) for question in ("Failover", "Reboot")]
     failover, reboot, count = report["answers"]["failover"], report["answers"]["reboot"], len(report["nodes"])
-    of_failover = [*_caveats(failover), *(_outage(failover["outage"]) if "outage" in failover else ())]
+    of_failover = [*_caveats(failover), *(_outage(failover["outage"], brief=brief) if "outage" in failover else ())]
     of_reboot = list(_doubts(reboot))
     if of_reboot and of_reboot == list(_doubts(failover)):
         of_reboot = ["The doubt has the same reason."]
@@ -76,12 +77,16 @@ def _doubts(answer: AuditAnswerJson) -> Iterator[str]:
         yield "The reasons of the other nodes are listed below."
 
 
-def _outage(outage: AuditOutageJson) -> Iterator[str]:
+def _outage(outage: AuditOutageJson, *, brief: bool) -> Iterator[str]:
+    def where(place: AuditPlaceJson) -> str:
+        return brief_place(place) if brief else place["where"]
+
     if shortest := outage["shortest"]:
-        effect = "I/O waits without a time limit" if outage["seconds"] is None else f"I/O errors begin after {outage['seconds']} s"
+        delay = f"after {outage['seconds']} s" if outage["seconds"] else "immediately"
+        effect = "I/O waits without a time limit" if outage["seconds"] is None else f"I/O errors begin {delay}"
         is_named_next = outage["is_uniform"] or shortest == outage["not_queued"]
-        yield f"If all paths fail, {effect}{'' if is_named_next else ' (first for ' + shortest['where'] + ')'}."
+        yield f"If all paths fail, {effect}{'' if is_named_next else ' (first for ' + where(shortest) + ')'}."
     if not_queued := outage["not_queued"]:
-        yield f"I/O is not queued for {not_queued['where']}."
+        yield f"I/O is not queued for {where(not_queued)}."
     if unknown := outage["unknown"]:
-        yield f"For {unknown['where']}, it is unknown how long I/O waits without a path."
+        yield f"For {where(unknown)}, it is unknown how long I/O waits without a path."

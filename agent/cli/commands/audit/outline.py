@@ -14,12 +14,13 @@ from agent.responses.audit import (
     AuditWarningJson,
 )
 from agent.responses.problems import ListedProblemJson
-from store.errors import amount
+from store.errors import abbreviate_list, amount
 
 CANNOT_SEE = "What the audit cannot see"
 STEP, IF_INTENDED, IF_IT_RETURNS = "step", "if intended", "if it returns"
 OTHER_PROBLEMS = "Other problems of the status, which do not affect the result"
 _MAX_LISTED_GUESTS = 20
+_MAX_NAMED_LUNS, _MAX_LISTED_NODES, _MAX_PLACE_CHARS = 3, 6, 60
 _NOUNS = {"nodes": "node", "arrays": "array", "luns": "LUN", "maps": "map", "paths": "path", "sessions": "iSCSI session", "guests": "guest"}
 
 
@@ -221,7 +222,7 @@ def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
     return texts
 
 
-def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditFoldJson, AuditGapJson, AuditNoteJson]]:
+def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditNoteJson]]:
     """Yield the notes that need attention, or those that describe a sound setup."""
     for check in report["checks"]:
         yield from ((check, note) for note in check["notes"] if note.get("detail", False) == detail)
@@ -241,6 +242,13 @@ def extent(check: AuditCheckJson) -> str:
     """Return the number and the kind of the objects that a check has examined."""
     count = check.get("examined")
     return "objects not counted" if count is None else amount(count, check.get("unit", "object"))
+
+
+def brief_place(place: AuditPlaceJson) -> str:
+    """Return `where`, but count the LUNs if the first names of many would fill a row, as WWIDs do."""
+    if len(place["luns"]) <= _MAX_NAMED_LUNS or len(place["where"]) <= _MAX_PLACE_CHARS:
+        return place["where"]
+    return f"{amount(len(place['luns']), 'LUN')} on {abbreviate_list(place['nodes'], _MAX_LISTED_NODES)}"
 
 
 def located(text: str, place: AuditPlaceJson) -> str:

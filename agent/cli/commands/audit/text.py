@@ -21,7 +21,7 @@ _MAX_LISTED_STEPS = 8
 
 def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     """Yield the report: the two answers, the verdict, what is wrong with the worst first, and then the rest."""
-    for line in answer_lines(report):
+    for line in answer_lines(report, brief=not console.verbose):
         hosts = console.paint(printable_line(line.hosts), _COLOURS.get(line.answer, "unknown"))
         yield f"{line.question}: {hosts} {printable_line(line.details)}".rstrip()
     yield ""
@@ -33,8 +33,7 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     sections = (
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=False)),
         _other_problem_lines(report, console),
-        _gap_lines(report, console),
-        _note_lines(report, console),
+        chain(_gap_lines(report, console), _note_lines(report, console)),
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
         _layer_lines(report, console),
     )
@@ -102,7 +101,8 @@ def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
 def _note_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     for detail in (False, True) if console.verbose else (False,):
         for check, note in outline.notes(report, detail=detail):
-            yield _labelled(console, "note", f"{outline.located(note['text'], note)} ({check['code']})")
+            where = note["where"] if console.verbose else outline.brief_place(note)
+            yield _labelled(console, "note", f"{': '.join(filter(None, (where, note['text'])))} ({check['code']})")
 
 
 def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:

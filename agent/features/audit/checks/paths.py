@@ -24,6 +24,7 @@ from apply.cells.audit.paths import (
     PathFacts,
     ProbedLink,
 )
+from apply.health.links.mtu_probe import NO_SEGMENT_SIZE, NOT_SOFTWARE
 from apply.host.identity.transports import Medium, is_nvme, medium_of
 from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
 from store.codes.entry import Effect
@@ -58,7 +59,8 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
             if link.outcome == FAILED:
                 failures.append((node, link))
             elif link.unchecked:
-                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}", settle=_ALLOW_PROBES)
+                is_limit = link.unchecked in (NOT_SOFTWARE, NO_SEGMENT_SIZE)
+                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}", settle=_ALLOW_PROBES, is_limit=is_limit)
         if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
             yield Examined(node, probed)
         if not facts.simulated and any(is_nvme(port.id) for port in evidence.cells.port_facts(node).array_ports):

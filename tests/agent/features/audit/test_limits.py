@@ -11,7 +11,7 @@ from agent.cluster.san.probes import NVME_NOT_PROBED
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.facts.paths import READ_ONCE
 from agent.features.audit.facts.usable import NATIVE_NVME, NOT_WRITTEN
-from agent.features.audit.model.check import NotChecked
+from agent.features.audit.model.check import NotChecked, Note
 from agent.features.audit.report.local import local_report_json
 from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.usable import UsableFacts
@@ -41,6 +41,12 @@ def test_a_gap_that_affects_an_answer_is_never_hidden(check):
 def test_a_gap_that_can_be_settled_stays_beside_a_limit(reason):
     report = report_of(BY_CODE["file-system-errors"], n1=[*SOUND, UsableFacts(unchecked_file_systems={XFS: [], reason: []})])
     assert reason in screen(report) and XFS not in screen(report) and "1 check could not be completed" in screen(report)
+
+
+def test_many_wwids_are_counted_unless_verbose():
+    wwids = [f"{number:033}" for number in range(12)]
+    report = report_of(giving("array-settings", Note("n1", "odd", wwids)))
+    assert "12 LUNs on n1: odd" in screen(report) and wwids[0] in screen(report, verbose=True)
 
 
 @pytest.mark.slow

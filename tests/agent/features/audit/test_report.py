@@ -251,7 +251,7 @@ def test_the_command_waits_for_slow_nodes_and_says_once_that_one_is_late(cluster
     assert "Waiting for the facts of n1, n2" in result.stderr and "passed       local-file-broken" in result.stdout
     monkeypatch.setattr("agent.host.health.link_ages.LinkAgeTracker.read_requests", lambda *_: False)
     monkeypatch.setattr("agent.cli.commands.audit.group.MAX_WAITS", 2)
-    assert cluster.run("audit").stdout.count("did not read its facts again") == 1
+    assert cluster.run("audit").stdout.partition("Examined")[2].count("did not read its facts again") == 1
 
 
 @pytest.mark.slow
