@@ -46,6 +46,7 @@ QUERIES = {
     "/v1/search": ["q=vm", "q=104", f"q={PORT}"],
 }
 NOT_PROVOKED = {
+    "AuditFold",  # tests/agent/features/audit/test_folds.py checks it
     "HeldSection",
     "LinkTraffic",
     "PathIo",
