@@ -275,7 +275,7 @@ class RootGroup(CommandGroup):
             click.echo(error.format_message(), err=True)
             return EXIT_USAGE
         except click.UsageError as error:
-            hint = "" if error.ctx is None else f"\n  hint: Run `{error.ctx.command_path} --help` for usage"
+            hint = "" if error.ctx is None else f"\n  step: Run `{error.ctx.command_path} --help` for usage"
             click.echo(kwargs["obj"].pastable(f"pathmesh: {printable_line(_usage_message(error))}") + hint, err=True)
             return EXIT_USAGE
         except click.ClickException as error:

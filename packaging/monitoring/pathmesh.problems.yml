@@ -11,6 +11,12 @@ groups:
         annotations: &problem
           summary: >-
             {{ $of := printf "{cluster=%q,id=%q}" $labels.cluster $labels.id -}}
+            {{ $without := printf "max(pathmesh_problem_guests_without_disk%s) > 0" $of | query -}}
+            {{ $error := printf "pathmesh_problem{cluster=%q,id=%q,severity='error'}" $labels.cluster $labels.id | query -}}
+            {{ range $without }}{{ .Value }} {{ if eq .Value 1.0 }}guest has{{ else }}guests have{{ end }} no disk. {{ end -}}
+            {{ if and $error (not $without) (eq $labels.code "common-cause") }}Access to LUNs is lost or at risk. {{ end -}}
+            {{ if not $error }}{{ range printf "max(pathmesh_problem_guests_with_fewer_paths%s) > 0" $of | query -}}
+            {{ .Value }} {{ if eq .Value 1.0 }}guest has{{ else }}guests have{{ end }} fewer paths. {{ end }}{{ end -}}
             {{ $labels.subject }}: {{ if eq $labels.code "common-cause" }}paths are down or unreliable{{ else }}{{ $labels.code }}{{ end }}
             {{- range printf "max by (reason) (pathmesh_problem_reason%s)" $of | query }} ({{ .Labels.reason }}){{ end }}
           description: >-

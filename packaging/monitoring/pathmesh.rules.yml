@@ -25,7 +25,7 @@ groups:
         expr: pathmesh_lun_status == 2
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.alias }} on {{ $labels.node }}: access or data is at risk"
+          summary: "Access or data is at risk: {{ $labels.alias }} on {{ $labels.node }}"
           description: "For the cause and the next steps, run: pathmesh lun show {{ $labels.wwid }}"
 
       # One alert for a port, an adapter, a controller or a fabric. The rules below skip the problems that it explains.
@@ -42,7 +42,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The paths through {{ $labels.name }} are down, and LUNs have no spare path"
+          summary: "LUNs have {{ if eq $value 0.0 }}no{{ else }}one{{ end }} path left. The paths through {{ $labels.name }} are down"
           description: "For the affected LUNs and guests, run: pathmesh status"
 
       - alert: PathmeshSanPartSick
@@ -75,7 +75,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.alias }} on {{ $labels.node }} has only one usable path"
+          summary: "One path left: {{ $labels.alias }} on {{ $labels.node }}"
           description: "Restore the failed or lost paths. To list them, run: pathmesh lun show {{ $labels.wwid }}"
 
       - alert: PathmeshLunWarning

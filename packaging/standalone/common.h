@@ -20,7 +20,7 @@ __attribute__((noreturn, format(printf, 2, 3))) static void fail(const char *hin
     va_end(values);
     fprintf(stderr, "pathmesh: %s\n", message);
     if (hint)
-        fprintf(stderr, "  hint: %s\n", hint);
+        fprintf(stderr, "  step: %s\n", hint);
     exit(1);
 }
 

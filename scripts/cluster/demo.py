@@ -53,7 +53,7 @@ def main() -> int:
     except (AssertionError, OSError, PathmeshError) as error:
         print(f"demo: {error}", file=sys.stderr)
         if isinstance(error, PathmeshError) and error.hint:
-            print(f"  hint: {error.hint}", file=sys.stderr)
+            print(f"  step: {error.hint}", file=sys.stderr)
         return 1
     return 0
 

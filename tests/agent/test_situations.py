@@ -352,7 +352,8 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     brief = row_of(node, kind, name, "&brief=true")
     assert (brief["state"], {on: cell[0] for on, cell in brief["cells"].items()}) == (row["state"], cells)
     screen = world.run("status")
-    assert screen.splitlines()[0].split()[-1] == status["cluster_state"]
+    has_lost_disks = any(problem["guests_without_disk"] for problem in status["problems"])
+    assert screen.splitlines()[0].endswith("no disk" if has_lost_disks else status["cluster_state"].replace("partial", "partly down"))
     problems = [node.get(f"/v1/problems/{problem['id']}") for problem in status["problems"]]
     assert all(problem["message"] in screen for problem in problems if problem["code"] != "conflicts")
     codes = {found["code"] for problem in problems for found in (problem, *problem["symptoms"])}

@@ -150,7 +150,7 @@ def test_a_node_whose_apply_fails_has_a_problem_with_a_hint(cluster: Any, visit:
     n3.stop("host", signal.SIGTERM)
     try:
         problem = page.locator(".problem:visible", has_text="n3").filter(has_text="multipath-tools")
-        problem.locator(".problem-step:has-text('What to do')").wait_for(timeout=15_000)
+        problem.locator(".problem-step:has-text('Next step')").wait_for(timeout=15_000)
         accessible(page)
     finally:
         n3.start_host()

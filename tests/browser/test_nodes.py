@@ -81,7 +81,7 @@ def test_an_apply_problem_is_shown_with_a_hint(cluster: Any, visit: Any, accessi
             "(item) => item.querySelector('.opener').innerText.includes('failed · not-installed')", arg=element, timeout=15000
         )
         reported = node(page, "n3").locator(".problems li").first
-        assert "(not-installed)" in reported.inner_text() and "What to do: " in reported.inner_text()
+        assert "(not-installed)" in reported.inner_text() and "Next step: " in reported.inner_text()
         page.wait_for_selector(".node[data-node=n3] > .opener:has-text('not installed')")
         accessible(page)
     finally:

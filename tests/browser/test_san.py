@@ -50,7 +50,7 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     line.get_by_role("link").click()
     problem = page.locator(".problem:visible")
     expect(problem).to_have_count(1)
-    expect(problem).to_contain_text(re.compile(r"Since .*GuestsVM 101 \(web1\) on n1.*9 more.*What to do"), timeout=SLOW_MS)
+    expect(problem).to_contain_text(re.compile(r"Since .*GuestsVM 101 \(web1\) on n1.*9 more.*Next step"), timeout=SLOW_MS)
     expect(problem).to_contain_text("The array port CT0.FC0 is no longer visible to n1, n2, n3 in the fabric", timeout=SLOW_MS)
     problem.get_by_role("link", name="Show in the SAN").click()
     expect(part(page, "CT0.FC0")).to_have_attribute("aria-pressed", "true")

@@ -45,7 +45,7 @@ def check_failure() -> Callable[..., str]:
         assert done.stdout == "", done.stdout
         lines = done.stderr.splitlines()
         assert 1 <= len(lines) <= 2 and lines[0].startswith("pathmesh: "), done.stderr
-        assert all(line.startswith("  hint: ") for line in lines[1:]), done.stderr
+        assert all(line.startswith("  step: ") for line in lines[1:]), done.stderr
         for word in words:
             assert word in done.stderr, f"{word!r} is not in {done.stderr!r}"
         return done.stderr

@@ -46,7 +46,7 @@ def accept(console: Console, ids: tuple[str, ...], expires: int | None, list_all
     """Accept a warning as intended.
 
     ID is shown by `pathmesh status` or `pathmesh audit`. The option --reason is required, except in a dry run. The command first shows
-    what it will silence, what ends that, and which warnings will remain or appear. Add -v for all entries, paths and hints. On a
+    what it will silence, what ends that, and which warnings will remain or appear. Add -v for all entries, paths and steps. On a
     terminal, it asks for confirmation.
 
     It refuses errors, failed paths that still exist, and array ports that no node reaches. It then names the command to use instead.

@@ -19,7 +19,7 @@ from store.codes.table import CODE_TABLE, CONDITIONS
 MAX_SUGGESTIONS = 5
 _LABEL_WIDTH = 12
 _NO_ACTION = "No action is needed."
-_SEE_MESSAGE = "See the message and the hint that were shown with this code. They describe the specific case."
+_SEE_MESSAGE = "See the message and the step that were shown with this code. They describe the specific case."
 
 
 @click.command(cls=Command)
@@ -70,7 +70,7 @@ def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[st
     yield from _field(console, "Meaning:", body["description"])
     yield from _field(console, "Causes:", body["causes"])
     steps = with_installed_pages(body["hint"]) or (_NO_ACTION if body["code"] in CONDITIONS else _SEE_MESSAGE)
-    yield from _field(console, "What to do:", steps if steps.endswith((".", "?")) else f"{steps}.")
+    yield from _field(console, "Steps:", steps if steps.endswith((".", "?")) else f"{steps}.")
     if names := sorted(placeholders(body["hint"])):
         yield from _field(console, "", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.")
     if page := installed_page(body["page"]):

@@ -152,5 +152,5 @@ def _apply_lines(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> lis
         code = console.paint(printable_line(str(error.get("code", "error"))), "dim" if is_note else "failed")
         lines.append(f"{code}: {printable_line(str(error.get('message', '')))}{count}")
         if error.get("hint"):
-            lines.append(f"  hint: {printable_line(str(error['hint']))}")
+            lines.append(f"  step: {printable_line(str(error['hint']))}")
     return lines

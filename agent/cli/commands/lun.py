@@ -204,6 +204,8 @@ def show(console: Console, wwid: str) -> None:
     You can specify the LUN by its alias, by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), or by a device name on this
     node (sdb, /dev/mapper/mpatha). All commands that expect a LUN accept these forms.
 
+    Each problem of the LUN is shown once, with its next step. Add -v for all paths, guests and symptoms, and for the further steps.
+
     If a node has no map for the LUN, or does not see it although other nodes do, the output says why.
 
     To show a native NVMe subsystem with its controllers and namespaces, specify its NQN or the WWID of one of its namespaces.

@@ -1,12 +1,15 @@
 """The output of `pathmesh lun show`: the options of one LUN, and its health on every node."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
+from agent.cli.screens.status import SCREEN_LINES
 from agent.cli.screens.status_luns import format_cell_state, format_paths
+from agent.cli.screens.status_problems import brief_problem_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     ColouredCell,
@@ -27,6 +30,7 @@ from store.errors import abbreviate_list, amount
 if TYPE_CHECKING:
     from agent.responses.cells import CellJson
     from agent.responses.config import LunConfigJson
+    from agent.responses.problems import ProblemDetailsJson
     from agent.responses.status import LunDetailsJson
 
 _EXPECTED_SOURCES = {
@@ -56,8 +60,11 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
     state = health["state"] if health is not None else "unknown"
     alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
     console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
+    if health is not None and not console.verbose and (problems := _problems_of(console, health)):
+        console.lines(_problem_screen(console, options, health, problems))
+        return
     if health is not None:
-        console.lines(_fact_lines(health))
+        console.lines(_fact_lines(_facts(health)))
     if rows:
         console.lines(["", *console.table_lines(("OPTION", "VALUE"), rows)])
     if health is None:
@@ -73,6 +80,68 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
     if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
         console.lines(wrap_lines(console, [printable_line(impact)]))
     console.lines([*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())])
+
+
+def _problems_of(console: Console, health: "LunDetailsJson") -> "list[ProblemDetailsJson]":
+    """Return the problems of the status that concern a LUN. There are none if the agent is older, or if one has just ended."""
+    if not health.get("findings"):
+        return []
+    try:
+        listed = console.get("/v1/problems")["problems"]
+        own = [problem for problem in listed if health["wwid"] in problem["ids"]]
+        # The listed form takes precedence, because only its step points to `pathmesh status ID`.
+        return [console.get(f"/v1/problems/{problem['id']}") | problem for problem in own]
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        return []
+
+
+def _problem_screen(
+    console: Console, options: Mapping[str, str], health: "LunDetailsJson", problems: "Sequence[ProblemDetailsJson]"
+) -> list[str]:
+    """Return the lines below the title for a LUN with problems: each problem with its next step, instead of the steps of all symptoms.
+
+    The paths get the rows that are left of one screen.
+    """
+    facts = _facts(health)
+    if format_array(health):
+        facts["array"] += f", {facts.pop('size')}"
+    else:
+        del facts["array"]
+    facts.pop(f"{health.get('state')} since", None)  # each problem shows its duration
+    if settings := [f"{name}={value}" for name, value in sorted(options.items()) if name != "alias"]:  # the title has the alias
+        facts["options"] = " ".join(settings)
+    cells, findings = health.get("nodes") or {}, health["findings"]
+    above = [*wrap_lines(console, _fact_lines(facts)), *(["", *_node_table(console, cells)] if cells else [])]
+    symptoms = {symptom["code"] for problem in problems for symptom in problem["symptoms"]}
+    others = [*console.finding_lines(finding for finding in findings if finding["code"] not in symptoms)]
+    others += filter(None, _flag_lines(cells, {finding["code"] for finding in findings}))
+    if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
+        others.append(printable_line(impact))
+    below = ["", *brief_problem_lines(console, problems), *wrap_lines(console, others)]
+    below += [*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())]
+    room = SCREEN_LINES - 1 - len(above) - len(below)
+    return [*above, *_fitted_path_lines(console, cells, labeller_of(health), room), *below]
+
+
+def _fitted_path_lines(console: Console, cells: "Mapping[str, CellJson]", label: Labeller, room: int) -> list[str]:
+    """Return a line for the paths of each node that have the same problem, worst node first. Those beyond `room` rows are counted."""
+    alike: dict[tuple[str, str], list[str]] = {}
+    for node, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
+        for kind, path in _bad_paths(cell):
+            alike.setdefault((node, "lost" if kind == "missing" else kind), []).append(label(path))
+    lines: list[str] = []
+    unlisted = sum(map(len, alike.values()))
+    for (node, kind), paths in alike.items():
+        text = f"{kind} {'path' if len(paths) == 1 else 'paths'} on {node}: {', '.join(paths)}"
+        rows = list(wrap_lines(console, [printable_line(text)]))
+        rows_for_the_count = 1 if unlisted > len(paths) else 0
+        if len(lines) + len(rows) + rows_for_the_count > max(room, 1):
+            return [*lines, f"{amount(unlisted, 'more path' if lines else 'path')} with problems: add -v to list all"]
+        lines += rows
+        unlisted -= len(paths)
+    return lines
 
 
 def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") -> Iterator[tuple[str, str, str, str]]:
@@ -104,18 +173,22 @@ def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") ->
             yield "node", node, "guests_complete", format_value(guests["complete"])
 
 
-def _fact_lines(health: "LunDetailsJson") -> list[str]:
+def _facts(health: "LunDetailsJson") -> dict[str, str]:
     source = format_value(health.get("expected_source"))
-    rows: list[list[TableCell]] = [
-        ["array", format_array(health) or "-"],
-        ["size", format_size(health.get("size_bytes"))],
-        ["device", format_value(health.get("device"))],
-        ["expected on", f"{format_value(health.get('expected_nodes'))} ({_EXPECTED_SOURCES.get(source, source)})"],
-        ["used by", _users(health) or "-"],
-    ]
+    facts = {
+        "array": format_array(health) or "-",
+        "size": format_size(health.get("size_bytes")),
+        "device": format_value(health.get("device")),
+        "expected on": f"{format_value(health.get('expected_nodes'))} ({_EXPECTED_SOURCES.get(source, source)})",
+        "used by": _users(health) or "-",
+    }
     if health.get("since"):
-        rows.append([f"{health.get('state')} since", f"{'before ' if health.get('since_before') else ''}{health['since']}"])
-    return format_table(("", ""), rows, color=False, indent="  ")
+        facts[f"{health.get('state')} since"] = f"{'before ' if health.get('since_before') else ''}{health['since']}"
+    return facts
+
+
+def _fact_lines(facts: Mapping[str, str]) -> list[str]:
+    return format_table(("", ""), facts.items(), color=False, indent="  ")
 
 
 def _users(health: "LunDetailsJson") -> str:

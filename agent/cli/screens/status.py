@@ -23,6 +23,7 @@ from agent.cli.terminal.output import (
     severity_rank,
     short_digest,
 )
+from agent.cluster.diagnosis.grouped.text import describe_lost_disks
 from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
 from store.errors import amount
@@ -31,8 +32,8 @@ if TYPE_CHECKING:
     from agent.responses.status import NodeJson
     from store.codes.finding_json import FindingJson
 
-SCREEN_LINES = 29
-"""The height that the screen aims for. Long problems shorten the list of LUNs."""
+SCREEN_LINES = 25
+"""The height that the screen aims for. Long problems shorten the list of LUNs, and then the table of the nodes."""
 NODES_SHOWN = 8
 """How many nodes fit on one screen. With --verbose, all are shown."""
 _WINDOWS_DESCRIBED = 3
@@ -71,10 +72,23 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
     problems += _conflict_section(console, document)
     nodes = _node_section(console, document.get("nodes") or [], has_problems=bool(problems), max_lines=max_lines)
     drift = wrap_lines(console, _drift_section(console, document.get("drift") or ()))
-    above = [*wrap_lines(console, _header_lines(console, status)), *problems, *drift, "", *nodes, ""]
+    above = [*wrap_lines(console, _header_lines(console, status, selection)), *problems, *drift, ""]
+    below = list(lun_section(console, document, selection, (max_lines or SCREEN_LINES) - len(above) - len(nodes) - 1))
+    below += wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ())))
+    is_plain = max_lines is None and not console.verbose and not selection.is_active
+    if is_plain and document.get("problems") and len(above) + len(nodes) + 1 + len(below) > SCREEN_LINES:
+        # The header counts the nodes, and the rows of the LUNs name those with unhealthy maps.
+        unusual = [node for node in document.get("nodes") or () if not _is_running_normally(node)]
+        nodes = _node_section(console, unusual, has_problems=True, max_lines=None) if unusual else []
     yield from above
-    yield from lun_section(console, document, selection, (max_lines or SCREEN_LINES) - len(above))
-    yield from wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ())))
+    yield from [*nodes, ""] if nodes else ()
+    yield from below
+
+
+def _is_running_normally(node: "NodeJson") -> bool:
+    """Return whether a node's row shows nothing unusual, apart from its maps."""
+    without_maps: NodeJson = {**node, "cells": {}}
+    return is_node_healthy(without_maps) and node.get("daemon") in (None, "running") and not node.get("maintenance")
 
 
 def _node_section(console: Console, nodes: "Sequence[NodeJson]", *, has_problems: bool, max_lines: int | None) -> list[str]:
@@ -96,13 +110,15 @@ def _worst_first(node: "NodeJson") -> tuple[bool, int]:
     return is_node_healthy(node), min(maps, default=len(CELL_SEVERITY))
 
 
-def _header_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+def _header_lines(console: Console, document: Mapping[str, Any], selection: StatusFilter) -> Iterator[str]:
     state = str(document.get("cluster_state", "unknown"))
     nodes = document.get("nodes") or []
     online = sum(node.get("state") == "online" for node in nodes)
     config = document.get("config") or {}
     cluster = printable(str(document.get("cluster", "")))
-    verdict = console.paint(state, state)
+    # With --node, the problems have only the guests of that node.
+    harm = "" if selection.node else describe_lost_disks(document.get("problems") or ())
+    verdict = console.paint(harm, "failed") if harm else console.paint("partly down" if state == "partial" else state, state)
     if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
         verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
     yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"
@@ -200,7 +216,7 @@ def _node_messages(console: Console, document: Mapping[str, Any], reported: Coll
             if (decode_note(str(note)).code, name) not in reported:
                 yield f"  note: {printable(name)}: {printable_line(describe_code(str(note)))}"
                 if hint := hint_for(str(note)):
-                    yield f"    hint: {hint}"
+                    yield f"    step: {hint}"
 
 
 def _tsv_records(document: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:

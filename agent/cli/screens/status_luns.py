@@ -1,4 +1,4 @@
-"""The LUNs on the status screen: one line for each of the worst LUNs, or with --verbose every LUN with its affected nodes."""
+"""The LUNs on the status screen: one row for the LUNs in the same state, or with --verbose every LUN with its affected nodes."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
@@ -24,7 +24,8 @@ from store.codes.maps import PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_P
 from store.errors import abbreviate_list, amount, format_author, list_nodes
 
 LUNS_SHOWN = 10
-"""How many LUNs fit on one screen. With --verbose, all are shown."""
+"""How many rows of LUNs fit on one screen. With --verbose, all LUNs are shown."""
+_MAX_NAMES, _NAMES_WIDTH = 4, 30
 _MIN_LUNS_SHOWN = 3
 _QUIET_STATES = ("healthy", "absent", "unexpected")
 
@@ -71,14 +72,29 @@ def _is_learning(lun: _Json) -> bool:
 
 
 def _short_list(console: Console, luns: Sequence[_Json], limit: int, node_count: int) -> Iterator[str]:
-    """Yield a line for each of the worst LUNs. LUNs with an accepted single path never displace a LUN that has a problem."""
-    chosen = sorted(range(len(luns)), key=lambda index: not _has_problem(luns[index]))
-    shown, hidden = [luns[index] for index in sorted(chosen[:limit])], [luns[index] for index in chosen[limit:]]
-    rows: list[list[TableCell]] = [[state_cell(lun.get("state", "unknown")), lun_name(lun), _summary(lun, node_count)] for lun in shown]
+    """Yield a row for each of the worst states with its LUNs. An accepted single path never displaces a LUN that has a problem."""
+    summary_of = once_per_group(lambda lun: _summary(lun, node_count))
+    alike: dict[tuple[str, str], list[_Json]] = {}
+    for lun in luns:
+        alike.setdefault((lun.get("state", "unknown"), summary_of(lun)), []).append(lun)
+    chosen = sorted(alike, key=lambda key: not _has_problem(alike[key][0]))
+    shown = set(chosen[:limit])
+    rows: list[list[TableCell]] = [
+        [state_cell(state), _names(group), summary] for (state, summary), group in alike.items() if (state, summary) in shown
+    ]
     yield from console.table_lines(("",) * 3, rows, indent="  ")
-    if hidden:
+    if hidden := [lun for key in chosen[limit:] for lun in alike[key]]:
         unhealthy = sum(map(_has_problem, hidden))
         yield f"  and {len(hidden)} more{f' ({unhealthy} with problems)' if unhealthy else ''}: run `pathmesh status -v` to list all"
+
+
+def _names(luns: Sequence[_Json]) -> str:
+    """Return the first names that fit the column, and the number of the others."""
+    names = [lun_name(lun) for lun in luns]
+    for count in range(min(len(names), _MAX_NAMES), 1, -1):
+        if len(text := abbreviate_list(names, count)) <= _NAMES_WIDTH:
+            return text
+    return abbreviate_list(names, 1)
 
 
 def _has_problem(lun: _Json) -> bool:

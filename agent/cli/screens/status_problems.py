@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_age, printable, printable_line
 from agent.cluster.diagnosis.grouped.text import impact_lines
@@ -37,6 +38,12 @@ def listed_problem_lines(console: Console, problems: "Sequence[ListedProblemJson
         shown: ClusterProblemJson = problem.copy()
         shown["message"] += codes
         yield from _one_problem(console, shown, time.time(), _NAMES_SHOWN_IN_FULL if console.verbose else _NAMES_SHOWN)
+
+
+def brief_problem_lines(console: Console, problems: "Sequence[ClusterProblemJson]") -> Iterator[str]:
+    """Yield all of these problems without their guests and storages."""
+    for problem in problems:
+        yield from _one_problem(console, problem, time.time(), 0)
 
 
 def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[str]:
@@ -87,13 +94,16 @@ def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Itera
 
 
 def _one_problem(console: Console, problem: "ClusterProblemJson", now: float, max_names: int) -> Iterator[str]:
+    """Yield the wrapped lines of a problem. If `max_names` is 0, its guests and storages are omitted."""
     severity = printable(problem["severity"])
     padding = " " * max(1, _SEVERITY_WIDTH - len(severity))
     message = printable_line(problem["message"])
-    yield f"  {console.paint(severity, severity)}{padding}{printable(problem['id'])}  {message}{_duration(problem, now)}"
-    yield from (_INDENT + printable_line(line) for line in impact_lines(problem, max_names))
+    lines = [f"  {console.paint(severity, severity)}{padding}{printable(problem['id'])}  {message}{_duration(problem, now)}"]
+    if max_names:
+        lines += (_INDENT + printable_line(line) for line in impact_lines(problem, max_names))
     if hint := printable_line(problem["hint"]):
-        yield f"{_INDENT}{hint}" if hint.endswith("`") else f"{_INDENT}{hint}."
+        lines.append(f"{_INDENT}{hint}" if hint.endswith("`") else f"{_INDENT}{hint}.")
+    yield from wrap_lines(console, lines, indent=len(_INDENT))
 
 
 def _duration(problem: "ClusterProblemJson", now: float) -> str:

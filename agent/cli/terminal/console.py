@@ -144,7 +144,7 @@ class Console:
         severity = str(problem.get("severity") or "error")
         yield f"{indent}{self.paint(severity, severity)}{text}"
         if hint := printable_line(str(problem.get("hint") or "")):
-            yield f"{indent}  hint: {hint}"
+            yield f"{indent}  step: {hint}"
 
     def finding_lines(self, findings: Iterable[Mapping[str, Any]], *, node: str = "", indent: str = "") -> Iterator[str]:
         """Yield `severity: [node: ]code: message` and the hint for each finding."""
@@ -212,7 +212,7 @@ class Console:
         color = _should_color(self.color, sys.stderr.isatty())
         _echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
         if hint:
-            _echo(f"  hint: {hint}", err=True)
+            _echo(f"  step: {hint}", err=True)
 
     def warn(self, message: str) -> None:
         """Print a warning, even if --quiet was given."""
@@ -233,7 +233,7 @@ class Console:
         from agent.base.journald import is_journal, with_priority
 
         hint = default_hint(error)
-        text = f"pathmesh: {printable_line(error.message)}" + (f"\n  hint: {printable_line(hint)}" if hint else "")
+        text = f"pathmesh: {printable_line(error.message)}" + (f"\n  step: {printable_line(hint)}" if hint else "")
         text = self.pastable(text)
         _echo(with_priority("error", text) if is_journal() else text, err=True)
         for problem in error.problems if isinstance(error, ApiError) else _text_problems(error):

@@ -58,7 +58,9 @@ def listed_problem_json(problem: Problem, source: Problems) -> ListedProblemJson
 def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJson:
     """Return a problem in full."""
     symptoms = [item.json() for item in problem.symptoms]
-    return {**problem_json(problem, source), "symptoms": symptoms, "paths": _paths_json(problem, source), "requested": None}
+    summary = problem_json(problem, source)
+    summary["hint"] = problem.next_step_in_details
+    return {**summary, "symptoms": symptoms, "paths": _paths_json(problem, source), "requested": None}
 
 
 def problem_since(problem: Problem, source: Problems) -> StateSince:

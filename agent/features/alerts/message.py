@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.cluster.diagnosis.grouped.text import describe_lost_disks, impact_lines
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
@@ -216,6 +216,8 @@ def _subject(message: AlertMessage, due: DueAlert, problems: Sequence[Problem], 
     worst = problems[0]
     outage = worst.outage.for_reason(worst.reason_step.reason if worst.reason_step else "") if worst.outage else None
     sentence, harm = _first_sentence(worst.message, outage), _harm(worst, due.problems)
+    if message["problems"][0].get("guests_without_disk"):  # otherwise the sentence would be blamed for the harm of another problem
+        harm = describe_lost_disks(message["problems"])
     if outage is not None and outage.unconfirmed and worst.severity is not Severity.ERROR:
         # The first sentence alone would blame one of two parts that may be the cause.
         sentence, harm = f"{harm.lower() or 'paths are down'}: {outage.unconfirmed} or {outage.name}", ""
@@ -261,7 +263,7 @@ def _problem_lines(message: AlertMessage) -> Iterator[str]:
         codes = f" ({', '.join(problem['codes'])})" if problem["codes"] else ""
         yield from ("", f"{problem['severity']} {problem['id']}: {problem['message'].removesuffix('.')}{codes}")
         yield from (f"  {line}" for line in impact_lines(problem, _MAX_LISTED_NAMES))
-        yield f"  What to do: {problem['hint'] or GENERAL_HINT}"
+        yield f"  Next step: {problem['hint'] or GENERAL_HINT}"
     if message["more_problems"]:
         yield from ("", f"and {message['more_problems']} more")
 

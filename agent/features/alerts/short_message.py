@@ -112,11 +112,11 @@ def _fewest_paths(message: AlertMessage) -> str:
 
 def _hint(problem: AlertMessage) -> str:
     """Return the next step, or a pointer to it if it would be cut, or if a command in it would be altered and so not work when pasted."""
-    text = f"What to do: {problem['hint'] or GENERAL_HINT}"
+    text = f"Next step: {problem['hint'] or GENERAL_HINT}"
     is_whole = _paragraph(text) == neutralize(text)
     if is_whole and all(f'"{command}"' in _paragraph(text) for command in commands_in(text)):
         return text
-    return f"What to do: Run `{shell_command('pathmesh', 'status', problem['id'])}`"
+    return f"Next step: Run `{shell_command('pathmesh', 'status', problem['id'])}`"
 
 
 def _paragraph(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The subject line of an alert: the first sentence of the worst problem, short enough for a mail list or a pager."""
+"""The subject line of an alert: the harm and the first sentence of the worst problem, short enough for a mail list or a pager."""
 
 import re
 
@@ -7,7 +7,6 @@ from store.errors import amount
 MAX_SUBJECT_CHARS = 100
 _MAX_CLUSTER_CHARS = 24
 """A longer cluster name is shortened, so that it leaves room for the problem."""
-_MIN_SENTENCE_CHARS = 40
 _ELLIPSIS = "..."
 _FIGURES = re.compile(r" \(\d[^()]*\)$")
 """The counts with which the sentence of a cause ends."""
@@ -19,24 +18,19 @@ def plain_subject(cluster: str, text: str) -> str:
 
 
 def problem_subject(cluster: str, status: str, sentence: str, harm: str, more: int) -> str:
-    """Return a subject such as `[pathmesh demo] WARNING: vm-01 on n3: a path has failed. One path left (and 2 more problems)`.
+    """Return a subject such as `[pathmesh demo] WARNING: One path left. vm-01 on n3: a path has failed (and 2 more problems)`.
 
-    `more` is the number of other problems. If the subject is too long, that number is abbreviated first. Then the counts at the end
-    of the sentence are omitted, and then the `harm`. A sentence that is too long by itself is cut, and keeps the `harm`.
+    The `harm` comes first, because a mail list or a pager may show only the beginning. `more` is the number of other problems. If the
+    subject is too long, that number is abbreviated first. Then the counts at the end of the sentence are omitted, and then it is cut.
     """
-    head = plain_subject(cluster, f"{status}: ")
+    head = plain_subject(cluster, f"{status}: {harm}. " if harm else f"{status}: ")
     tails = [f" (and {amount(more, 'more problem')})", f" (+{more})"] if more else [""]
-    sentences = [sentence, _FIGURES.sub("", sentence)]
-    texts = [f"{text}. {harm}" for text in sentences] if harm else []
-    for text in (*texts, *sentences):
+    without_figures = _FIGURES.sub("", sentence)
+    for text in (sentence, without_figures):
         for tail in tails:
             if len(head + text + tail) <= MAX_SUBJECT_CHARS:
                 return head + text + tail
-    end = f". {harm}{tails[-1]}" if harm else tails[-1]
-    if MAX_SUBJECT_CHARS - len(head + end) < _MIN_SENTENCE_CHARS:
-        end = tails[-1]
-    text = _cut(sentences[-1], MAX_SUBJECT_CHARS - len(head + end))
-    return head + text + (end.removeprefix(".") if text.endswith(_ELLIPSIS) else end)
+    return _shorten(head + _cut(without_figures, MAX_SUBJECT_CHARS - len(head + tails[-1])) + tails[-1], MAX_SUBJECT_CHARS)
 
 
 def _cut(sentence: str, room: int) -> str:

@@ -143,7 +143,7 @@ def _next_step(task: Task, state: str, nodes: _Nodes) -> str:
     if PVRESIZE_TOO_LATE in codes:
         return f"The physical volume has not grown. When all nodes have the new size, run `{repeat}` again"
     if PVRESIZE_FAILED in codes:  # repeating does not always help, for example on a partition
-        return f"The physical volume has not grown. Follow the hint of {task.pvresize_node}"
+        return f"The physical volume has not grown. Follow the step for {task.pvresize_node}"
     if state == "failed":
         return f"Fix the cause, then run `{repeat}` again"
     if state in _WITHDRAWN and task.operation.retires:

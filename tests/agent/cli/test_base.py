@@ -168,7 +168,7 @@ def test_the_socket_of_the_settings_file_is_used(run: Run, fake_agent: Any, tmp_
     assert missing.exit_code == 1
     assert (
         missing.stderr == f"pathmesh: {tmp_path / 'absent.toml'}: no such settings file\n"
-        "  hint: Specify an existing file with `--config`, or omit the option\n"
+        "  step: Specify an existing file with `--config`, or omit the option\n"
     )
 
 
@@ -183,7 +183,7 @@ def test_a_missing_agent_is_status_3_with_a_hint(run: Run, tmp_path: Path) -> No
     assert result.stdout == ""
     first, hint = result.stderr.splitlines()
     assert first == f"pathmesh: no agent found: the socket {tmp_path / 'absent'} does not exist"
-    assert hint.startswith("  hint: ")
+    assert hint.startswith("  step: ")
 
 
 @pytest.mark.parametrize(

@@ -37,9 +37,9 @@ def test_the_status_screen_names_the_problems(run: Run, fake_agent: Any) -> None
         "",
         "PROBLEMS",
         f"  warning: wwid/{LUN_B} alias: alias vmpool-a is taken",
-        "    hint: give it another alias",
+        "    step: give it another alias",
         "  error: n2: not-installed: multipathd is not installed",
-        "    hint: apt install multipath-tools",
+        "    step: apt install multipath-tools",
         "  note: n2: clock-skew: 31 s",
         "  lost path on n2 (vmpool-a): iscsi:10.0.2.5>10.0.2.10:3260,1,iqn.2001-05.com.example:a",
         "",
@@ -81,9 +81,9 @@ def test_each_actionable_problem_is_shown_once(run: Run, fake_agent: Any) -> Non
     problems = run("status", "-v").stdout.partition("PROBLEMS\n")[2].partition("\n\n")[0].splitlines()
     assert problems == [
         f"  warning: wwid/{LUN_B} alias: alias vmpool-a is taken",
-        "    hint: give it another alias",
+        "    step: give it another alias",
         "  error: merged-luns: pool on n2: two disks",
-        "    hint: stop using it",
+        "    step: stop using it",
         "  error: not-installed: n2: multipathd is not installed",
         "  note: n2: clock-skew: 31 s",
     ]
@@ -107,7 +107,7 @@ def test_a_note_code_is_shown_as_text(run: Run, fake_agent: Any) -> None:
     lines = run("status").stdout.splitlines()
     assert (
         f"  note: n1: module-missing: {CODE_TABLE[MODULE_MISSING].description}" in lines
-        and "    hint: Run `modprobe dm_multipath`" in lines
+        and "    step: Run `modprobe dm_multipath`" in lines
     )
 
 
@@ -146,10 +146,10 @@ def test_many_luns_still_fit_one_screen_and_verbose_shows_all(run: Run, fake_age
     fake_agent.status["luns"] += [{**degraded, "wwid": f"bad{n:02}", "alias": None} for n in range(30)]
     fake_agent.status["config"] |= {"conflicts": 0, "problems": []}
     short = run("status").stdout
-    assert "bad09" in short
-    assert "bad10" not in short
-    assert "good" not in short
-    assert "and 80 more (20 with problems): run `pathmesh status -v` to list all" in short
+    assert [line.split()[:6] for line in short.splitlines()[-2:]] == [
+        ["degraded", "bad00,", "bad01", "and", "28", "more"],
+        ["healthy", "good0,", "good1", "and", "58", "more"],
+    ]
     full = run("status", "-v").stdout
     assert "bad29" in full
     assert "good59" in full
@@ -297,7 +297,7 @@ def test_the_hint_for_a_lun_is_shown_once(run: Run, fake_agent: Any) -> None:
     found = {"code": "io-hangs", "severity": "error", "message": "n2: I/O hangs", "hint": "bring a path back"}
     fake_agent.status["luns"][1]["findings"] = [found]
     lines = run("lun", "show", LUN_A).stdout.splitlines()
-    assert lines[-2:] == ["error: io-hangs: n2: I/O hangs", "  hint: bring a path back"]
+    assert lines[-2:] == ["error: io-hangs: n2: I/O hangs", "  step: bring a path back"]
     assert [line for line in lines if line.startswith("!")] == [
         f"! on n2: single-failure-domain: {CODE_TABLE['single-failure-domain'].description}"
     ]

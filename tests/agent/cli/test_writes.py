@@ -69,7 +69,7 @@ def test_a_stale_digest_is_status_4_and_changes_nothing(run: Run, two_luns: Any,
     result = run(*args, "--digest", STALE, input="")
     assert result.exit_code == 4
     assert result.stderr.splitlines()[0] == "pathmesh: the configuration has changed"
-    assert result.stderr.splitlines()[1].startswith("  hint: ")
+    assert result.stderr.splitlines()[1].startswith("  step: ")
     assert (two_luns.text, two_luns.overrides) == (before, overrides)
     assert len(two_luns.writes()) == 1
 
@@ -160,7 +160,7 @@ def test_a_refused_edit_lists_its_problems_with_hints(run: Run, two_luns: Any) -
     assert result.stderr.splitlines() == [
         "pathmesh: the edit is refused",
         f"error: wwid/{LUN_A} no-path-retry: expected fail, queue or a number",
-        "  hint: queue hangs when all paths are gone",
+        "  step: queue hangs when all paths are gone",
     ]
 
 
@@ -189,10 +189,10 @@ def test_an_existing_section_is_a_failure_and_not_a_conflict(run: Run, two_luns:
     result = run("lun", "add", LUN_A)
     assert (result.exit_code, result.stderr) == (
         1,
-        f"pathmesh: wwid/{LUN_A} exists already\n  hint: Use `pathmesh lun set` to change its options\n",
+        f"pathmesh: wwid/{LUN_A} exists already\n  step: Use `pathmesh lun set` to change its options\n",
     )
     storage = run("storage", "add", "lvm", "san")
-    assert (storage.exit_code, storage.stderr.splitlines()[-1]) == (1, "  hint: Use `pathmesh storage set` to change its options")
+    assert (storage.exit_code, storage.stderr.splitlines()[-1]) == (1, "  step: Use `pathmesh storage set` to change its options")
 
 
 def test_an_alias_resolves_to_its_wwid(run: Run, two_luns: Any) -> None:

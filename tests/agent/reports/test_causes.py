@@ -176,7 +176,7 @@ async def test_a_lun_without_paths_comes_first_and_another_fault_is_not_folded(s
     screen, check, [alert] = san.screen(), await san.check(), await san.alerts(10)
     assert screen.index("has no path on n2") < screen.index("All 36 paths") < screen.index(f"{LUNS[1]} on n3: a path has failed")
     assert check.status == "CRITICAL" and check.summary.startswith(f"LUN {LUNS[0]} has no path on n2") and "All 36 paths" in check.summary
-    assert f"ERROR: LUN {LUNS[0]} has no path on n2" in alert["subject"]
+    assert alert["subject"].partition(". ")[2].startswith(f"LUN {LUNS[0]} has no path on n2")
     assert alert["text"].index("all-paths-failed") < alert["text"].index("All 36 paths") and LUNS[5] not in alert["text"]
 
 

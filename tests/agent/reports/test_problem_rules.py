@@ -82,21 +82,37 @@ def test_an_alert_has_the_subject_the_reason_the_guests_and_the_id(seen):
     now = seen["port and LUN"]
     promtool("check", "metrics", text=now.scrapes["n1"])
 
-    def alert(name, problem, severity, subject, harm):
+    def alert(name, problem, severity, subject, harm, extent):
         reason = f" ({problem['reason']})" if problem["reason"] else ""
         labels = {"cluster": "san", "id": problem["id"], "code": "common-cause", "subject": subject, "severity": severity}
         words = {
-            "summary": f"{subject}: paths are down or unreliable{reason}",
-            "description": f"{harm} For the details and the next step, run: pathmesh status {problem['id']}",
+            "summary": f"{harm}. {subject}: paths are down or unreliable{reason}",
+            "description": f"{extent} For the details and the next step, run: pathmesh status {problem['id']}",
         }
         return {"alertname": name, "exp_alerts": [{"exp_labels": labels, "exp_annotations": words}]}
 
     dead, port = now.problems
     expected = [
-        alert("PathmeshError", dead, "critical", "LUN vm-02", "Nodes: 2. Guests: 1, 1 without a disk."),
-        alert("PathmeshWarning", port, "warning", PORT, "LUNs and storages: 3. Nodes: 2. Guests: 3."),
+        alert("PathmeshError", dead, "critical", "LUN vm-02", "1 guest has no disk", "Nodes: 2. Guests: 1, 1 without a disk."),
+        alert("PathmeshWarning", port, "warning", PORT, "3 guests have fewer paths", "LUNs and storages: 3. Nodes: 2. Guests: 3."),
     ]
     evaluate(PROBLEM_RULES, now.series, alerts=expected)
+
+
+@pytest.mark.parametrize(("guests", "harm"), [(4, "4 guests have no disk"), (0, "Access to LUNs is lost or at risk")])
+def test_the_summary_of_an_outage_begins_with_its_harm(guests, harm):
+    problem = 'cluster="san",id="1"'
+    scrape = (
+        f'pathmesh_problem{{{problem},severity="error",code="common-cause",subject="array A"}} 1\n'
+        f"pathmesh_problem_guests_without_disk{{{problem}}} {guests}\npathmesh_problem_guests_with_fewer_paths{{{problem}}} 2\n"
+    )
+    labels = {"cluster": "san", "id": "1", "code": "common-cause", "subject": "array A", "severity": "critical"}
+    words = {
+        "summary": f"{harm}. array A: paths are down or unreliable",
+        "description": "For the details and the next step, run: pathmesh status 1",
+    }
+    expected = {"alertname": "PathmeshError", "exp_alerts": [{"exp_labels": labels, "exp_annotations": words}]}
+    evaluate(PROBLEM_RULES, lasting({"n1": scrape}), alerts=[expected])
 
 
 def test_the_symptom_rules_do_not_blame_a_port_for_a_dead_lun(seen):

@@ -47,7 +47,9 @@ def in_metrics(problems: list[Json], text: str) -> None:
 
 def in_subject(worst: Json, subject: str) -> None:
     """A subject may omit the end of the first sentence or the middle of its names. It may name two parts while the cause is in doubt."""
-    start = re.split(r"\. |\.\.\.| \(", re.split("(?:WARNING|ERROR): ", subject, maxsplit=1)[1])[0]
+    harm = r"(?:(?:One path left|(?:Some )?I/O fails|(?:at least )?\d+ guests? ha(?:s|ve) no disk)\. )?"
+    start = re.split(r"\. |\.\.\.| \(", re.split(f"(?:WARNING|ERROR): {harm}", subject, maxsplit=1)[1])[0]
+    assert not worst.get("guests_without_disk") or " no disk. " in subject, f"the subject omits the harm: {subject}"
     is_in_doubt = "may not have noticed yet" in worst["message"] and " or " in subject
-    is_named = worst["message"].startswith(start) and len(start) >= min(15, len(worst["message"]) - 1)
+    is_named = worst["message"].startswith(start) and len(start) >= min(6 if "..." in subject else 15, len(worst["message"]) - 1)
     assert is_named or is_in_doubt, f"the subject is not the worst problem: {subject}, not {worst['message']}"

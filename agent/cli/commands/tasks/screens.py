@@ -59,7 +59,7 @@ def show_task(console: Console, task: "TaskJson", *, heading: bool) -> None:
         console.records(_NODE_FIELDS, task["nodes"])
         return
     details = [line for node in task["nodes"] for line in _node_notes(console, node)]
-    summary = [printable_line(task["message"]), *([f"  hint: {printable_line(task['hint'])}"] if task["hint"] else [])]
+    summary = [printable_line(task["message"]), *([f"  step: {printable_line(task['hint'])}"] if task["hint"] else [])]
     blocks = [
         _heading(console, task) if heading else [],
         progress_lines(console, task["nodes"]),
@@ -82,7 +82,7 @@ def _node_notes(console: Console, node: "TaskNodeJson") -> Iterator[str]:
     name = printable(node["node"])
     yield from wrap_lines(console, (f"{name}: {printable_line(note)}" for note in node["notes"]))
     if node["hint"]:
-        yield from wrap_lines(console, [f"{name}: hint: {printable_line(node['hint'])}"])
+        yield from wrap_lines(console, [f"{name}: step: {printable_line(node['hint'])}"])
     if node["commands"]:
         yield f"Run these commands on {name}:"
         yield from (f"  {printable(command)}" for command in node["commands"])  # not wrapped, so that they can be pasted

@@ -91,9 +91,17 @@ class Problem(ProblemExtent):
     @cached_property
     def advice(self) -> Advice:
         """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
+        return self._advice(self.reason_step.text if self.reason_step else "")
+
+    @property
+    def next_step_in_details(self) -> str:
+        """The `next_step` for `pathmesh status ID`, which must not advise running that command."""
+        return self._advice(self.reason_step.text_in_details if self.reason_step else "").text
+
+    def _advice(self, of_reason: str) -> Advice:
         if self.standby_candidates:
-            return Advice.of(self._repair, STANDBY_BY_DESIGN.with_problem_ids([self.id]))
-        return self._repair
+            return Advice.of(self._repair(of_reason), STANDBY_BY_DESIGN.with_problem_ids([self.id]))
+        return self._repair(of_reason)
 
     @cached_property
     def standby_candidates(self) -> list[str]:
@@ -102,14 +110,13 @@ class Problem(ProblemExtent):
             return []
         return standby_candidates(self.findings, self.evidence.rows)
 
-    @property
-    def _repair(self) -> Advice:
+    def _repair(self, of_reason: str) -> Advice:
         if self.severity is Severity.INFO and self.group.planned:
-            return Advice.of(self.reason_step.text) if self.reason_step else PLANNED_HINT
+            return Advice.of(of_reason) if self.reason_step else PLANNED_HINT
         if self._is_arriving:
             return ARRIVING_HINT
         if self.reason_step is not None:
-            return self._with_removal(self.reason_step.text)
+            return self._with_removal(of_reason)
         if self.outage is None:
             steps = Advice.of(self._with_id(self.lead).first_steps())  # without a key: the page translates only the steps of causes
             return self._with_removal(steps) if self.code in LOSS_CODES and not self._removal.offers_acceptance else steps

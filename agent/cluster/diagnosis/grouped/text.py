@@ -35,6 +35,17 @@ def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
     return lines
 
 
+def describe_lost_disks(problems: "Sequence[ProblemImpactJson]") -> str:
+    """Return a text such as `4 guests have no disk`, or an empty one. A guest that several problems affect counts once."""
+    counts = [count for problem in problems if (count := problem.get("guests_without_disk", 0))]
+    if not counts:
+        return ""
+    listed = [(guest["node"], guest_label(guest)) for problem in problems for guest in problem["guests"] if guest.get("harm") == "no-disk"]
+    total = max(len(set(listed)), *counts)
+    is_exact = len(counts) == 1 or len(listed) == sum(counts)  # the guests that two problems omit may be the same
+    return f"{'' if is_exact else 'at least '}{total} {'guest has' if total == 1 else 'guests have'} no disk"
+
+
 def _describe_others(problem: "ProblemImpactJson", count: int) -> str:
     """Return the words that set these guests apart from those without a disk, or from current ones."""
     if any(guest.get("harm") == "unknown" for guest in problem["guests"]):

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
-from agent.cluster.diagnosis.reasons.wording import NAMES, OTHER_PATHS, STEPS, WITH_AGENT
+from agent.cluster.diagnosis.reasons.wording import NAMES, OTHER_PATHS, POINTS_TO_DETAILS, STEPS, WITH_AGENT
 from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.identity.transports import Medium, is_in_session, medium_of
@@ -47,6 +47,13 @@ class ReasonStep(NamedTuple):
         if self.has_others:
             sentences.append(self._filled(OTHER_PATHS))
         return ". ".join(sentences)
+
+    @property
+    def text_in_details(self) -> str:
+        """The `text` without the sentences that point to the problem's details."""
+        if self.key in WITH_AGENT and self.key not in POINTS_TO_DETAILS:
+            return f"{self.text_without_agent}. {self._filled(WITH_AGENT[self.key])}"
+        return self.text_without_agent
 
     @property
     def text_without_agent(self) -> str:

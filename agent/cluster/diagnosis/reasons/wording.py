@@ -145,11 +145,15 @@ The suffix `port` means that no node reaches it.
 A step that any transport can have must not name things of IP, such as the MTU. Its variant with the suffix `ip` does.
 """
 
-WITH_AGENT = {
+POINTS_TO_DETAILS = {
     "not-connected.plugin": "`{details}` names the plugin",
     "candidates": "`{details}` shows what is known",
     "candidates.detour": "`{details}` lists the other possible reasons",
     "candidates.requests": "`{details}` shows both",
+}
+"""The last sentence of the steps that end with `pathmesh status ID`. That command leaves it out, and `OTHER_PATHS` too."""
+WITH_AGENT = {
+    **POINTS_TO_DETAILS,
     "device-offline.delete": "Then run `{command}` and `pathmesh lun rescan`, so that the disk is identified again",
 }
 """The last sentence of the steps that end with a command that needs an agent. `audit --local` leaves it out."""

@@ -61,11 +61,11 @@ def describe_winner(registers: RegisterMap, key: str) -> str:
 def explain_winner(registers: RegisterMap, key: str) -> str:
     """Explain why the winner among a key's concurrent values was chosen."""
     if key.startswith(TASK_PREFIXES):
-        return "it sorts last in the tie-break order, but no node runs a task that has a conflict"
+        return "a fixed rule picks the same one on all nodes, but no node runs a task that has a conflict"
     if value_beats_deletion(key, registers.level) and any(s.value is None for s in registers.siblings(key)):
         is_retired = registers.value(key) is None
         return "a retirement takes precedence over a trial" if is_retired else "a value takes precedence over a removal"
-    return "it sorts last in the tie-break order that all nodes use"
+    return "a fixed rule picks the same one on all nodes. It need not be the newer one"
 
 
 def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:

@@ -24,7 +24,7 @@ def test_findings_are_status_1(run: Run, fake_agent: Any) -> None:
     fake_agent.answers["/v1/doctor"] = {"node": "n1", "findings": [FINDING]}
     result = run("doctor")
     assert result.exit_code == 1
-    assert result.stdout.splitlines() == ["warning: floor-blocked: n3 has not received them", "  hint: bring it back"]
+    assert result.stdout.splitlines() == ["warning: floor-blocked: n3 has not received them", "  step: bring it back"]
     assert json.loads(run("doctor", "--json").stdout) == {"node": "n1", "findings": [FINDING]}
     assert run("doctor", "-o", "tsv").stdout.splitlines()[0] == "severity\tcode\tmessage\thint"
 
@@ -33,7 +33,7 @@ def test_a_recommendation_is_printed_and_keeps_status_0(run: Run, fake_agent: An
     advice = {"code": "recheck-wwid-off", "severity": "info", "message": "it is disabled", "hint": "enable it"}
     fake_agent.answers["/v1/doctor"] = {"node": "n1", "findings": [], "recommendations": [advice]}
     result = run("doctor")
-    assert (result.exit_code, result.stdout.splitlines()) == (0, ["info: recheck-wwid-off: it is disabled", "  hint: enable it"])
+    assert (result.exit_code, result.stdout.splitlines()) == (0, ["info: recheck-wwid-off: it is disabled", "  step: enable it"])
 
 
 def test_without_an_agent_the_files_are_checked(tmp_path: Path) -> None:

@@ -64,7 +64,7 @@ def test_an_existing_path_is_not_overwritten(run: Run, fake_agent: Any, tmp_path
     result = run("record", str(file))  # no request is sent to the agent
     assert result.exit_code == 1
     assert f"{file} already exists" in result.stderr
-    assert "hint: Specify a different file name" in result.stderr
+    assert "step: Specify a different file name" in result.stderr
     assert kind == "dangling link" or file.read_text() == "mine"
     assert other.exists() == (kind == "link")
 

@@ -18,7 +18,7 @@ def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any)
     result, entry = run("explain", "path-failed", env={"COLUMNS": "60"}), CODE_TABLE[PATH_FAILED]
     assert (result.exit_code, fake_agent.requests) == (0, [])
     assert " ".join(result.stdout.split()) == (
-        f"Code: path-failed Severity: warning Meaning: {entry.description} Causes: {USUAL_CAUSES[PATH_FAILED]} What to do: {entry.hint}. "
+        f"Code: path-failed Severity: warning Meaning: {entry.description} Causes: {USUAL_CAUSES[PATH_FAILED]} Steps: {entry.hint}. "
         f"Replace NODE with your own value. Manual: {MANUAL_ROOTS[0]}/docs/troubleshooting/paths-down.md"
     )
     assert "`pathmesh node maps NODE`" in result.stdout, "a command is not wrapped"
@@ -44,7 +44,7 @@ def test_json_and_tsv_have_the_same_fields(run: Any) -> None:
     [
         ("recovering", "No action is needed.\n"),
         ("single-path", "min-paths=1`.\n"),
-        ("bad-wwid", "See the message and the hint"),
+        ("bad-wwid", "See the message and the step"),
         ("bad-wwid", "troubleshooting/README.md"),
         ("not-visible", "lun-missing.md"),
         ("write-failed", "change-not-applied.md"),

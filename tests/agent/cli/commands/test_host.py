@@ -29,4 +29,4 @@ def test_an_older_agent_reports_no_planned_actions() -> None:
 def test_apply_prints_the_note_that_it_waits_for() -> None:
     note = {"code": "prune-deferred", "message": "a LUN would be removed", "hint": "run `pathmesh apply --now`", "severity": "info"}
     lines = _apply_lines(Console(), {"state": "pending", "errors": [], "notes": [note]})
-    assert lines[-2:] == ["prune-deferred: a LUN would be removed", "  hint: run `pathmesh apply --now`"]
+    assert lines[-2:] == ["prune-deferred: a LUN would be removed", "  step: run `pathmesh apply --now`"]

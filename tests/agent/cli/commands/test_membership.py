@@ -84,7 +84,7 @@ def test_leaving(run: Run, fake_agent: Any) -> None:
     assert result.stderr.splitlines() == [
         "warning: this is the only admin",
         "warning: LUN a is mounted",
-        "  hint: it goes when it is free",
+        "  step: it goes when it is free",
         "n1 has left the cluster (received by n2,n3). Stop its agent now.",
     ]
     assert json.loads(run("leave", "--json").stdout)["left"] == "n1"

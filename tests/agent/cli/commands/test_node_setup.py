@@ -133,7 +133,7 @@ def test_bad_settings_stop_the_agent_with_one_line(run: Run, daemon: FakeModule,
     assert result.exit_code == 1
     assert result.stderr.splitlines() == [
         f"pathmesh: {file}: log.levle: unknown setting; [log] has level, format",
-        "  hint: Did you mean 'level'?",
+        "  step: Did you mean 'level'?",
     ]
     assert daemon.calls == []
 
@@ -186,7 +186,7 @@ def test_checking_bad_settings_lists_all_errors(run: Run, file: Path) -> None:
     assert result.exit_code == 1
     assert result.stderr.splitlines() == [
         f"error: log.levle: unknown setting; [log] has level, format ({file})",
-        "  hint: Did you mean 'level'?",
+        "  step: Did you mean 'level'?",
         f'error: log.format: 3 is invalid; expected "console" or "json" ({file})',
     ]
 
@@ -217,7 +217,7 @@ def test_checking_a_missing_file(run: Run, tmp_path: Path) -> None:
     assert result.exit_code == 1
     assert (
         result.stderr
-        == f"pathmesh: {tmp_path / 'absent'}: no such settings file\n  hint: Specify an existing file with `--config`, or omit the option\n"
+        == f"pathmesh: {tmp_path / 'absent'}: no such settings file\n  step: Specify an existing file with `--config`, or omit the option\n"
     )
 
 

@@ -30,14 +30,14 @@ def test_status_of_one_storage_is_by_node(run: Run) -> None:
 def test_status_names_the_portals_without_a_session_and_why(run: Run) -> None:
     done = run("storage", "status", "tgt")
     assert done.stdout.splitlines()[1].endswith("session-missing,no session at 10.0.2.10:3260")
-    assert done.stderr == "error: n1: the portal does not answer\n  hint: look at the network\n"
+    assert done.stderr == "error: n1: the portal does not answer\n  step: look at the network\n"
 
 
 def test_status_as_json_and_of_an_unknown_storage(run: Run) -> None:
     assert json.loads(run("storage", "status", "tgt", "--json").stdout)["id"] == "tgt"
     assert [s["id"] for s in json.loads(run("storage", "status", "--json").stdout)["storages"]] == ["san-lvm", "tgt"]
     done = run("storage", "status", "nope")
-    assert done.exit_code == 1 and done.stderr.startswith("pathmesh: no storage named 'nope'\n  hint: Run `pathmesh storage ls`")
+    assert done.exit_code == 1 and done.stderr.startswith("pathmesh: no storage named 'nope'\n  step: Run `pathmesh storage ls`")
 
 
 def test_volumes_show_their_local_and_remote_users(run: Run, lun: str) -> None:

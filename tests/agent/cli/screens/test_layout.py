@@ -52,15 +52,15 @@ def failed_port(*, aliases: bool = True, shared_path: bool = True) -> dict[str, 
     }
 
 
-@pytest.mark.parametrize(("aliases", "shared_path", "listed"), [(True, True, 7), (False, True, 4), (True, False, 3)])
-def test_a_failed_port_fits_one_screen(aliases: bool, shared_path: bool, listed: int) -> None:
+@pytest.mark.parametrize(("aliases", "shared_path"), [(True, True), (False, True), (True, False)])
+def test_a_failed_port_fits_one_screen(aliases: bool, shared_path: bool) -> None:
     lines = list(status_screen(Console(), NO_FILTER, failed_port(aliases=aliases, shared_path=shared_path)))
     assert len(lines) <= 29 and max(map(len, lines)) <= 80, "\n".join(lines)
     assert lines[3] == "PROBLEMS" and (f"  failed path on n5 (40 LUNs): {PORT}" in lines) == shared_path
     assert next(line for line in lines if re.match(r"n\d ", line)).startswith("n5 ")
     assert "and 3 more nodes: run `pathmesh node ls` to list all" in lines
-    assert sum(line.endswith("n5: one path left (1/2)") for line in lines) == listed
-    assert lines[-1] == f"  and {40 - listed} more ({40 - listed} with problems): run `pathmesh status -v` to list all"
+    names = "vm-00, vm-01 and 38 more" if aliases else f"36{0:031} and 39 more"
+    assert " ".join(" ".join(lines).split()).endswith(f"left degraded {names} n5: one path left (1/2)")
 
 
 @pytest.mark.parametrize("shared_path", [True, False])
@@ -73,6 +73,21 @@ def test_many_affected_guests_fit_one_screen(shared_path: bool) -> None:
     text = " ".join(" ".join(lines).split())
     assert "affects VM 100 (database" in text and "and 38 more on n1" in text and "guests on n3, n4 and 2 more" in text
     assert "\x1b" not in text
+
+
+def test_long_problems_displace_only_the_nodes_that_run_normally() -> None:
+    problem = {"id": "1", "severity": "warning", "code": "a", "message": "down " * 40, "hint": "Check " * 40, "since_before": False}
+    problem |= {"since": "2027-01-01T00:00:00Z", "guests": [], "more_guests": 0, "guests_unknown": [], "storages": []}
+    status = failed_port() | {"generated": problem["since"], "cluster_state": "partial"}
+    status["nodes"][1]["state"], status["nodes"][2]["daemon"] = "offline", "stopped"
+
+    def nodes_beside(problems: list[dict[str, Any]]) -> set[str]:
+        lines = list(status_screen(Console(), NO_FILTER, status | {"problems": problems}))
+        assert lines[0] == "cluster san  partly down" and len(lines) <= 25, "\n".join(lines)
+        return {line.split()[0] for line in lines if re.match(r"n\d ", line)}
+
+    assert "n5" in nodes_beside([problem])
+    assert nodes_beside([problem, problem | {"hint": "Check " * 20}]) == {"n2", "n3"}
 
 
 def test_verbose_lists_every_node_and_lun() -> None:

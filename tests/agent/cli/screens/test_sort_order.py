@@ -35,8 +35,8 @@ def test_status_order() -> None:
 
 
 def test_many_accepted_last_paths_hide_no_problem() -> None:
-    lines = status([*(lun(f"x{n}", "healthy", 1, 1) for n in range(40)), lun("c", "degraded", 3)])
-    assert lines[-2].endswith("n2: 3/4 paths") and lines[-1] == "  and 31 more: run `pathmesh status -v` to list all"
+    lines = status([*(lun(f"x{n}", "healthy", 1, 1, acked={"by": f"n{n // 2}"}) for n in range(40)), lun("c", "degraded", 3)])
+    assert lines[-2].endswith("n2: 3/4 paths") and lines[-1] == "  and 22 more: run `pathmesh status -v` to list all"
 
 
 def test_matrix_order() -> None:

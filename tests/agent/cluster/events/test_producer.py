@@ -164,7 +164,7 @@ async def test_a_conflict_is_logged_when_it_opens_and_when_it_is_resolved(memory
     [opened] = recorder.of("conflict-opened")
     assert opened["key"] == KEY and set(opened["edits"]) == edits and "alice@n1, alice@n2" in opened["message"]
     assert opened["writers"] == ["alice@n1", "alice@n2"]
-    assert opened["applied"] in edits and "last in the tie-break order" in opened["message"]
+    assert opened["applied"] in edits and "a fixed rule picks" in opened["message"]
     siblings = cluster["n2"].engine.replica.registers.siblings(KEY)
     written = await cluster["n2"].writer.resolve(KEY, [str(s.dot) for s in siblings], take=1, value=None, reason="")
     await cluster.converged()

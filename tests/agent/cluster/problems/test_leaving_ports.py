@@ -82,7 +82,7 @@ def test_a_short_block_is_no_problem_but_no_yes_relies_on_it(iscsi):
         assert [target["answer"] for target in site.json("guest", "show", "101")["targets"]] == ["unknown"]
         gaps = [gap["reason"] for check in site.json("audit")["checks"] for gap in check["not_checked"]]
         assert "the kernel has just blocked a path" in gaps
-        assert "blocked path on n2" in site.n1.run("lun", "show", "vm-01").stdout
+        assert "blocked path on n2" in site.n1.run("lun", "show", "vm-01", "-v").stdout
         assert " blocked " in site.n1.run("node", "maps", "n2").stdout
         assert not site.enter("mapped", seconds=20)
         assert site.may_stop("CT1") == "unknown", "the links have not settled"

@@ -74,6 +74,8 @@ def test_a_refined_reason_is_the_same_problem_alert_and_incident():
         night.fail("n2+CT0.ETH0", seconds=3 * POLL_SECONDS)
         young, alerted = only_problem(night), len(sent)
         assert "Possible reasons: the portal does not answer; TCP" in sent[0]["text"]
+        pointer = f"`pathmesh status {young['id']}`"
+        assert pointer in night.cluster.run("status").stdout and pointer not in night.cluster.run("status", young["id"]).stdout
         assert young["reason"] is None and "other nodes" not in young["hint"]
         assert {tuple(path["candidates"]) for path in young["paths"]} == {("portal-silent", "tcp-dropped", "login-refused")}
 

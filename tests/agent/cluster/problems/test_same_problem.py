@@ -150,7 +150,8 @@ def test_the_subject_of_a_dead_array_names_the_array():
     with running_site() as site:
         site.fail("CT0", "CT1")
         [problem] = site.problems()
-        subject = site.inbox[-1]["subject"].partition("ERROR: ")[2].partition(". ")[0]
+        harm, _, subject = site.inbox[-1]["subject"].partition("ERROR: ")[2].partition(". ")
+        assert harm == "3 guests have no disk"
         assert "array" in subject and problem["message"].startswith(subject)
 
 

@@ -32,7 +32,7 @@ def test_the_subject_is_the_sentence_of_the_problem() -> None:
 def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> None:
     other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
     subject = alert(other, failed(PathSummary(1, 2)))["subject"]
-    assert subject == "[pathmesh demo] WARNING: vm-01 on n3: a path has failed. One path left (and 1 more problem)"
+    assert subject == "[pathmesh demo] WARNING: One path left. vm-01 on n3: a path has failed (and 1 more problem)"
 
 
 def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both() -> None:
@@ -59,19 +59,19 @@ def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both()
     [
         (
             "All 9 paths to array port CT0.FC0 are down (3 LUNs)",
-            "All 9 paths to array port CT0.FC0 are down (3 LUNs). One path left (+12)",
+            "All 9 paths to array port CT0.FC0 are down (3 LUNs) (+12)",
         ),
         (
             "All 9 paths to array port CT0.FC0 are down (3 LUNs on 3 nodes)",
-            "All 9 paths to array port CT0.FC0 are down. One path left (+12)",
+            "All 9 paths to array port CT0.FC0 are down (+12)",
         ),
-        (f"{'v' * 40} on n3: a path has failed", f"{'v' * 40} on n3: a path has failed (+12)"),
-        (f"{'v' * 99} on n3: all paths have failed", f"{'v' * 18}...{'v' * 4} on n3: all paths have failed. One path left (+12)"),
-        (f"All paths to {'v' * 99}", f"All paths to {'v' * 38}... One path left (+12)"),
+        (f"{'v' * 40} on n3: a path has failed", f"{'v' * 21}...{'v' * 5} on n3: a path has failed (+12)"),
+        (f"{'v' * 99} on n3: all paths have failed", f"{'v' * 18}...{'v' * 4} on n3: all paths have failed (+12)"),
+        (f"All paths to {'v' * 99}", f"All paths to {'v' * 38}... (+12)"),
     ],
 )
-def test_a_long_subject_gives_up_the_counts_then_the_harm_then_the_names(sentence, expected) -> None:
-    assert problem_subject("demo", "WARNING", sentence, "One path left", 12) == f"[pathmesh demo] WARNING: {expected}"
+def test_a_long_subject_keeps_the_harm_and_gives_up_the_counts_then_the_names(sentence, expected) -> None:
+    assert problem_subject("demo", "WARNING", sentence, "One path left", 12) == f"[pathmesh demo] WARNING: One path left. {expected}"
 
 
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)

@@ -122,7 +122,7 @@ def assert_one_readable_message(receiver: str, messages: list[str]) -> None:
     print(f"--- {receiver}", *messages, sep="\n")
     [text] = messages
     assert "\\" not in text
-    assert "24 LUNs" in text and "disk-00" in text and "What to do: " in text and "pathmesh status" in text and len(text) < 1200
+    assert "24 LUNs" in text and "disk-00" in text and "Next step: " in text and "pathmesh status" in text and len(text) < 1200
 
 
 @pytest.mark.slow
@@ -308,7 +308,7 @@ def test_a_command_that_would_be_altered_is_not_shown() -> None:
     assert 'Run "pathmesh lun show vm_01"' in short_body(alert(problem(hint="Run `pathmesh lun show vm_01`")))
     for hint in ("Run `pathmesh lun show _vm`", f"Rescan the paths{', and then' * 30} only if the mapping is correct"):
         message = alert(problem(hint=hint))
-        assert f'What to do: Run "pathmesh status {message["problems"][0]["id"]}"' in short_body(message)
+        assert f'Next step: Run "pathmesh status {message["problems"][0]["id"]}"' in short_body(message)
 
 
 TEXTS = st.text() | st.lists(st.sampled_from([*MARKUP.split(), *"_[]():/>& \n", "😀" * 70])).map("".join)

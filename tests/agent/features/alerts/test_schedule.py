@@ -93,7 +93,7 @@ def test_a_problem_is_followed_by_a_change_a_reminder_and_a_resolution(world: Wo
     assert world.run(10, lun("a"), lun("b")) == []
     assert world.run(400, lun("a"), lun("b"), lun("c")) == [(102, "n1", "change")]
     assert world.run(90_000, lun("a"), lun("b"), lun("c"), step=300) == [(86_400, "n1", "reminder")]
-    assert "What to do: " in world.last["text"]
+    assert "Next step: " in world.last["text"]
     assert world.run(200_000, step=1000) == [(0, "n1", "resolved")]
 
 

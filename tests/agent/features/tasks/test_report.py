@@ -122,7 +122,7 @@ def test_a_resize_succeeds_only_if_the_maps_have_one_size(second: int | None, su
 def test_the_hint_of_a_node_that_is_done_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
     left_out = NodeReport(True, "done", TaskProgress(size_bytes=1 << 30, hint="Run `multipathd add path sdc`"))
     show_task(Console(), report({"n1": DONE, "n2": left_out}, replace(RETIRE, operation=Operation.RESIZE)), heading=False)
-    assert "n2: hint: Run `multipathd add path sdc`" in capsys.readouterr().out
+    assert "n2: step: Run `multipathd add path sdc`" in capsys.readouterr().out
 
 
 def test_a_result_that_a_restore_has_erased_is_not_guessed() -> None:

@@ -40,7 +40,7 @@ def test_only_nodes_with_growth_count_as_resized(second, message):
     [
         (part("manual", code="pvresize-manual"), "Run the command on n2"),
         (part("failed", code="pvresize-too-late"), f"have the new size, run `pathmesh lun resize {WWID} --pvresize` again"),
-        (part("failed", code="pvresize-failed"), "Follow the hint of n2"),
+        (part("failed", code="pvresize-failed"), "Follow the step for n2"),
         (part("waiting", code="resize-path-down"), "ten minutes"),
     ],
 )

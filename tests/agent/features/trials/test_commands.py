@@ -48,7 +48,7 @@ def test_an_old_problem_counts_only_if_it_gets_worse(site):
     assert "unknown whether these affected LUNs had I/O" in site.run("lun set vm-01 no-path-retry=5 --canary n2 --soak 1")
     output = site.run(CHANGE, 1, at={10: lambda: site.fail(first, second)})
     assert "usable paths have dropped" in output and "problems remain on n2" in output
-    assert "hint: Restore the path" in output
+    assert "step: Restore the path" in output
 
 
 def test_a_failed_apply_reverts_the_change(site):
