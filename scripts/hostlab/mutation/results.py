@@ -83,7 +83,7 @@ class Results:
                     part, replace(reboot, works={name: name not in mutated or reboot.works[name] for name in part.setups})
                 )
         else:
-            for result in score(of, audit.status, audit.report, reboot.works, reboot.journal):
+            for result in score(of, audit.status, audit.report, reboot.works):
                 if result.mutant is not None and result.is_false_pass and len(of.mutants) > 1:
                     yield from self.review(Round(of.manager, (result.mutant,)))  # Another mutant may have caused the failure.
                 else:

@@ -35,7 +35,6 @@ _KINDS = {
 }
 """The report's kinds of layer that a step can break. A step that names a device, or gives it its name, can break that name."""
 _KINDS_OF_ACTION = {"disable": {"service"}, "mask": {"service"}, "uninstall": {"service", "software"}}
-_REFUSED_OPTION = "Unknown parameter '{}'"
 
 
 class Finding(NamedTuple):
@@ -62,7 +61,7 @@ class Score:
         return self.failed and self.verdict is Verdict.PASSED and not self.blind_spot
 
 
-def score(of: Round, status: int, report: Any, works: Mapping[str, bool], journal: str) -> Iterator[Score]:
+def score(of: Round, status: int, report: Any, works: Mapping[str, bool]) -> Iterator[Score]:
     """Yield the score of each mutant of a round, or of each setup if it has none. `status` is the exit status of the audit."""
     subjects = [(mutant.setup, mutant) for mutant in of.mutants] or [(name, None) for name in of.setups]
     for setup, mutant in subjects:
@@ -73,7 +72,7 @@ def score(of: Round, status: int, report: Any, works: Mapping[str, bool], journa
         if status and not findings_of(report, of.manager, of.setups):
             findings = {Finding(f"exit status {status}", is_warning=False)}
         verdict = _verdict(findings, mutant)
-        blind_spot = _blind_spot(mutant, report, journal) if mutant and lost and verdict is Verdict.PASSED else ""
+        blind_spot = _blind_spot(mutant, report) if mutant and lost and verdict is Verdict.PASSED else ""
         words = tuple(sorted(finding.about if finding.is_warning else f"{finding.about}?" for finding in findings))
         yield Score(of.manager, setup, mutant, bool(lost), verdict, words, blind_spot)
 
@@ -116,9 +115,7 @@ def _verdict(findings: Collection[Finding], mutant: Mutant | None) -> Verdict:
     return Verdict.NOT_CHECKED if findings else Verdict.PASSED
 
 
-def _blind_spot(mutant: Mutant, report: Any, journal: str) -> str:
-    """Return the topic under which the report says that it cannot see the cause of this failure, if there is one."""
-    options = re.findall(r"[^\s,=]+", mutant.change.new or "")
-    is_refused = mutant.layer is Layer.MOUNT and any(_REFUSED_OPTION.format(option) in journal for option in options)
-    topic = "mounts" if is_refused else mutant.secret
-    return topic if any(spot["topic"] == topic for spot in report["cannot_see"]) else ""
+def _blind_spot(mutant: Mutant, report: Any) -> str:
+    """Return the topic under which the report says that it cannot see the mutated secret, if there is one."""
+    is_listed = any(spot["topic"] == mutant.secret for spot in report["cannot_see"])
+    return mutant.secret if is_listed else ""

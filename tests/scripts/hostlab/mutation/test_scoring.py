@@ -50,29 +50,28 @@ def works(of, *lost):
     ],
 )
 def test_a_mutant_is_judged_by_the_layers_of_its_own_setup(audit, verdicts):
-    scores = list(score(BOTH, 0, audit, works(BOTH, "volume"), ""))
+    scores = list(score(BOTH, 0, audit, works(BOTH, "volume")))
     assert [(each.failed, each.verdict) for each in scores] == list(zip([True, False], verdicts, strict=True))
 
 
 def test_a_warning_for_a_setup_that_returns_does_not_cover_one_that_fails():
     alone = Round(MANAGER, (Mutant(1, WHOLE_HOST, Layer.MAP, Change("mask", "multipathd.service")),))
     audit = report(("luks", "service", FAILS))
-    assert [each.verdict for each in score(alone, 1, audit, works(alone, "luks"), "")] == [Verdict.RIGHT_LAYER]
-    assert [each.is_false_pass for each in score(alone, 1, audit, works(alone, "volume"), "")] == [True]
+    assert [each.verdict for each in score(alone, 1, audit, works(alone, "luks"))] == [Verdict.RIGHT_LAYER]
+    assert [each.is_false_pass for each in score(alone, 1, audit, works(alone, "volume"))] == [True]
 
 
 @pytest.mark.parametrize(
-    ("mutant", "journal", "topics", "blind_spot"),
+    ("mutant", "topics", "blind_spot"),
     [
-        (ENTRY, "ext4: Unknown parameter 'nofai'", ["mounts"], "mounts"),
-        (ENTRY, "ext4: Unknown parameter 'other'", ["mounts"], ""),
-        (replace(ENTRY, secret="chap"), "", ["chap"], "chap"),
-        (replace(ENTRY, secret="chap"), "", ["mounts"], ""),
+        (ENTRY, ["mounts"], ""),
+        (replace(ENTRY, secret="chap"), ["chap"], "chap"),
+        (replace(ENTRY, secret="chap"), ["mounts"], ""),
     ],
 )
-def test_only_a_cause_that_the_report_lists_excuses_a_pass(mutant, journal, topics, blind_spot):
+def test_only_a_cause_that_the_report_lists_excuses_a_pass(mutant, topics, blind_spot):
     alone = Round(MANAGER, (mutant,))
-    scores = list(score(alone, 0, report(topics=topics), works(alone, "volume"), journal))
+    scores = list(score(alone, 0, report(topics=topics), works(alone, "volume")))
     assert [each.blind_spot for each in scores] == [blind_spot]
     assert bool(table.faults(scores)) == (not blind_spot)
 
@@ -80,11 +79,11 @@ def test_only_a_cause_that_the_report_lists_excuses_a_pass(mutant, journal, topi
 @pytest.mark.parametrize(("status", "lost", "faults"), [(0, (), 0), (1, (), 6), (0, ("swap",), 1)])
 def test_an_unchanged_setup_must_pass_and_return(status, lost, faults):
     unchanged = Round(MANAGER)
-    assert len(table.faults(list(score(unchanged, status, report(), works(unchanged, *lost), "")))) == faults
+    assert len(table.faults(list(score(unchanged, status, report(), works(unchanged, *lost))))) == faults
 
 
 def test_the_table_counts_outcomes_against_verdicts():
-    text = table.render(list(score(BOTH, 1, report(("volume", "mount", FAILS), ("unit", "route", GAP)), works(BOTH, "volume"), "")))
+    text = table.render(list(score(BOTH, 1, report(("volume", "mount", FAILS), ("unit", "route", GAP)), works(BOTH, "volume"))))
     assert "| failed | 0 | 1 | 0 | 0 | 1 |\n| harmless | 0 | 0 | 0 | 1 | 1 |" in text
 
 
