@@ -52,7 +52,7 @@ class DiskRecord(msgspec.Struct, frozen=True):
     risks: tuple[Code, ...] = ()
 
 
-class Attachment(msgspec.Struct, frozen=True):
+class AttachmentRecord(msgspec.Struct, frozen=True):
     """The stored state of a tracked map that is not configured (see `apply.health.maps.attachments`).
 
     - `boot`, `name`: the host's boot ID and the map's name when the map was last seen.
@@ -102,9 +102,9 @@ class Baseline(msgspec.Struct, frozen=True):
     off: tuple[int, int] | None = None
     successors: Mapping[str, tuple[str, ...]] = {}
     disk: DiskRecord = DiskRecord()
-    attachment: Attachment | msgspec.UnsetType = msgspec.UNSET
+    attachment: AttachmentRecord | msgspec.UnsetType = msgspec.UNSET
     given_up: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
-    attachments: Mapping[str, Attachment] | msgspec.UnsetType = msgspec.UNSET
+    attachments: Mapping[str, AttachmentRecord] | msgspec.UnsetType = msgspec.UNSET
 
     def windows_of(self, names: Collection[str], window: float) -> dict[str, float]:
         """Return for how many seconds each path must be usable to be learned, given the configured `window`."""

@@ -7,7 +7,7 @@ from agent.cluster.diagnosis.san_errors import SanError
 from agent.cluster.san.checks.last_paths import find_last_paths
 from agent.cluster.san.faults.direct_paths import DirectPath, lost_direct_paths
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import Attachment
+from agent.cluster.san.paths import LunAccess
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
 from apply.cells.direct_disks import DirectDisk
@@ -43,15 +43,15 @@ def _maintenance_errors(view: ClusterView, lost: Collection[DirectPath]) -> Iter
     if not (pending := view.san_watch.pending_parts()):
         return
     san = view.san()
-    endangered: dict[tuple[str, Attachment, tuple[str, ...]], set[str]] = defaultdict(set)
+    endangered: dict[tuple[str, LunAccess, tuple[str, ...]], set[str]] = defaultdict(set)
     for item in find_last_paths(san, pending):
         endangered[item.node, item.attachment, item.parts] |= item.luns
     for (node, attachment, titles), luns in endangered.items():
         parts = f"{abbreviate_list(titles, 4)}, which {'is' if len(titles) == 1 else 'are'} in maintenance"
         template = finding(LAST_PATH_IN_MAINTENANCE, f"all working paths lead through {parts}", about=Subject.LUN)
-        if attachment is Attachment.MAP:
+        if attachment is LunAccess.MAP:
             yield SanError(template, node, frozenset(luns))
-        elif attachment is Attachment.NVME:
+        elif attachment is LunAccess.NVME:
             subsystems = frozenset(san.nodes[node].subsystems.get(wwid, wwid) for wwid in luns)
             yield SanError(template._replace(about=Subject.SUBSYSTEM), node, subsystems)
         else:

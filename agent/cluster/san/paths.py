@@ -59,7 +59,7 @@ class InUse(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Attachment(StrEnum):
+class LunAccess(StrEnum):
     """How a node accesses a LUN."""
 
     MAP = "map"
@@ -75,7 +75,7 @@ class Pattern(NamedTuple):
     in_use: InUse = InUse.UNKNOWN
     min_paths: int = 2
     known: bool = True
-    attachment: Attachment = Attachment.MAP
+    attachment: LunAccess = LunAccess.MAP
     truncated: bool = False
     """Whether the LUN has further paths, which exceed the limit of a report."""
     detaching: bool = False
@@ -148,4 +148,4 @@ class SanNode(Struct, frozen=True):
 
     def observes(self, pattern: Pattern) -> bool:
         """Return whether the states in one of this node's patterns are current observations."""
-        return self.fresh and pattern.known and pattern.attachment is not Attachment.DIRECT
+        return self.fresh and pattern.known and pattern.attachment is not LunAccess.DIRECT

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 
 import msgspec
 
-from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Attachment, InUse, PathState, Pattern, SanPath
+from agent.cluster.san.paths import DOWN_STATES, UP_STATES, InUse, LunAccess, PathState, Pattern, SanPath
 from agent.cluster.san.ports import path_ends
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
@@ -135,7 +135,7 @@ def direct_pattern(disk: DirectDisk) -> Pattern:
     """Return the pattern of a disk that is in use without a map."""
     in_use = InUse.YES if disk.confirmed else InUse.UNKNOWN
     state = PathState.BLOCKED if disk.blocked else PathState.NO_ACCESS if disk.access_state else PathState.WORKING
-    return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, Attachment.DIRECT, lacks_expected=disk.paths > 1)
+    return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, LunAccess.DIRECT, lacks_expected=disk.paths > 1)
 
 
 def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFacts:
@@ -165,7 +165,7 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
             in_use,
             1,
             known,
-            Attachment.NVME,
+            LunAccess.NVME,
             truncated,
             detaching=detaching,
             has_one_by_design=_expects_one(detail.paths),

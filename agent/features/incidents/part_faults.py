@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
-from agent.cluster.san.paths import Attachment
+from agent.cluster.san.paths import LunAccess
 from agent.features.incidents.faults import NO_LINKS, Fault, Share, common_ports, links_of_down_paths
 from agent.features.incidents.model import ACCESS, SICK, Headline, Level, fewest
 from store.codes import maps
@@ -101,7 +101,7 @@ class PartFaults:
         for node, affected in cause.affected.items():
             for pattern, luns in self._san.nodes[node].groups:
                 common = luns if luns is affected else luns & affected
-                if not common or pattern.attachment is Attachment.DIRECT:
+                if not common or pattern.attachment is LunAccess.DIRECT:
                     continue
                 # A path that the report omits may still work.
                 paths_left = max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up

@@ -15,7 +15,7 @@ from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.cluster.san.checks.restart import RestartClaim, restart_doubt, restart_progress
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part
-from agent.cluster.san.paths import Attachment, Group
+from agent.cluster.san.paths import Group, LunAccess
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
@@ -208,7 +208,7 @@ async def _losses_json(view: ClusterView, losses: Losses) -> list[LossJson]:
 def _lost_guests(view: ClusterView, node: str, groups: Sequence[Group]) -> dict[str, GuestsJson | None]:
     """Return the guests that would lose each LUN. If only a path device beside the map is lost, the map's guests are not among them."""
     patterns = {group.pattern for group in groups}
-    mapped = {wwid for group in groups if group.pattern.attachment is not Attachment.DIRECT for wwid in group.luns}
+    mapped = {wwid for group in groups if group.pattern.attachment is not LunAccess.DIRECT for wwid in group.luns}
     disks = defaultdict(list)
     for disk in view.direct_disks(node).disks:
         if direct_pattern(disk) in patterns:

@@ -6,7 +6,7 @@ from msgspec import UNSET
 
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
 from agent.cluster.san.checks.dependence import WAIT, Doubt
-from agent.cluster.san.paths import Attachment, InUse, SanNode
+from agent.cluster.san.paths import InUse, LunAccess, SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from apply.cells.audit.facts import read_facts
@@ -60,7 +60,7 @@ def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
         return False
     namespaces = view.namespaces(node.name)
     for group in (*node.groups, *node.detaching):
-        if group.pattern.in_use is InUse.NO or group.pattern.attachment is Attachment.DIRECT:
+        if group.pattern.in_use is InUse.NO or group.pattern.attachment is LunAccess.DIRECT:
             continue
         for wwid in group.luns:
             guests = cell_guests_json(namespaces.get(wwid) or view.cell(node.name, MULTIPATH_MAP, wwid))

@@ -1,7 +1,7 @@
 """Tracking of the maps that Pathmesh does not configure, from their attachment to their detachment.
 
 Other software creates and removes these maps, so a lost path or map can be a failure or part of a normal detach. A map is tracked
-once it is in use or its usage is unknown, and always in monitor mode. A tracked map has an `Attachment` in its baseline, and its
+once it is in use or its usage is unknown, and always in monitor mode. A tracked map has an `AttachmentRecord` in its baseline, and its
 paths are learned.
 
 A detach is clean if the map was unused, no path had failed first, and no storage needs the LUN. Usage is scanned separately from
@@ -22,7 +22,7 @@ from typing import Protocol
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
-from apply.health.baseline import Attachment, Baseline, without_attachment
+from apply.health.baseline import AttachmentRecord, Baseline, without_attachment
 from apply.health.maps.inputs import PollInputs
 from apply.health.observation import MapView
 from apply.multipathd.topology import sanitize
@@ -84,7 +84,7 @@ class Attachments:
         if watch is not None and watch.removed_at is None and inputs == watch.inputs:
             self.watches[wwid] = watch
             return
-        previous = baseline.attachment or Attachment()
+        previous = baseline.attachment or AttachmentRecord()
         was_used = previous.was_used or bool(in_use)
         if not (view.monitor or was_used or needed or in_use is None):
             if baseline.attachment:
@@ -98,11 +98,11 @@ class Attachments:
             self.detaching.add(wwid)
         else:
             removed_at, faulted = None, faulted or (not complete and in_use is not False)
-        attachment = Attachment(view.boot, sanitize(mpath.name), was_used, in_use is not False, needed, faulted)
+        attachment = AttachmentRecord(view.boot, sanitize(mpath.name), was_used, in_use is not False, needed, faulted)
         self._store(wwid, attachment)
         self.watches[wwid] = Watch(mpath, removed_at, inputs=inputs if removed_at is None else None)
 
-    def update_absent(self, wwid: str, attachment: Attachment, *, daemon_busy: bool) -> None:
+    def update_absent(self, wwid: str, attachment: AttachmentRecord, *, daemon_busy: bool) -> None:
         """Update a tracked map that a complete reply does not list. A busy multipathd may not have listed all maps yet."""
         view, baseline, watch = self._view, self._baselines[wwid], self._before.get(wwid, Watch())
         since = view.now if watch.absent_since is None else watch.absent_since
@@ -133,7 +133,7 @@ class Attachments:
         if wwid in self._before:
             self.watches[wwid] = self._before[wwid]
 
-    def _decide_by_usage(self, wwid: str, attachment: Attachment, since: float | None) -> None:
+    def _decide_by_usage(self, wwid: str, attachment: AttachmentRecord, since: float | None) -> None:
         """Decide about a map whose paths worked when it was last seen. `since` is None if it disappeared while nobody was polling."""
         usage = self._view.usage
         if not attachment.in_use:
@@ -170,11 +170,11 @@ class Attachments:
     def _can_wait(self, since: float, *, expects_scan: bool = False) -> bool:
         return (expects_scan or self._view.usage.scanned_at is not None) and self._view.now - since < USAGE_WAIT_SECONDS
 
-    def _report_vanished(self, wwid: str, attachment: Attachment) -> None:
+    def _report_vanished(self, wwid: str, attachment: AttachmentRecord) -> None:
         self._store(wwid, replace(attachment, vanished=True))
         self.vanished.add(wwid)
 
-    def _store(self, wwid: str, attachment: Attachment) -> None:
+    def _store(self, wwid: str, attachment: AttachmentRecord) -> None:
         baseline = self._baselines.get(wwid, _NO_BASELINE)
         if attachment != baseline.attachment:
             self._baselines[wwid] = replace(baseline, attachment=attachment)

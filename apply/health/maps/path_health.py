@@ -15,7 +15,15 @@ import msgspec
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
-from apply.health.baseline import Attachment, Baseline, DiskRecord, forget_absent_paths, learn_paths, record_agreement, record_priority
+from apply.health.baseline import (
+    AttachmentRecord,
+    Baseline,
+    DiskRecord,
+    forget_absent_paths,
+    learn_paths,
+    record_agreement,
+    record_priority,
+)
 from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.identify_paths import PLAIN_IQN
 from apply.health.maps.existing_map import paths_cell
@@ -28,7 +36,7 @@ _TARGET = re.compile(PLAIN_IQN.pattern.encode())
 _ANY_TARGET = b"\0"
 """The placeholder for a target's name. JSON never contains this byte."""
 _ANY_DISK = DiskRecord()
-_ANY_ATTACHMENT = Attachment()
+_ANY_ATTACHMENT = AttachmentRecord()
 
 
 class PathHealth(Struct, frozen=True, gc=False):

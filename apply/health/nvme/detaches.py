@@ -4,7 +4,7 @@ The kernel removes a namespace even while it is open, and its user then ends. An
 The namespace must also have been seen released while its device existed (see `agent.host.storage.releases`).
 
 A subsystem is tracked like a namespace that nobody uses, and goes together with its last namespace. Whatever is absent without an
-`Attachment` is lost: an earlier version has reported it, or an acceptance has expired.
+`AttachmentRecord` is lost: an earlier version has reported it, or an acceptance has expired.
 
 This module reads no clock.
 """
@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.health.baseline import Attachment, Baseline, without_attachment
+from apply.health.baseline import AttachmentRecord, Baseline, without_attachment
 from apply.health.maps.attachments import Attachments, Watch
 from apply.health.maps.inputs import PollInputs
 from apply.health.nvme.cells import ANA_LOST, all_controllers, known_subsystems, present_namespaces, reconnecting_controllers
@@ -38,7 +38,7 @@ class _Seen(NamedTuple):
 class _NamespaceAttachments(Attachments):
     """One poll's update of one subsystem."""
 
-    def update_absent(self, wwid: str, attachment: Attachment, *, daemon_busy: bool = False) -> None:
+    def update_absent(self, wwid: str, attachment: AttachmentRecord, *, daemon_busy: bool = False) -> None:
         """Update a namespace that the kernel no longer has."""
         was_used_until_reboot = attachment.in_use and attachment.boot != self._view.boot
         if attachment.vanished or was_used_until_reboot:
@@ -46,7 +46,7 @@ class _NamespaceAttachments(Attachments):
         else:
             super().update_absent(wwid, attachment, daemon_busy=daemon_busy)
 
-    def _decide_by_usage(self, wwid: str, attachment: Attachment, since: float | None) -> None:
+    def _decide_by_usage(self, wwid: str, attachment: AttachmentRecord, since: float | None) -> None:
         """Decide after a scan that has missed the device, because the namespace may have had a new user since the last one."""
         usage, absent_since = self._view.usage, self.watches[wwid].absent_since or 0.0
         if usage.scanned_at is not None and wwid not in usage.devices:

@@ -2,16 +2,18 @@
 
 from collections.abc import Iterator
 
-from apply.health.baseline import Attachment, Baseline, encode_baseline
+from apply.health.baseline import AttachmentRecord, Baseline, encode_baseline
 
 
 def attachment_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
-    attachment = Attachment("boot-1", "mpatha", was_used=True, in_use=True, faulted=True, vanished=True)
+    attachment = AttachmentRecord("boot-1", "mpatha", was_used=True, in_use=True, faulted=True, vanished=True)
     yield "baseline.record", encode_baseline(Baseline(("fc:0xa>0xaaaa",), attachment=attachment))
 
 
-NAMESPACES = Baseline(("eui.1 #1", "eui.2 #2"), attachments={"": Attachment("boot-1"), "eui.1": Attachment("boot-1", "", True, True)})
+NAMESPACES = Baseline(
+    ("eui.1 #1", "eui.2 #2"), attachments={"": AttachmentRecord("boot-1"), "eui.1": AttachmentRecord("boot-1", "", True, True)}
+)
 
 
 def namespace_attachment_files() -> Iterator[tuple[str, bytes]]:

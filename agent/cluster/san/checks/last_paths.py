@@ -7,7 +7,7 @@ from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
-from agent.cluster.san.paths import DOWN_STATES, Attachment, InUse, Pattern
+from agent.cluster.san.paths import DOWN_STATES, InUse, LunAccess, Pattern
 
 
 class LastPaths(NamedTuple):
@@ -15,7 +15,7 @@ class LastPaths(NamedTuple):
 
     node: str
     luns: frozenset[str]
-    attachment: Attachment
+    attachment: LunAccess
     parts: tuple[str, ...]
 
 
@@ -48,7 +48,7 @@ def find_last_paths(san: San, pending: Sequence[Part]) -> Iterator[LastPaths]:
 
 
 def _may_be_in_use(pattern: Pattern) -> bool:
-    if pattern.attachment is Attachment.DIRECT:
+    if pattern.attachment is LunAccess.DIRECT:
         return pattern.in_use is InUse.YES  # an unconfirmed use may be a probe
     return pattern.in_use is not InUse.NO
 

@@ -20,7 +20,7 @@ from agent.cluster.san.checks.question import Question
 from agent.cluster.san.gaps import REMEDIES
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import DOWN_STATES, Attachment, Group, InUse, PathState, SanNode, SanPath
+from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, SanNode, SanPath
 from store.errors import amount, list_nodes
 from store.limits import limit
 from store.shell import shell_command
@@ -202,7 +202,7 @@ class _Check:
         if pattern.detaching and _count_links(remaining) < needed:
             self._doubt_lun("{luns} would keep too few paths, and may be about to be detached", WAIT, node, group)
         elif not remaining:
-            direct = " (used without a multipath map)" if pattern.attachment is Attachment.DIRECT else ""
+            direct = " (used without a multipath map)" if pattern.attachment is LunAccess.DIRECT else ""
             self._objections.add(f"{{luns}} would lose the last path{direct}", node, group)
             self._lost[node.name].append(group)
         elif _count_links(remaining) < needed:

@@ -13,7 +13,7 @@ from agent.cluster.san.checks.dependence import WAIT, Doubt
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part
-from agent.cluster.san.paths import Attachment
+from agent.cluster.san.paths import LunAccess
 
 
 class RestartClaim(NamedTuple):
@@ -32,7 +32,7 @@ def restart_progress(san: San, part: Part, question: Question) -> dict[str, list
     links: dict[str, list[Link]] = {"up": [], "down": [], "unknown": [], "unsettled": []}
     for link in sorted(part.links):
         status = san.links[link]
-        unchecked = all(group.pattern.attachment is Attachment.DIRECT for group in status.groups)
+        unchecked = all(group.pattern.attachment is LunAccess.DIRECT for group in status.groups)
         if unchecked or question.leaves_out(san.nodes[link.node]):
             continue
         links[status.state.value].append(link)

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, PartKind
-from agent.cluster.san.paths import DOWN_STATES, Attachment, InUse
+from agent.cluster.san.paths import DOWN_STATES, InUse, LunAccess
 
 
 class DirectPath(NamedTuple):
@@ -21,7 +21,7 @@ def direct_paths(san: San) -> Iterator[DirectPath]:
         if not node.fresh or node.left:
             continue
         for pattern, luns in node.groups:
-            if pattern.attachment is not Attachment.DIRECT or pattern.in_use is not InUse.YES:
+            if pattern.attachment is not LunAccess.DIRECT or pattern.in_use is not InUse.YES:
                 continue
             for path in pattern.paths:
                 link = Link(node.name, path.host_port, path.array_port)

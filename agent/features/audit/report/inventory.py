@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part, PartKind
-from agent.cluster.san.paths import Attachment, PathState
+from agent.cluster.san.paths import LunAccess, PathState
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditExaminedJson, AuditLunJson, AuditNodeJson
 from apply.cells.audit.boot import BootFacts, Start
@@ -96,7 +96,7 @@ def _path_counts(evidence: AuditEvidence, san: San, node: str) -> Iterator[tuple
     seen: set[str] = set()
     for group in san.nodes[node].groups if node in san.nodes else ():
         count = sum(path.state is not PathState.LOST for path in group.pattern.paths)
-        if count and group.pattern.attachment is not Attachment.DIRECT:
+        if count and group.pattern.attachment is not LunAccess.DIRECT:
             seen.update(group.luns)
             yield count, group.luns
     others = {disk.wwid or disk.dev: disk.paths for disk in evidence.cells.direct_disks(node).disks}

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Set
 
 from agent.cluster.san.graph import San
-from agent.cluster.san.paths import UP_STATES, Attachment, Pattern
+from agent.cluster.san.paths import UP_STATES, LunAccess, Pattern
 from agent.features.audit.san.weaknesses import Weakness, identify
 from store.codes.entry import Code
 from store.codes.maps import (
@@ -34,10 +34,10 @@ def cabling_weaknesses(san: San, warned: Warned) -> Iterator[Weakness]:
         node = san.nodes[name]
         by_links: dict[tuple[str, ...], set[str]] = defaultdict(set)
         for pattern, luns in node.groups:
-            if pattern.attachment is Attachment.DIRECT or not _is_by_design(code, pattern):
+            if pattern.attachment is LunAccess.DIRECT or not _is_by_design(code, pattern):
                 continue
             links = tuple(sorted({f"{path.host_port}>{path.array_port}" for path in pattern.paths}))
-            resources = {node.subsystems.get(lun, lun) for lun in luns} if pattern.attachment is Attachment.NVME else luns
+            resources = {node.subsystems.get(lun, lun) for lun in luns} if pattern.attachment is LunAccess.NVME else luns
             if affected := resources & ids:
                 by_links[links] |= affected
         for links, members in by_links.items():

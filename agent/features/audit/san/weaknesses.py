@@ -9,7 +9,7 @@ from typing import NamedTuple
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
-from agent.cluster.san.paths import UP_STATES, Attachment, Group, SanNode
+from agent.cluster.san.paths import UP_STATES, Group, LunAccess, SanNode
 from agent.features.audit.model import steps
 from apply.host.identity.transports import Medium
 from store.codes.entry import MaybeCode
@@ -156,9 +156,9 @@ def _san_groups(san: San, node: SanNode) -> Iterator[Group]:
         if not pattern.paths or luns <= local:
             continue
         link = Link(node.name, pattern.paths[0].host_port, pattern.paths[0].array_port)
-        if pattern.attachment is Attachment.DIRECT and link.medium is Medium.SAS:
+        if pattern.attachment is LunAccess.DIRECT and link.medium is Medium.SAS:
             # Without a map on its link, this is a local disk. If it has a second path, `path-used-directly` reports it.
-            has_maps = any(other.pattern.attachment is not Attachment.DIRECT for other in san.links[link].groups)
+            has_maps = any(other.pattern.attachment is not LunAccess.DIRECT for other in san.links[link].groups)
             if not has_maps:
                 continue
         yield Group(pattern, luns - local)
@@ -183,7 +183,7 @@ def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[Part
     message = f"{subject} on {', and on '.join(part.title for part in reversed(parts))} for {amount(len(luns), 'LUN')}"
     if any(unlike.values()):
         message += ", while other nodes have an alternative"
-    without_map = all(use.group.pattern.attachment is Attachment.DIRECT for use in dependents)
+    without_map = all(use.group.pattern.attachment is LunAccess.DIRECT for use in dependents)
     if without_map:
         message += " (used without a multipath map)"
         is_warning = True
@@ -210,7 +210,7 @@ def _is_minor(part: Part) -> bool:
 def _is_comparable(use: _Use) -> bool:
     """Return whether the paths are those that the node should have. A booting node still lacks some, and a disk without a map has one."""
     pattern = use.group.pattern
-    return pattern.known and not pattern.lacks_dropped and pattern.attachment is not Attachment.DIRECT
+    return pattern.known and not pattern.lacks_dropped and pattern.attachment is not LunAccess.DIRECT
 
 
 def _contradictions(san: San) -> Iterator[Weakness]:

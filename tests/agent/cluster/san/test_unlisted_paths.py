@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
 from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import San
-from agent.cluster.san.paths import Attachment, Group, InUse, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.paths import Group, InUse, LunAccess, PathState, Pattern, SanNode, SanPath
 from agent.features.audit.san.weaknesses import audit
 from apply.cells.ports import LocalLun, PortFacts
 from tests.agent.cluster.san.scenarios import Scenario, scenario
@@ -18,7 +18,7 @@ FAILED, WORKING = PathState.FAILED, PathState.WORKING
 
 
 def direct(host: str, target: str, lun: str = "raw", in_use: InUse = InUse.YES) -> Group:
-    return Group(Pattern((SanPath(host, target, WORKING),), in_use, 1, True, Attachment.DIRECT), frozenset({lun}))
+    return Group(Pattern((SanPath(host, target, WORKING),), in_use, 1, True, LunAccess.DIRECT), frozenset({lun}))
 
 
 def with_disk(site: Scenario, lun: str = "raw", in_use: InUse = InUse.YES) -> San:

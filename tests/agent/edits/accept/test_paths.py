@@ -11,7 +11,7 @@ from agent.cluster.view.matrix.lun_naming import DisplayNames
 from agent.edits.accept.paths import accept_paths
 from apply.config.model import Lun
 from apply.health import baseline as expected
-from apply.health.baseline import Attachment, Baseline
+from apply.health.baseline import AttachmentRecord, Baseline
 from apply.health.collect import parse_acceptance
 from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP
@@ -67,7 +67,7 @@ async def test_accepting_ends_the_warning(code: str, maps: Any, changes: dict[st
 @pytest.mark.anyio
 async def test_accepting_ends_the_error_of_a_vanished_map() -> None:
     unconfigured = {"model": model(Lun("36other")), "expected": {}}
-    row, baseline = row_of([], unconfigured, Baseline(LEARNED[W].identities, attachment=Attachment(faulted=True)))
+    row, baseline = row_of([], unconfigured, Baseline(LEARNED[W].identities, attachment=AttachmentRecord(faulted=True)))
     assert [found.code for found in row.findings] == ["map-vanished"]
     [after] = poll(view([], **unconfigured), baselines={W: await accepted(row, baseline)})
     assert not after.cells

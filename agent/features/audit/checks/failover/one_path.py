@@ -12,7 +12,7 @@ from agent.cluster.san.arrays.families import FAMILIES
 from agent.cluster.san.checks.dependence import Doubt, array_address
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import Attachment, Group, InUse, SanNode, SanPath
+from agent.cluster.san.paths import Group, InUse, LunAccess, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.examined import examined_luns
@@ -70,10 +70,10 @@ def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Wa
     """Yield the results for LUNs with one listed path, which may be in use."""
     pattern = group.pattern
     text, faults = "the LUN is in use, and has only one path", "one-path"
-    if pattern.attachment is Attachment.DIRECT:
+    if pattern.attachment is LunAccess.DIRECT:
         text, faults = f"{text} and no map", f"{faults} no-map"
     for lun in exemptions.remaining(node, group):
-        cure = f"{exemptions.way_to_second_path(node.name, lun)}. {_UNLESS_BY_DESIGN}" if pattern.attachment is Attachment.NVME else ""
+        cure = f"{exemptions.way_to_second_path(node.name, lun)}. {_UNLESS_BY_DESIGN}" if pattern.attachment is LunAccess.NVME else ""
         doubt = exemptions.doubt(node, group, lun)
         yield (
             NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy)
@@ -104,7 +104,7 @@ class Exemptions:
     def remaining(self, node: SanNode, group: Group) -> list[str]:
         """Return those LUNs of a group with one path that are not exempt."""
         pattern = group.pattern
-        is_direct = pattern.attachment is Attachment.DIRECT
+        is_direct = pattern.attachment is LunAccess.DIRECT
         # A direct disk that lacks expected paths has more, and `path-used-directly` reports it.
         if pattern.has_one_by_design or (is_direct and pattern.lacks_expected):
             return []
@@ -117,7 +117,7 @@ class Exemptions:
         if is_pcie_port(path.array_port) or is_own_target(path):
             return []
         link, local = Link(node.name, path.host_port, path.array_port), {lun.wwid for lun in node.ports.local_luns or ()}
-        is_direct, luns = group.pattern.attachment is Attachment.DIRECT, []
+        is_direct, luns = group.pattern.attachment is LunAccess.DIRECT, []
         for lun in sorted(group.luns - local):
             # Most servers have such disks: those with an identifier of their vendor, and SAS disks without a map.
             is_typical_local = is_local(lun, 1) or (is_direct and link.medium is Medium.SAS)
@@ -141,7 +141,7 @@ class Exemptions:
             return Doubt("the disk has one path of an unknown transport, so it may be local", _UNLESS_LOCAL)
         if not self._leads_to_array(link, lun):
             return Doubt("the SAS disk has one path, and may be local", _UNLESS_LOCAL)
-        if pattern.in_use is InUse.UNKNOWN and pattern.attachment is Attachment.NVME and self._disk(node, group, lun).guests:
+        if pattern.in_use is InUse.UNKNOWN and pattern.attachment is LunAccess.NVME and self._disk(node, group, lun).guests:
             why = "the namespace has one path, and the kernel does not show whether a process has just opened it"
             return Doubt(why, self.way_to_second_path(node.name, lun))
         if pattern.in_use is InUse.UNKNOWN:
@@ -206,9 +206,9 @@ class Exemptions:
         return disks
 
     def _disk(self, node: SanNode, group: Group, lun: str) -> _Disk:
-        if group.pattern.attachment is Attachment.DIRECT:
+        if group.pattern.attachment is LunAccess.DIRECT:
             return self._direct_disks.get((node.name, lun), _Disk())
-        is_native = group.pattern.attachment is Attachment.NVME
+        is_native = group.pattern.attachment is LunAccess.NVME
         cells = self._evidence.namespaces[node.name].cells if is_native else self._evidence.cells.maps(node.name).cells
         if (cell := cells.get(lun)) is None:
             return _Disk()

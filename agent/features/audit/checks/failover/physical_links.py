@@ -10,7 +10,7 @@ from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import Attachment, Group, SanNode
+from agent.cluster.san.paths import Group, LunAccess, SanNode
 from agent.cluster.san.ports import normalize_port
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.failover.one_path import Exemptions, is_own_target
@@ -82,7 +82,7 @@ def _cabled_groups(node: SanNode) -> Iterator[tuple[Group, list[Link]]]:
     """Yield the maps and namespaces whose paths all leave the node, with their links. Failed and lost paths count."""
     for group in node.groups:
         paths = group.pattern.paths
-        if paths and group.pattern.attachment is not Attachment.DIRECT and not any(map(is_own_target, paths)):
+        if paths and group.pattern.attachment is not LunAccess.DIRECT and not any(map(is_own_target, paths)):
             yield group, [Link(node.name, path.host_port, path.array_port) for path in paths]
 
 

@@ -16,7 +16,7 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import DOWN_STATES, Attachment, Group, InUse, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, Pattern, SanNode, SanPath
 from agent.cluster.san.patterns import subsystem_patterns
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.ports import ArrayPort, PortFacts
@@ -321,8 +321,8 @@ def test_a_disk_without_a_map_and_a_namespace_count() -> None:
     both = (("fc:1", "fc:2"), ("fc:3", "fc:4"))
     san = one_node(
         working(*both),
-        working(both[0], attachment=Attachment.DIRECT),
-        working(both[0], attachment=Attachment.NVME),
+        working(both[0], attachment=LunAccess.DIRECT),
+        working(both[0], attachment=LunAccess.NVME),
         ports=[ArrayPort("fc:4", "ACME")],
     )
     assert [group.luns for group in ask(san, "fc:2").lost["n1"]] == [{"lun1"}, {"lun2"}]
@@ -343,7 +343,7 @@ def test_a_yes_warns_that_the_kernel_gives_up_an_nvme_path(transport: str, secon
 
 
 def test_a_local_nvme_disk_is_never_given_up() -> None:
-    assert not ask(one_node(working(("", "nvme:0000:3d:00.0"), attachment=Attachment.NVME)), "nvme:0000:3d:00.0").warnings
+    assert not ask(one_node(working(("", "nvme:0000:3d:00.0"), attachment=LunAccess.NVME)), "nvme:0000:3d:00.0").warnings
 
 
 def test_a_flapping_nvme_connection_does_not_count() -> None:

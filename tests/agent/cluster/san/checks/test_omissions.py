@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from agent.cluster.san.checks.question import NodeAges, Question
 from agent.cluster.san.checks.restart import RestartClaim, restart_doubt
 from agent.cluster.san.graph import San
-from agent.cluster.san.paths import Attachment, Group, PathState
+from agent.cluster.san.paths import Group, LunAccess, PathState
 from agent.cluster.san.patterns import map_pattern
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.ports import AMBIGUOUS, LocalLun
@@ -14,7 +14,7 @@ from tests.agent.cluster.san.checks.test_ok_to_stop import C1, ask, assert_unkno
 from tests.agent.cluster.san.scenarios import scenario
 from tests.agent.cluster.view.san.test_index import map_cell
 
-SAS_DISK = working(("sas:0000:02:00.0", "sas:5000c500d1e2f301"), attachment=Attachment.DIRECT)
+SAS_DISK = working(("sas:0000:02:00.0", "sas:5000c500d1e2f301"), attachment=LunAccess.DIRECT)
 SAS_ARRAY = working(("sas:0000:03:00.0", "sas:500c0ff000000000"), ("sas:0000:04:00.0", "sas:500c0ff000000400"))
 
 
@@ -95,7 +95,7 @@ def test_a_restart_is_believed_only_as_far_as_the_links_support_it():
 
 
 def test_sata_and_pcie_disks_block_no_answer():
-    disks = {"sata": working(("", "sas:ata-1.00")), "pcie": working(("", "nvme:0000:3d:00.0"), attachment=Attachment.NVME)}
+    disks = {"sata": working(("", "sas:ata-1.00")), "pcie": working(("", "nvme:0000:3d:00.0"), attachment=LunAccess.NVME)}
     san = with_luns([LocalLun("sata", internal=True)], shelf=SAS_ARRAY, **disks)
     assert [ask(san, part).answer for part in ("C0", "A", "sas:500c0ff000000000", "nvme:0000:3d:00.0")] == ["yes", "yes", "yes", "no"]
 

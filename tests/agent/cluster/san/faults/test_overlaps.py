@@ -7,7 +7,7 @@ from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.faults.charges import Charges
 from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import San
-from agent.cluster.san.paths import Attachment, Group, InUse, LinkTimes, PathState, Pattern, SanPath
+from agent.cluster.san.paths import Group, InUse, LinkTimes, LunAccess, PathState, Pattern, SanPath
 from tests.agent.cluster.san.scenarios import scenario
 
 NODES = ("n1", "n2", "n3")
@@ -174,7 +174,7 @@ def test_a_disk_without_a_map_behind_two_failed_parts_is_charged_once() -> None:
     world = failed("a0", "n2/h1")
     san = world.san()
     path = SanPath(world.host_id("n2", "h1"), world.target_id("a0"), PathState.WORKING)
-    raw = Group(Pattern((path,), InUse.YES, attachment=Attachment.DIRECT), frozenset({"raw"}))
+    raw = Group(Pattern((path,), InUse.YES, attachment=LunAccess.DIRECT), frozenset({"raw"}))
     nodes = [replace(node, groups=(*node.groups, raw)) if node.name == "n2" else node for node in san.nodes.values()]
     found = find_causes(San(nodes, san.labels))
     assert sorted(len((cause.own or cause).direct) for cause in found) == [0, 1]

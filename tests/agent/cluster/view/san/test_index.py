@@ -13,7 +13,7 @@ from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import LinkState
 from agent.cluster.san.labels import PortLabel
-from agent.cluster.san.paths import Attachment, InUse, PathState, Pattern
+from agent.cluster.san.paths import InUse, LunAccess, PathState, Pattern
 from agent.cluster.san.patterns import map_pattern
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san import index as san_index
@@ -141,7 +141,7 @@ def test_a_disk_without_a_map_is_listed_but_does_not_clear_a_dead_port() -> None
     direct = direct_disk_cells([DirectDisk("d", "sdx", IDS[0], confirmed=True)], 0)
     index = SanIndex(FakeView().report("n1", FACTS, map_cell("a", ONE_DOWN), map_cell("b", ONE_DOWN), *direct))
     node = index.snapshot().nodes["n1"]
-    assert node.complete and [group.luns for group in node.groups if group.pattern.attachment is Attachment.DIRECT] == [{"d"}]
+    assert node.complete and [group.luns for group in node.groups if group.pattern.attachment is LunAccess.DIRECT] == [{"d"}]
     assert [(cause.id, cause.kind) for cause in index.causes()] == [("fc:5001438000000001", "down")]
 
 
