@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from agent.features.audit.checks.core.objects import HOSTS, MAPS
-from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -39,7 +39,7 @@ def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             text = f"no map has the name {used.name}, which is used by {', '.join(used.users)}"
             yield (
-                NotChecked(node, f"{text}; {used.doubt}", settle=step_for_reported(used.doubt))
+                NotChecked(node, f"{text}; {used.doubt}", settle=step_for_doubt(used.doubt))
                 if used.doubt
                 else Warn(node, text, key=used.name)
             )

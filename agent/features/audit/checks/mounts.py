@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from agent.features.audit.checks import exclusive_mounts, returned, volumes
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
-from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.model import steps
@@ -71,7 +71,7 @@ _SETTLED_BY_ADMIN = {
 
 def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChecked:
     fault, own_step = _SETTLED_BY_ADMIN.get(reason, ("", ""))
-    settle = step or own_step or step_for_reported(reason)
+    settle = step or own_step or step_for_doubt(reason)
     return NotChecked(
         node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(fault), faults=fault
     )

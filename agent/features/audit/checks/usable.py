@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from agent.features.audit.checks.core.objects import MAPS
-from agent.features.audit.checks.core.reported_reasons import is_limit, step_for_reported
+from agent.features.audit.checks.core.reported_doubts import is_limit, step_for_doubt
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, NotChecked, Result, Warn
@@ -74,7 +74,7 @@ def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
             text = f"the ext4 file system on {place} has had errors since it was mounted, and may have stopped"
             yield Warn(node, text, _file_system_cure(failed), failed.luns, failed.device, broken=True)
         for reason, luns in facts.unchecked_file_systems.items():
-            yield NotChecked(node, reason, luns, settle=step_for_reported(reason, steps.SEARCH_LOG), is_limit=is_limit(reason))
+            yield NotChecked(node, reason, luns, settle=step_for_doubt(reason, steps.SEARCH_LOG), is_limit=is_limit(reason))
         yield from examined_maps(evidence, node, facts.unchecked_file_systems.values())
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.layers.volumes import describe_obstacles
 from agent.features.audit.model import steps
@@ -27,7 +27,7 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
         for group in facts.groups:
             if group.doubt:
                 yield NotChecked(
-                    node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name, settle=step_for_reported(group.doubt)
+                    node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name, settle=step_for_doubt(group.doubt)
                 )
             elif group.hidden:
                 problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
@@ -57,7 +57,7 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
             name = f"{group.name}/{volume.name}"
             doubt = group.doubt or volume.doubt
             if doubt or group.hidden:
-                reason, step = (doubt, step_for_reported(doubt)) if doubt else ("see the warning vg-hidden", steps.FIX_WARNING)
+                reason, step = (doubt, step_for_doubt(doubt)) if doubt else ("see the warning vg-hidden", steps.FIX_WARNING)
                 yield NotChecked(node, f"logical volume {name}: {reason}", group.luns, layer=name, settle=step)
                 continue
             examined += 1

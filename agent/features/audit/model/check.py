@@ -49,7 +49,7 @@ class NotChecked(NamedTuple):
     layer: str = ""
     """The name of the one layer that it is about, if any. It must be stable, like `Warn.key`."""
     settle: str = ""
-    """The step that would settle it. For a reason that a node has reported, the default is `step_for_reported`."""
+    """The step that would settle it. For a doubt that a node has reported, the default is `step_for_doubt`."""
     can_accept: bool = False
     """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
     verdict: Verdict | None = None

@@ -9,7 +9,7 @@ import pytest
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
 from agent.cluster.san.gaps import Gap
-from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked
 from apply.cells.audit.mounts import STARTING
@@ -46,7 +46,7 @@ def test_the_reasons_that_released_nodes_report_keep_their_steps():
     """These sentences are values on the wire. To reword one, keep the old one in the table of steps too."""
     released = Path(__file__).with_name("released_reasons.txt").read_text().splitlines()
     assert len(released) > 20
-    assert [reason for reason in released if not step_for_reported(reason, default="")] == []
+    assert [reason for reason in released if not step_for_doubt(reason, default="")] == []
 
 
 def test_a_node_that_is_not_checked_as_a_whole_has_the_step_for_its_state():

@@ -9,7 +9,7 @@ import structlog
 from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, warning_id
 from agent.features.audit.checks.core.layer_results import layer_results
 from agent.features.audit.checks.core.objects import unchecked_luns
-from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -109,7 +109,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
 
 
 def _with_step(gap: NotChecked) -> NotChecked:
-    return gap if gap.settle else gap._replace(settle=step_for_reported(gap.reason))
+    return gap if gap.settle else gap._replace(settle=step_for_doubt(gap.reason))
 
 
 def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:

@@ -1,4 +1,4 @@
-"""The steps for the reasons that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
+"""The steps for the doubts that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
 
 from agent.features.audit.facts import hidden_groups, mounts, names, needed, usable
 from agent.features.audit.model import steps
@@ -43,11 +43,11 @@ _STEPS = {
 }
 
 
-def is_limit(reason: str) -> bool:
-    """Return whether no repair can settle a reason. Only an audit without an agent reports that it has seen no write."""
-    return reason in (usable.NATIVE_NVME, usable.NOT_WRITTEN, failing_io.NO_COUNTERS) or reason.endswith(file_systems.NO_SIGNAL)
+def is_limit(doubt: str) -> bool:
+    """Return whether no repair can settle a doubt. Only an audit without an agent reports that it has seen no write."""
+    return doubt in (usable.NATIVE_NVME, usable.NOT_WRITTEN, failing_io.NO_COUNTERS) or doubt.endswith(file_systems.NO_SIGNAL)
 
 
-def step_for_reported(reason: str, default: str = steps.REMOVE_CAUSE) -> str:
-    """Return the step that would settle a reason. Any other value than these constants is the text of an error."""
-    return _STEPS.get(reason, default)
+def step_for_doubt(doubt: str, default: str = steps.REMOVE_CAUSE) -> str:
+    """Return the step that would settle a doubt. Any other value than these constants is the text of an error."""
+    return _STEPS.get(doubt, default)
