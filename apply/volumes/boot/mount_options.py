@@ -62,6 +62,7 @@ def _respelled(option: str, kind: str) -> str:
     option = option.replace('"', "")
     if kind == "xfs" and (size := _XFS_SIZE.fullmatch(option)):
         return f"{size[1]}={int(size[2]) * 1024 ** ('', 'k', 'm', 'g').index(size[3].lower())}"
-    if kind == "btrfs" and option.startswith("subvol="):
-        return f"subvol={option.removeprefix('subvol=').strip('/')}"
+    name, _, directory = option.partition("=")
+    if name == "X-mount.subdir" or (kind == "btrfs" and name == "subvol"):
+        return f"{name}={directory.strip('/')}"
     return _SYNONYMS.get(kind, {}).get(option, option)

@@ -11,7 +11,7 @@
 import re
 from collections.abc import Iterable
 
-from agent.features.audit.layers.model import not_checked, unreadable
+from agent.features.audit.layers.model import any_objection, not_checked, unreadable
 from apply.cells.audit.layers import Verdict
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
@@ -28,7 +28,16 @@ _UDEV_SECONDS = 5
 """The time that udev may need to see a disk after its login has ended."""
 _REFUSAL_SECONDS = 2
 """A mount that has ended so soon after a start that followed the boot has failed. One that has ended later was unmounted."""
-_SAFE_DEVICE_TIMEOUT = 30
+_SAFE_TIMEOUT = 30
+"""A timeout of fewer seconds needs evidence."""
+_START_TIMEOUTS = (
+    "Mount.TimeoutSec",
+    "Swap.TimeoutSec",
+    "Service.TimeoutSec",
+    "Service.TimeoutStartSec",
+    "Unit.JobTimeoutSec",
+    "Unit.JobRunningTimeoutSec",
+)
 _SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 """The units of systemd.time(7), by their beginnings."""
 
@@ -47,7 +56,9 @@ class LastStarts:
         if self.has_failed(unit):
             return None if may_fail_in_part else self.failure(unit, "nothing shows that the next one succeeds", code)
         run = self._run(unit)
-        if run is None or run.tried or self._last.includes(run.activated):  # the initramfs may have set it up
+        if run is None or run.tried:
+            return None
+        if self._last.includes(run.activated) and not self._has_waited_in_vain(unit):  # the initramfs may have set it up
             return None
         if required := next(filter(self.has_failed, self._units.required_by(unit)), ""):
             return self.failure(required, f"{sanitize(unit)} requires it", code)
@@ -108,19 +119,44 @@ class LastStarts:
         return False
 
     def timeout_doubt(self, unit: str) -> Verdict | None:
-        """Return the verdict on a unit that waits only briefly for its device, unless the last boot has met that time."""
+        """Return the verdict on a unit that may have too little time to find its device or to start, or None."""
+        return any_objection(self._device_timeout_doubt(unit), self._start_timeout_doubt(unit))
+
+    def short_timeout(self, unit: str) -> float:
+        """Return the seconds that a unit has for its start if that limit needs evidence, and otherwise 0."""
+        limits = (_seconds(self._units.value(unit, setting)) for setting in _START_TIMEOUTS)
+        return min((seconds for seconds in limits if 0 < seconds < _SAFE_TIMEOUT), default=0)
+
+    def _start_timeout_doubt(self, unit: str) -> Verdict | None:
+        seconds, run = self.short_timeout(unit), self._run(unit) or Run()
+        if not seconds or (run.tried and 0 <= run.activated - run.tried <= seconds):
+            return None
+        reason = f"systemd allows only {seconds:g} s for its start, and no start has shown that this is enough"
+        settle = f"Raise x-systemd.mount-timeout or the unit's timeout to {_SAFE_TIMEOUT} s, or {REBOOT_OR_ACCEPT}"
+        return not_checked("short-start-timeout", reason, settle)
+
+    def _device_timeout_doubt(self, unit: str) -> Verdict | None:
+        """Return the verdict on a wait for a device that was too short for the last boot, or is brief and was not met by it."""
         device = device_of(self._units, unit)
         seconds = _seconds(self._units.value(device, "Unit.JobRunningTimeoutSec")) if device else 0
-        if not 0 < seconds < _SAFE_DEVICE_TIMEOUT or self._has_automount(unit):
+        if not seconds or self._has_automount(unit):
             return None
         wait = self._run(device) or Run()
-        if self._last.includes(wait.tried) and 0 <= wait.activated - wait.tried <= seconds:
+        needed = wait.activated - wait.tried
+        if self._last.includes(wait.tried) and 0 <= needed <= seconds:
+            return None
+        came_too_late = self._last.includes(wait.tried) and self._last.includes(wait.activated) and needed > seconds
+        if seconds >= _SAFE_TIMEOUT and not came_too_late:
             return None
         did_not_wait = not wait.tried and self._last.includes(wait.activated)
         if self.succeeded_at_boot(unit) and (did_not_wait or not self._last.changed(self.files(unit) + self.files(device))):
             return None
+        if came_too_late:
+            reason = f"the boot waits only {seconds:g} s for its device, which needed {needed:.1f} s at the last boot"
+            enough = max(_SAFE_TIMEOUT, round(2 * needed))
+            return not_checked("missed-timeout", reason, f"Raise x-systemd.device-timeout to {enough} s. Then {REBOOT_OR_ACCEPT}")
         reason = f"the boot waits only {seconds:g} s for its device, and the last boot has not shown that this is enough"
-        return not_checked("short-timeout", reason, f"Raise x-systemd.device-timeout to {_SAFE_DEVICE_TIMEOUT} s, or {REBOOT_OR_ACCEPT}")
+        return not_checked("short-timeout", reason, f"Raise x-systemd.device-timeout to {_SAFE_TIMEOUT} s, or {REBOOT_OR_ACCEPT}")
 
     def files(self, unit: str) -> list[str]:
         """Return the paths of the host's files that define a unit."""
@@ -149,12 +185,21 @@ class LastStarts:
         last, units = self._last, self._units
         if not last.seconds or not units.starts(unit) or self._has_automount(unit):
             return False
-        wait = last.runs.get(device_of(units, unit), Run())
-        if last.includes(wait.tried) and not last.includes(wait.activated):
+        if self._has_waited_in_vain(unit):
             return True  # this holds even if another line of the table has changed
         names = (unit, *units.generated_parents(unit))
         links = [host_path(last.root, link) for name in names for link in last.root.glob(f"etc/systemd/system/*/{name}")]
         return not last.changed([*self.files(unit), *links])
+
+    def _has_waited_in_vain(self, unit: str) -> bool:
+        """Return whether systemd may have given up on a unit's device. The timeout that applied then is not known.
+
+        The device can still appear before the boot ends, because the boot waits for other units too.
+        """
+        wait = self._last.runs.get(device_of(self._units, unit), Run())
+        if self._last.includes(wait.tried) and not self._last.includes(wait.activated):
+            return True
+        return bool(wait.tried) and wait.activated - wait.tried > _SAFE_TIMEOUT
 
     def _has_automount(self, unit: str) -> bool:
         return unit.endswith(".mount") and self._units.starts(f"{unit.removesuffix('.mount')}.automount")

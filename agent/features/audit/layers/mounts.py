@@ -208,12 +208,16 @@ class Mounts:
         """Return the verdict on an entry with an option that its file system may refuse. Nothing is mounted to find out."""
         kind = mount.kind if mount else self._content(source)
         has_journal = not kernel or read_or_empty(self._boot.root / "sys/fs/ext4" / kernel / "journal_task").strip() != "<none>"
-        options = unproven_options(self._units.value(unit, "Mount.Options"), kind, mount.options if mount else "", has_journal=has_journal)
+        shown = f'{mount.options},X-mount.subdir="{mount.inside}"' if mount else ""
+        options = unproven_options(self._units.value(unit, "Mount.Options"), kind, shown, has_journal=has_journal)
         if not options or self._boot.has_mounted_as_written(unit):
             return None
         name, equals, _ = options[0].partition("=")  # a value can be a secret
         option = sanitize(f"{name}=…" if equals else name)
-        reason = f"its entry has the option {option}, which the running mount does not show, and systemd has not mounted it with that"
+        reason = (
+            f"its entry has the option {option}, which the running mount does not show, "
+            "and systemd is not known to have mounted it since the entry's file last changed"
+        )
         return not_checked("unproven-option", reason, f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}")
 
     def _content(self, source: str) -> str:

@@ -113,9 +113,13 @@ class NextBoot:
         text = read_or_empty(file) if name.startswith(ADMINS_PLACES) else ""
         # systemd skips a unit silently if a condition fails, so a boot with the same file proves nothing.
         if self.last.has_systemd and _CONDITION.search(text):
-            settle = f"Check that the condition holds at boot. `{shell_command('systemctl', 'status', '--', unit)}` shows its last result"
-            return not_checked("condition", f"{name} has a condition, and systemd has not started the unit with it", settle, code)
-        if self._is_untested(file) and (not name.startswith("/etc/") or _DECIDES_START.search(text)):
+            status = shell_command("systemctl", "status", "--", unit)
+            settle = f"Check that the condition holds at boot. `{status}` shows its last result. Then {REBOOT_OR_ACCEPT}"
+            return not_checked(
+                "condition", f"{name} has a condition, and systemd is not known to have started the unit with it", settle, code
+            )
+        shortens_start = unit.endswith(".service") and "Timeout" in text and self.starts.short_timeout(unit)
+        if self._is_untested(file) and (not name.startswith("/etc/") or _DECIDES_START.search(text) or shortens_start):
             return not_checked("edited", f"{name} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
@@ -232,17 +236,27 @@ class NextBoot:
         return ((name, self.root / directory / name) for name in list_names(self.root / directory))
 
     def _runs_with(self, unit: str, file: Path, *, needs_reload: bool = True) -> bool:
-        """Return whether a unit is active, and both its start and systemd's last reload came after the last change of its file.
+        """Return whether a unit is active, and systemd had loaded the present version of a file when it started the unit.
 
-        Only a unit for which systemd has run a program has the first mark, so a mount by hand has none.
+        A start uses the old unit until systemd is reloaded. Only the last reload is known, so one after the start leaves no evidence.
         """
-        marks = [self.root / MARKS / f"invocation:{unit}"]
-        if needs_reload:
-            marks.append(self.root / "run/systemd/generator")
         try:
-            return all(mark.lstat().st_mtime > file.stat().st_ctime for mark in marks)
+            changed = max(file.stat().st_ctime, file.lstat().st_ctime)  # it can be a new link to an old file
+            started = self._started_at(unit)
+            if not needs_reload or changed < self.last.started:
+                return changed < started
+            return changed < (self.root / "run/systemd/generator").lstat().st_mtime <= started
         except OSError:
             return False
+
+    def _started_at(self, unit: str) -> float:
+        """Return the wall-clock time at which systemd started an active unit, or 0. Raises OSError if it has run no program for it."""
+        marked = (self.root / MARKS / f"invocation:{unit}").lstat().st_mtime
+        run = self.last.runs.get(unit)
+        if run is None or not unit.endswith(".mount"):
+            return marked
+        # A mount by hand gets the mark too, when systemd fails to unmount or remount it.
+        return min(marked, self.last.started + run.tried) if run.tried else 0
 
     def _is_untested(self, file: Path) -> bool:
         """Return whether neither a package nor the last boot vouches for a file."""

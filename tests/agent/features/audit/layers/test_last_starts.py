@@ -24,15 +24,17 @@ NEVER_RAN = Run("inactive", tried=17, began=17.1, ended=19)
 MOUNTED = Run("active", tried=24, began=24.1, activated=25)
 BY_HAND = Run("active", began=90, activated=90)
 WAITED_IN_VAIN = Run("active", tried=17, began=90, activated=90)
+CAME_LATE = Run("active", tried=17, began=67, activated=67)
+"""The device of a boot that ended after 80 seconds."""
 
 
-def boot(host, monkeypatch, runs, **more):
+def boot(host, monkeypatch, runs, seconds=30, **more):
     """Pretend that the host has booted with its present files. Those that `host.change` writes afterwards are newer."""
     newest = max(file.lstat().st_ctime_ns for file in host.root.rglob("*"))
     clock = host.root / "clock"
     while clock.touch() or clock.stat().st_ctime_ns < newest + 1_000_000:  # the kernel's time stamps are coarse
         time.sleep(0.001)
-    last = LastBoot(host.root, (newest + 500_000) / 1e9, 30, True, runs, **more)
+    last = LastBoot(host.root, (newest + 500_000) / 1e9, seconds, True, runs, **more)
 
     async def read_last_boot(root, tools):
         return last
@@ -171,6 +173,87 @@ async def test_a_short_device_timeout_is_proven_only_by_a_boot_that_met_it(host,
     boot(host, monkeypatch, runs)
     if is_edited:
         host.change({"etc/fstab": f"{line}\n# more"})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("timeout", "mount", "device", "expected"),
+    [
+        ("", BY_HAND, CAME_LATE, "mount?"),
+        ("", BY_HAND._replace(began=70, activated=70), CAME_LATE, "mount?"),  # in the emergency shell
+        ("", BY_HAND, Run("active", tried=100, activated=400), "mount?"),  # a second start has waited in vain too
+        ("", BY_HAND, CAME_LATE._replace(activated=21), ""),  # the entry has a new mount point
+        ("40", BY_HAND, CAME_LATE, "mount?"),
+        ("40", Run("active", tried=90, began=90, activated=91), CAME_LATE, "mount?"),
+        ("60", Run("active", tried=90, began=90, activated=91), CAME_LATE, ""),
+        ("40", Run("active", tried=95, began=95, activated=96), WAITED_IN_VAIN, ""),  # the array was down
+        ("40", Run("active", tried=67, began=67, activated=68), CAME_LATE, "mount?"),  # the timeout is new
+    ],
+)
+async def test_a_device_can_come_too_late_although_the_boot_has_not_ended(host, monkeypatch, timeout, mount, device, expected):
+    boot(host, monkeypatch, {MOUNT: mount, DEVICE: device}, seconds=80)
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", f"_netdev,x-systemd.device-timeout={timeout}" if timeout else "_netdev")})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("option", "run", "expected"),
+    [
+        ("1ms", MOUNTED, "mount?"),
+        ("5", BY_HAND, "mount?"),
+        ("5", Run("active", began=2, activated=2), "mount?"),
+        ("5,x-systemd.automount", Run(), "mount?"),
+        ("5", MOUNTED, ""),
+        ("30", BY_HAND, ""),
+        ("0", BY_HAND, ""),
+    ],
+)
+async def test_a_short_mount_timeout_is_proven_only_by_a_start_that_met_it(host, monkeypatch, option, run, expected):
+    boot(host, monkeypatch, {MOUNT: run})
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", f"_netdev,x-systemd.mount-timeout={option}")})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("[Service]\nTimeoutStartSec=2", "service?"), ("[Unit]\nJobTimeoutSec=2", "service?"), ("[Service]\nTimeoutSec=5min", "")],
+)
+async def test_a_new_short_timeout_of_a_service_needs_a_start(host, monkeypatch, text, expected):
+    boot(host, monkeypatch, {})
+    host.change({f"etc/systemd/system/{LOGIN}.d/time.conf": text})
+    assert await host.faults() == expected
+
+
+def start_and_reload(host, last, unit, *, started, reloaded):
+    for name, uptime in ((f"run/systemd/units/invocation:{unit}", started), ("run/systemd/generator", reloaded)):
+        host.change({name: ""})
+        os.utime(host.root / name, (0, last.started + uptime))
+
+
+@pytest.mark.parametrize(
+    ("tried", "reloaded", "expected"),
+    [
+        (500, 400, ""),
+        (500, 600, "mount?"),  # the start has used the old unit
+        (0, 400, "mount?"),  # a restart has left the mark, but could not unmount what an admin had mounted
+        (300, 400, "mount?"),
+    ],
+)
+async def test_a_start_proves_an_edited_entry_only_after_a_reload(host, monkeypatch, tried, reloaded, expected):
+    last = boot(host, monkeypatch, {MOUNT: Run("active", tried=tried, began=tried or 90, activated=tried or 90)})
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", "_netdev,nobarier")})
+    start_and_reload(host, last, MOUNT, started=500, reloaded=reloaded)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(("is_linked_later", "expected"), [(False, ""), (True, "service?")])
+async def test_a_reload_casts_no_doubt_on_a_file_that_the_boot_has_loaded(host, monkeypatch, is_linked_later, expected):
+    drop_in = f"etc/systemd/system/{LOGIN}.d/if.conf"
+    host.install({"srv/if.conf" if is_linked_later else drop_in: "[Unit]\nConditionPathExists=/etc"})
+    last = boot(host, monkeypatch, {})
+    if is_linked_later:
+        host.change({drop_in: Path("srv/if.conf")})
+    start_and_reload(host, last, LOGIN, started=17, reloaded=600)
     assert await host.faults() == expected
 
 

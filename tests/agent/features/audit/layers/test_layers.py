@@ -121,7 +121,7 @@ async def test_a_known_mistake_of_lvm_keeps_its_one_warning(host, is_found, expe
     assert code == expected and "`lv" in warning["cure"]
 
 
-@pytest.mark.parametrize(("reloaded", "started", "expected"), [(5, 5, ""), (-5, 5, "service?"), (5, -5, "service?")])
+@pytest.mark.parametrize(("reloaded", "started", "expected"), [(5, 6, ""), (6, 5, "service?"), (-5, 5, "service?"), (5, -5, "service?")])
 async def test_an_edited_unit_is_proven_by_a_later_reload_and_start(host, reloaded, started, expected):
     marks = {"run/systemd/generator": reloaded, "run/systemd/units/invocation:iscsid.service": started}
     host.change({"etc/systemd/system/iscsid.service": "[Service]\nExecStart=/usr/sbin/iscsiadm", **dict.fromkeys(marks, "")})

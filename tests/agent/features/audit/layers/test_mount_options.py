@@ -51,6 +51,14 @@ async def test_editing_another_line_casts_no_doubt_on_a_usual_entry(host):
 
 
 @pytest.mark.anyio
+@pytest.mark.parametrize(("directory", "expected"), [("data", ""), ("/data/", ""), ("dat", "mount?")])
+async def test_the_running_mount_shows_its_subdirectory(host, directory, expected):
+    use_options(host, f"X-mount.subdir={directory}")
+    host.change({"proc/self/mountinfo": (host.root / "proc/self/mountinfo").read_text().replace(" / /srv/data", " /data /srv/data")})
+    assert await host.faults() == expected
+
+
+@pytest.mark.anyio
 async def test_a_file_system_without_a_journal_refuses_its_options(host):
     use_options(host, "data=ordered")
     host.change({"sys/fs/ext4/dm-0/journal_task": "<none>"})
