@@ -4,7 +4,7 @@ import shlex
 from typing import NamedTuple
 
 from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
-from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
+from agent.features.audit.layers.model import any_objection, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel.files import read_or_empty
@@ -43,8 +43,8 @@ def opening_of(boot: NextBoot, device: BlockDevice) -> Opening:
         cure = f"Remove `noauto` from its line. With `_netdev`, run `{shell_command('systemctl', 'enable', 'remote-cryptsetup.target')}`"
         return Opening(fails("not-started", f"nothing starts {unit} at boot", cure), source)
     named = dict(option.partition("=")[::2] for option in options.split(","))
-    verdict = boot.unit_obstacle(unit) or _key_obstacle(boot, device, key, named)
-    verdict = verdict or boot.starts.doubt(unit) or boot.starts.timeout_doubt(unit)
+    of_files = (boot.unit_obstacle(unit), _key_obstacle(boot, device, key, named))
+    verdict = any_objection(*of_files, boot.starts.doubt(unit), boot.starts.timeout_doubt(unit))
     return Opening(verdict or returns("the boot starts the unit of its line in crypttab, and its key file is unchanged"), source, unit)
 
 

@@ -76,3 +76,14 @@ async def test_an_accepted_fault_of_a_record_hides_no_other(host):
     stored = await accept_everything(host)
     host.record(1, "automatic", "node.session.scan = manual", "node.conn[0].timeo.login_timeout = 0")
     assert len(await open_faults(host, stored)) == 2
+
+
+async def test_an_accepted_doubt_about_an_encrypted_volume_hides_no_missing_key(host):
+    host.device(3, "secret", "CRYPT-LUKS2-1-secret", "dm-0")
+    host.enable("remote-cryptsetup.target")
+    host.change({"etc/crypttab": "secret /dev/mapper/data /etc/key luks,_netdev", "etc/key": "x"})
+    host.change({"etc/systemd/system/systemd-cryptsetup@secret.service.d/a.conf": "[Unit]\nConditionPathExists=/a"})
+    host.use("dm-3", FSTAB_LINE.replace("mapper/data", "mapper/secret"))
+    stored = await accept_everything(host)
+    host.change({"etc/key": None})
+    assert await open_faults(host, stored) == {"file-missing"}
