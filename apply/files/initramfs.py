@@ -20,7 +20,7 @@ from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN
 from apply.files.root_device import LAST_BOOT, NEXT_BOOT, refers_to, root_names, root_wwid
 from apply.host.kernel import system
-from store.codes.distributions import dracut_command
+from store.codes.distributions import UPDATE_INITRAMFS, dracut_command
 from store.codes.finding import decode_note, encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from store.shell import shell_command
@@ -82,7 +82,12 @@ class Initramfs:
         notes = self.inspect()
         if notes is None:
             return "its initramfs cannot be examined"
-        return decode_note(notes[0]).message if notes else ""
+        if not notes:
+            return ""
+        note = decode_note(notes[0])
+        if note.code == BOOT_NAME:  # a new image alone would not have the alias either
+            return f"{note.message}. {note.hint.replace(UPDATE_INITRAMFS, f'`{image.command}`')}"
+        return note.message
 
     def _find_image(self) -> _Image | None:
         """Return the image of initramfs-tools if its multipath hook is installed, or else dracut's if it has the multipath module."""

@@ -13,10 +13,12 @@ from agent.features.audit.facts.boot_disks import SOURCES
 from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
+from apply.files.host_paths import HostPaths
+from apply.files.initramfs import Initramfs
 from apply.multipathd.topology import LunPaths
 from store.codes.entry import Effect
-from store.codes.finding import finding
-from store.codes.host import INITRAMFS_STALE
+from store.codes.finding import encode_note, finding
+from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from tests.agent.features.audit.boot_host import WWID, BootHost
 from tests.agent.features.audit.evidence import evidence_of
 
@@ -167,6 +169,14 @@ async def test_the_kernel_of_the_next_boot_needs_an_initramfs_too(host, files, s
     texts = [result.reason if isinstance(result, NotChecked) else result.cure for result in found if not isinstance(result, Examined)]
     assert [f"`{command}`" in text for text in texts] == [True] * bool(command)
     assert any(isinstance(result, NotChecked) for result in found) == (bool(command) and stale != IMAGE)
+
+
+async def test_a_next_image_without_the_alias_of_the_root_gets_a_step_that_adds_it(host, monkeypatch):
+    # Building the image again would not add the alias.
+    monkeypatch.setattr(Initramfs, "inspect", lambda self: [encode_note(BOOT_NAME, "the alias is missing")])
+    host.change({"usr/share/initramfs-tools/hooks/multipath": "", NEWER_IMAGE: "image"})
+    defect = Initramfs(HostPaths(host.root / "etc", host.root / "state"), host.root, NEWER, is_newest=False).defect()
+    assert "`/etc/multipath.conf`" in defect and f"`update-initramfs -u -k {NEWER}`" in defect
 
 
 def test_a_stale_initramfs_is_reported_once():
