@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from pathlib import PurePosixPath
+from urllib.parse import quote
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
@@ -212,13 +213,13 @@ class Mounts:
         options = unproven_options(self._units.value(unit, "Mount.Options"), kind, shown, has_journal=has_journal)
         if not options or self._boot.has_mounted_as_written(unit):
             return None
-        name, equals, _ = options[0].partition("=")  # a value can be a secret
-        option = sanitize(f"{name}=…" if equals else name)
+        names = [sanitize(re.sub("=.*", "=…", option)) for option in options]  # a value can be a secret
+        faults = " ".join(f"option-{quote(name.partition('=')[0])}" for name in names)  # an admin vouches only for these options
         reason = (
-            f"its entry has the option {option}, which the running mount does not show, "
+            f"its entry has the option {' and the option '.join(names)}, which the running mount does not show, "
             "and systemd is not known to have mounted it since the entry's file last changed"
         )
-        return not_checked("unproven-option", reason, f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}")
+        return not_checked(faults, reason, f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}")
 
     def _content(self, source: str) -> str:
         """Return the type of the file system on a device, if udev knows it."""

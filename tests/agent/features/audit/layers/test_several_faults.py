@@ -47,7 +47,7 @@ async def accept_everything(host):
 
 async def open_faults(host, stored):
     outcomes, _ = await host.outcomes(stored)
-    warnings = [item.warning for outcome in outcomes for item in outcome.warnings if item.acceptance is None]
+    warnings = [item.warning for outcome in outcomes for item in outcome.acceptable if item.acceptance is None]
     return {token for warning in warnings for token in warning.faults.split()}
 
 
@@ -87,3 +87,13 @@ async def test_an_accepted_doubt_about_an_encrypted_volume_hides_no_missing_key(
     stored = await accept_everything(host)
     host.change({"etc/key": None})
     assert await open_faults(host, stored) == {"file-missing"}
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"), [("errors=remount_ro", {"option-errors"}), ("nombcach,key=secret", {"option-nombcach", "option-key"})]
+)
+async def test_an_accepted_mount_option_covers_no_other(host, later, expected):
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", "_netdev,nombcach")})
+    stored = await accept_everything(host)
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", f"_netdev,{later}")})
+    assert await open_faults(host, stored) == expected
