@@ -47,7 +47,7 @@ async def accept_everything(host):
 
 async def open_faults(host, stored):
     outcomes, _ = await host.outcomes(stored)
-    warnings = [item.warning for outcome in outcomes for item in outcome.warnings if item.acceptance is None]
+    warnings = [item.warning for outcome in outcomes for item in outcome.acceptable if item.acceptance is None]
     return {token for warning in warnings for token in warning.faults.split()}
 
 
@@ -76,3 +76,24 @@ async def test_an_accepted_fault_of_a_record_hides_no_other(host):
     stored = await accept_everything(host)
     host.record(1, "automatic", "node.session.scan = manual", "node.conn[0].timeo.login_timeout = 0")
     assert len(await open_faults(host, stored)) == 2
+
+
+async def test_an_accepted_doubt_about_an_encrypted_volume_hides_no_missing_key(host):
+    host.device(3, "secret", "CRYPT-LUKS2-1-secret", "dm-0")
+    host.enable("remote-cryptsetup.target")
+    host.change({"etc/crypttab": "secret /dev/mapper/data /etc/key luks,_netdev", "etc/key": "x"})
+    host.change({"etc/systemd/system/systemd-cryptsetup@secret.service.d/a.conf": "[Unit]\nConditionPathExists=/a"})
+    host.use("dm-3", FSTAB_LINE.replace("mapper/data", "mapper/secret"))
+    stored = await accept_everything(host)
+    host.change({"etc/key": None})
+    assert await open_faults(host, stored) == {"file-missing"}
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"), [("errors=remount_ro", {"option-errors"}), ("nombcach,key=secret", {"option-nombcach", "option-key"})]
+)
+async def test_an_accepted_mount_option_covers_no_other(host, later, expected):
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", "_netdev,nombcach")})
+    stored = await accept_everything(host)
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", f"_netdev,{later}")})
+    assert await open_faults(host, stored) == expected
