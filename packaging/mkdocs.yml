@@ -23,11 +23,10 @@ validation:
 nav:
   - README.md
   - Getting started:
-      - getting-started/overview.md
       - getting-started/demo.md
       - getting-started/concepts.md
   - Audit a host:
-      - getting-started/requirements.md
+      - getting-started/tested.md
       - getting-started/install.md
       - how-to/audit.md
   - Monitor the cluster:
@@ -51,12 +50,7 @@ nav:
       - how-to/proxmox.md
   - Maintain Pathmesh:
       - how-to/nodes.md
-      - how-to/ansible.md
-      - how-to/standalone.md
       - how-to/upgrade.md
-      - how-to/backup.md
-      - how-to/keys.md
-      - how-to/uninstall.md
   - Troubleshooting:
       - troubleshooting/README.md
       - troubleshooting/paths-down.md
@@ -81,20 +75,16 @@ nav:
       - reference/link-checks.md
       - reference/times.md
       - reference/demo-setups.md
-      - reference/cluster.md
       - reference/api.md
       - reference/files-and-ports.md
       - reference/limits.md
       - reference/security.md
-      - reference/distributions.md
-      - reference/compatibility.md
   - Internals:
       - internals/architecture.md
       - internals/protocol.md
       - internals/decisions.md
       - internals/san.md
       - internals/audit.md
-      - internals/security.md
       - internals/formats.md
       - internals/glossary.md
       - internals/limits.md

@@ -7,6 +7,13 @@ The port is reachable by every local process and, through the browser, by every 
 - A request that the browser marks as initiated by another site is refused (Fetch Metadata, `Sec-Fetch-Site`).
 
 `Forwarded` and `X-Forwarded-*` are never read, because any local process can send them.
+
+At the public address, the cookie is `Secure` and has the prefix `__Host-`, so that other hosts of the domain cannot set it. The cookie
+for a loopback address is not `Secure`, because that port has no TLS. The agent keeps only a hash of it, in memory, so a cookie that an
+impostor collects while the agent is stopped is useless.
+
+The secret of a login link follows the `#`, so that browsers send it in no URL. A link never has `localhost` for the address that the
+agent listens on, because a browser may try another address (`::1`) first.
 """
 
 import re

@@ -2,7 +2,8 @@
 
 It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4. It follows that version's semantics
 for `multipath.conf`, `conf.d`, `wwids` and `bindings`, all under one directory. A TOML file describes the LUNs and paths that the
-host sees. docs/reference/demo-setups.md lists its fields for users. These are their defaults and exact effects:
+host sees. A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest `id`, a path `dev`, and a host port `wwpn` or
+`address`. These are all fields, with their defaults and effects:
 
     release = "0.11.1"              # the multipath-tools release whose quirks to simulate (see `releases`); default: 0.9.4, no quirks
     backports = "recheck_wwid"      # keywords of later releases that it supports anyway, separated by spaces
@@ -37,7 +38,8 @@ host sees. docs/reference/demo-setups.md lists its fields for users. These are t
     hcil = "0:0:1:1"                # if left out: path number, 0, 0, LUN number; `attachment` corrects the host and the target
     host_wwpn = "0x10000090fa000001"   # also host_wwnn, target_wwnn, target_wwpn, host_adapter; "[undef]" if left out
     protocol = "scsi:fcp"           # derived from the names if left out
-    state = "ready"                 # ready ghost faulty failed offline shaky pending timeout delayed; offline in the phase failed
+    state = "ready"                 # ready (the default) ghost faulty failed disconnected offline shaky pending timeout delayed;
+                                    # offline in the phase failed
     prio = 50                       # if left out: 1, and for ALUA 50 when ready and 1 when ghost
     marginal = false
     port_group = 1                  # the ALUA target port group; none if left out
@@ -56,6 +58,17 @@ host sees. docs/reference/demo-setups.md lists its fields for users. These are t
     fabric_name = "0x100000051e000001"
     physical = "0x10000090fa000009" # makes it a virtual port of the port with this WWPN or interface, which is hidden unless listed
 
+A path stays in its phase until you edit the file. Give all paths of a remote port or session the same phase. When a remote port
+returns, the host scans it, so deleted devices and newly exported LUNs appear.
+
+    phase     remote port   iSCSI session   device              udev's record   multipathd lists
+    blocked   Blocked       FAILED          blocked             yes             active ready running
+    failed    Blocked       FREE            transport-offline   yes             failed faulty offline
+    removed   Not Present   none            none                no              nothing
+    scanned   Online        LOGGED_IN       running             no              nothing
+    handled   Online        LOGGED_IN       running             yes             nothing
+    mapped    Online        LOGGED_IN       running             yes             the path's state
+
 If a path's `host_adapter` is a PCI address, its `protocol` determines the adapter: a SAS adapter for "scsi:sas", a SATA controller for
 "scsi:ata", and a MegaRAID adapter for a path without a transport. The volumes of a MegaRAID adapter are on channel 2.
 
@@ -67,7 +80,10 @@ Additional commands list, rescan, scan and delete the SCSI disks (see `scsi.comm
 array still exports it. A restart of the simulator undoes these commands.
 
 If the socket is a file, the directory `<socket>.host` has the host's /sys, /proc and other files (see `tree.host`). Once any LUN has
-`open`, `mount`, `volume_group` or a guest, an agent can see the users of all maps there.
+`open`, `mount`, `volume_group` or a guest, an agent can see the users of all maps there. The simulator updates the directory before
+each reply. A file that you add or overwrite stays until the simulator's own value for it changes. Disks, maps and udev's records appear
+once the file has a user, a `portal`, a `port_group`, `iops`, a local adapter, a fault of a device, or a path that is blocked, scanned or
+handled. Each host port and each session is one SCSI host. The audit examines the logins of the next boot if you add `etc/iscsi`.
 
 Failures caused by a command take precedence over the file and survive `reconfigure`. `fail path` lasts until `reinstate path`, and
 `del path` lasts until `add path`. Two LUNs with the same WWID are merged silently, as in the real daemon.

@@ -4,6 +4,9 @@ libzmq reports the key and address of a handshake, but not its connection. Each 
 is recorded on all connections from that address that are awaiting a reply. A connection that is then sent READY, and whose tickets
 all have one key, belongs to that key. Every message carries its ticket. That resolves the remaining cases, and distinguishes a
 closed connection from a new one with the same descriptor.
+
+A connection that has sent nothing has no known key if several keys completed a handshake from its address at the same moment, or on
+Linux before 4.19. Until its first message it counts as an unknown client's, and those are closed first when the port is full.
 """
 
 import asyncio

@@ -3,20 +3,18 @@
 from scripts.manual.pages import Excerpt
 
 _INSTALL = "docs/getting-started/install.md"
-_STANDALONE = "docs/how-to/standalone.md"
-_UNINSTALL = "docs/how-to/uninstall.md"
 
 # `./scripts/package --check` runs these.
 INSTALL_PACKAGE = Excerpt(_INSTALL, end="## Install with pip")
-INSTALL_PIP = Excerpt(_INSTALL, "## Install with pip")
-REMOVE_PACKAGE = Excerpt(_UNINSTALL, "### Step 2: Remove the package", "#### If you installed with pip")
-REMOVE_PIP = Excerpt(_UNINSTALL, "#### If you installed with pip", "### Step 3: Check the maps")
-ANSIBLE = Excerpt("docs/how-to/ansible.md")
+INSTALL_PIP = Excerpt(_INSTALL, "## Install with pip", "## Run Pathmesh without Python")
+REMOVE_PACKAGE = Excerpt(_INSTALL, "### Step 2: Remove the package", "#### If you installed with pip")
+REMOVE_PIP = Excerpt(_INSTALL, "#### If you installed with pip", "### Step 3: Check the maps")
+ANSIBLE = Excerpt("docs/how-to/nodes.md", "## Deploy with Ansible")
 
 # `./scripts/package --standalone --check` runs these.
-INSTALL_ARCHIVE = Excerpt(_STANDALONE, "## Install the agent", "## Upgrade")
-UPGRADE_ARCHIVE = Excerpt(_STANDALONE, "## Upgrade", "## Remove")
-REMOVE_ARCHIVE = Excerpt(_STANDALONE, "## Remove")
+INSTALL_ARCHIVE = Excerpt(_INSTALL, "### Install the archive", "### Upgrade the archive")
+UPGRADE_ARCHIVE = Excerpt(_INSTALL, "### Upgrade the archive", "### Remove the archive")
+REMOVE_ARCHIVE = Excerpt(_INSTALL, "### Remove the archive", "## Uninstall and keep the maps")
 
 # tests/host/test_boot.py runs this.
 BOOT_FROM_SAN = Excerpt("docs/how-to/boot-from-san.md")
@@ -24,7 +22,7 @@ BOOT_FROM_SAN = Excerpt("docs/how-to/boot-from-san.md")
 # tests/host/test_manual.py runs these.
 ISCSI = Excerpt("docs/how-to/iscsi-and-lvm.md", "## Set up iSCSI", "## Set up shared LVM")
 SHARED_LVM = Excerpt("docs/how-to/iscsi-and-lvm.md", "## Set up shared LVM", "## Storages")
-UNINSTALL = Excerpt(_UNINSTALL)
+UNINSTALL = Excerpt(_INSTALL, "## Uninstall and keep the maps")
 PROXMOX = Excerpt("docs/how-to/proxmox.md")
 
 ON_REAL_HOSTS = (

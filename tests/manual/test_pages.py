@@ -56,7 +56,7 @@ FIRST_DAY = (Excerpt("docs/getting-started/quick-start.md"), Excerpt("docs/getti
 SHARING_A_CLUSTER = (
     Excerpt("docs/how-to/alerts.md"),
     Excerpt("docs/how-to/audit.md"),
-    Excerpt("docs/how-to/keys.md"),
+    Excerpt("docs/how-to/nodes.md", "## Rotate a node's keys", "## Back up and restore"),
     Excerpt("docs/how-to/luns.md", "## Find new LUNs", "## Add a LUN"),
     Excerpt("docs/how-to/luns.md", "## Add a LUN", "## Grow a LUN"),
     Excerpt("docs/how-to/luns.md", "## Grow a LUN", "## Retire a LUN"),
@@ -72,7 +72,10 @@ SHARING_A_CLUSTER = (
     Excerpt("docs/how-to/configuration.md", "## Test a change in a trial", "## Undo a change"),
     Excerpt("docs/how-to/configuration.md", "## Undo a change", "## Which LUNs get a map"),
 )
-SPOILING_THE_CLUSTER = (Excerpt("docs/how-to/backup.md"), Excerpt("docs/how-to/nodes.md"))
+SPOILING_THE_CLUSTER = (
+    Excerpt("docs/how-to/nodes.md", "## Back up and restore", "## History and compaction"),
+    Excerpt("docs/how-to/nodes.md", "## Remove a node", "## Maintenance"),
+)
 """The pages after which `Site.reset` cannot return the cluster to its first state."""
 
 

@@ -34,4 +34,5 @@ def test_every_variable_has_a_default_a_specification_and_a_row_in_the_manual() 
     defaults = names(ROLE / "defaults/main.yml", r"^(\w+):")
     assert defaults
     assert names(ROLE / "meta/argument_specs.yml", r"^ {6}(\w+):") == defaults
-    assert names(ROOT / "docs/how-to/ansible.md", r"^\| `(\w+)` \|") == defaults
+    section = (ROOT / "docs/how-to/nodes.md").read_text().partition("### Variables of the role")[2]
+    assert re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE) == defaults

@@ -5,6 +5,9 @@ and group may read. Root, the agent's own user and members of the admin group ma
 
 Group membership is that of the connecting process. A web session lasts for hours, so its user must also still be in the group at
 the time of each write.
+
+To authorize a client of the socket, the name service is asked only for the ID of the admin group. While it hangs, the last known ID
+is used. Root and the agent's own user do not depend on it, and a change never waits for the name of its user.
 """
 
 import os

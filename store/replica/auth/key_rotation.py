@@ -9,6 +9,10 @@ from the name and the keys, and the member must prove that it holds the new CURV
 from an Ed25519 key (RFC 7748, section 4.1).
 
 With the votes of a majority of members, a rotation can also promote the member to admin.
+
+A thief of the old keys can backdate a second rotation. If another node relays it, that rotation and its causal past are not revoked.
+A node with both rotations reports a conflict, and a node with only the thief's accepts the thief. A rotation after a leak ends both.
+A host that has the old keys and answers at the registered address receives the rotation, which has the new public keys but no secret.
 """
 
 import hashlib

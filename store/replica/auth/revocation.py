@@ -16,6 +16,10 @@ A member that rotates its keys continues as a new actor (see `store.replica.auth
 share one seniority, and retiring one of them retires all. Two concurrent rotations of one key do not revoke each other, because the
 owner's rotation cannot be distinguished from a thief's. They remain as a conflict, and the edits in the causal past of either stay
 effective.
+
+A node ignores any member that it knows to be evicted. Otherwise the founder could answer its eviction with a backdated one. Two admins
+that evict each other can therefore split the cluster, unless a third node delivers the other edit. An eviction that is backdated to
+before the last compaction can leave nodes `frozen`. Colluding nodes can also relay each other's edits without being throttled.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -11,6 +11,7 @@ from agent.demo import changes
 from agent.demo.sample import configure
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SETUPS
+from apply import simulated
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.simulated import lun_file
 from apply.simulated.lun_file import parse_luns
@@ -45,13 +46,13 @@ def test_a_setup_has_the_paths_that_the_manual_lists(tmp_path, setup):
     assert row.endswith(f"| {working_paths(tmp_path)} |")
 
 
-def test_the_manual_describes_the_file_of_a_simulated_host():
+def test_the_file_of_a_simulated_host_is_described():
     text = MANUAL.read_text()
     [example] = re.findall(r"(?s)```toml\n(.*?)```", text)
     [lun] = parse_luns(example.encode(), MANUAL)
     assert [path.state.usable for path in lun.paths] == [True, False] and lun.users.guests[0].name == "db1"
     fields = {*lun_file._LUN_FIELDS, *lun_file._PATH_FIELDS, *lun_file._GUEST_FIELDS, *lun_file._PORT_FIELDS} - {"path", "guest"}
-    assert {*fields, *lun_file.STATE_WORDS, *lun_file.FAULTS} <= set(re.findall(r"`([\w-]+)[` ]", text))
+    assert {*fields, *lun_file.STATE_WORDS, *lun_file.FAULTS} <= set(re.findall(r"[\w-]+", simulated.__doc__))
 
 
 @pytest.mark.parametrize(
