@@ -1,4 +1,4 @@
-# Example playbook. See docs/how-to/ansible.md for an inventory.
+# Example playbook. See docs/how-to/nodes.md#deploy-with-ansible for an inventory.
 - name: Set up the Pathmesh cluster
   hosts: pathmesh
   become: true

@@ -5,7 +5,7 @@ from store.codes.entry import CodeGroup
 TRUST_CODES = CodeGroup(
     "Evictions and keys",
     "These problems result from evictions, key rotations and corrupt data. For the procedures, see [Rotate a node's\n"
-    "keys](../how-to/keys.md) and the steps for a [compromised node](../troubleshooting/compromised-node.md).",
+    "keys](../how-to/nodes.md#rotate-a-nodes-keys) and the steps for a [compromised node](../troubleshooting/compromised-node.md).",
 )
 
 EDITS_FELL = TRUST_CODES.warning(
