@@ -33,20 +33,19 @@ nav:
       - getting-started/quick-start.md
       - how-to/alerts.md
       - how-to/web-page.md
-      - how-to/find-out-what-happened.md
+      - how-to/problems.md
+      - how-to/paths.md
+      - how-to/nvme.md
       - how-to/monitoring.md
       - how-to/scripting.md
   - Plan work on the SAN:
-      - how-to/san-maintenance.md
+      - how-to/san.md
       - how-to/accept.md
-      - how-to/replace-an-adapter.md
-      - how-to/reboot-a-host.md
   - Manage the configuration:
       - getting-started/take-over.md
       - how-to/luns.md
       - how-to/configuration.md
       - how-to/iscsi-and-lvm.md
-      - how-to/boot-from-san.md
       - how-to/proxmox.md
   - Maintain Pathmesh:
       - how-to/nodes.md
@@ -66,14 +65,6 @@ nav:
       - reference/settings.md
       - reference/codes.md
       - reference/situations.md
-      - reference/problems.md
-      - reference/path-reasons.md
-      - reference/luns.md
-      - reference/nvme.md
-      - reference/audit.md
-      - reference/san.md
-      - reference/link-checks.md
-      - reference/times.md
       - reference/demo-setups.md
       - reference/api.md
       - reference/files-and-ports.md
@@ -83,7 +74,6 @@ nav:
       - internals/architecture.md
       - internals/protocol.md
       - internals/decisions.md
-      - internals/san.md
       - internals/audit.md
       - internals/formats.md
       - internals/glossary.md

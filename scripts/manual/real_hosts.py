@@ -17,7 +17,7 @@ UPGRADE_ARCHIVE = Excerpt(_INSTALL, "### Upgrade the archive", "### Remove the a
 REMOVE_ARCHIVE = Excerpt(_INSTALL, "### Remove the archive", "## Uninstall and keep the maps")
 
 # tests/host/test_boot.py runs this.
-BOOT_FROM_SAN = Excerpt("docs/how-to/boot-from-san.md")
+BOOT_FROM_SAN = Excerpt("docs/how-to/audit.md", "## Boot from SAN")
 
 # tests/host/test_manual.py runs these.
 ISCSI = Excerpt("docs/how-to/iscsi-and-lvm.md", "## Set up iSCSI", "## Set up shared LVM")

@@ -3,13 +3,12 @@
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from scripts.reference import api, codes, commands, diagnosis, dump, effects, limits, messages, options, settings
+from scripts.reference import api, codes, commands, diagnosis, dump, limits, messages, options, settings
 
 ROOT = Path(__file__).parents[2]
 
 DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/reference/api.md": api.reference,
-    "docs/reference/audit.md": lambda: effects.replace_effect_table((ROOT / "docs/reference/audit.md").read_text(encoding="utf-8")),
     "docs/reference/codes.md": codes.reference,
     "docs/reference/commands.md": commands.reference,
     "docs/reference/dump.schema.json": dump.reference,

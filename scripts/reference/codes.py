@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
+from scripts.reference.effects import effects_section
 from scripts.reference.markdown import escape_cell
 from store.codes.table import CONDITION_GROUPS, REJECTION_GROUPS, VALIDATION_GROUPS
 
@@ -60,6 +62,9 @@ def _groups() -> Iterator[str]:
         for code, entry in group.entries.items():
             yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
         yield ""
+        if details := [f"- `{code}`: {CHECK_CONDITIONS[code]}" for code in group.entries if code in CHECK_CONDITIONS]:
+            yield from ("The audit applies these rules:\n", *details, "")
+    yield effects_section()
     for group in (*REJECTION_GROUPS, *VALIDATION_GROUPS):
         yield f"## {group.title}\n\n| code | meaning |\n|--|--|"
         yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in group.entries.items())

@@ -1,4 +1,4 @@
-"""Generator of the table of effects in `docs/reference/audit.md`."""
+"""Generator of the table of effects in `docs/reference/codes.md`."""
 
 from collections import defaultdict
 
@@ -7,6 +7,13 @@ from agent.features.audit.checks.table import CHECKS
 from store.codes.entry import Effect
 from store.codes.table import CONDITIONS
 
+_INTRODUCTION = """\
+## Effects on the audit's answers
+
+A warning that `refutes` one of the [two answers](../how-to/audit.md#the-two-answers) gives a no, and one that `doubts` it gives "cannot
+tell". A `needed` check refutes it too, and must have been made for a yes. `large-frames-lost` refutes failover if another path to the array
+passes, and a stale initramfs only casts doubt. A problem whose code only a newer node knows casts doubt on both answers.
+"""
 _HEADER = "| effect on failover | effect on reboot | checks | problems under `host-problem` |\n|--|--|--|--|\n"
 _NO_EFFECTS = (Effect.NONE, Effect.NONE)
 _STRONGEST_FIRST = list(reversed(Effect))
@@ -29,9 +36,6 @@ def effect_table() -> str:
     return _HEADER + "".join(rows)
 
 
-def replace_effect_table(text: str) -> str:
-    """Return the text of `docs/reference/audit.md` with its table of effects regenerated."""
-    before, start, rest = text.partition("| effect on failover |")
-    _, end, after = rest.partition("\n\n")
-    assert start and end, "docs/reference/audit.md has no table of effects"
-    return f"{before}{effect_table()}\n{after}"
+def effects_section() -> str:
+    """Return the section with the table of effects."""
+    return f"{_INTRODUCTION}\n{effect_table()}"

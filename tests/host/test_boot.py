@@ -55,7 +55,7 @@ def check_confinement(node: Node) -> None:
 
 
 def follow_the_manual(node: Node) -> None:
-    """Run boot-from-san.md on a host whose root alias is defined only in Pathmesh."""
+    """Run "Boot from SAN" in audit.md on a host whose root alias is defined only in Pathmesh."""
 
     def run(_prompt: str, command: str) -> tuple[int, str]:
         result = run_as_typed(node.guest, command)

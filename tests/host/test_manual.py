@@ -1,6 +1,6 @@
 """The how-to pages that need a real host, run as typed on one pair of guests. Each page starts from the state that the previous one left.
 
-test_boot.py runs boot-from-san.md, because it already has a host that boots from a LUN.
+test_boot.py runs "Boot from SAN" in audit.md, because it already has a host that boots from a LUN.
 """
 
 import json

@@ -19,13 +19,13 @@ from scripts.manual.tour import TOUR, toured_demo
 
 README = Excerpt("README.md")
 ON_THE_SAN_DEMO = (
-    Excerpt("docs/how-to/san-maintenance.md"),
-    Excerpt("docs/how-to/find-out-what-happened.md"),
+    Excerpt("docs/how-to/san.md"),
+    Excerpt("docs/how-to/problems.md"),
     Excerpt("docs/troubleshooting/README.md"),
 )
 """Each page leaves the demo healthy."""
 SPOILING_THE_DEMO = (
-    Excerpt("docs/how-to/accept.md"),
+    Excerpt("docs/how-to/accept.md", end="## Replace a host adapter"),
     Excerpt("docs/troubleshooting/node-offline.md"),
     Excerpt("docs/troubleshooting/compromised-node.md"),
     Excerpt("docs/troubleshooting/disaster-recovery.md"),
@@ -55,15 +55,15 @@ NOT_RUN_FROM_SENTENCES = {
 FIRST_DAY = (Excerpt("docs/getting-started/quick-start.md"), Excerpt("docs/getting-started/take-over.md"))
 SHARING_A_CLUSTER = (
     Excerpt("docs/how-to/alerts.md"),
-    Excerpt("docs/how-to/audit.md"),
+    Excerpt("docs/how-to/audit.md", end="## Reboot a host"),
     Excerpt("docs/how-to/nodes.md", "## Rotate a node's keys", "## Back up and restore"),
     Excerpt("docs/how-to/luns.md", "## Find new LUNs", "## Add a LUN"),
     Excerpt("docs/how-to/luns.md", "## Add a LUN", "## Grow a LUN"),
     Excerpt("docs/how-to/luns.md", "## Grow a LUN", "## Retire a LUN"),
     Excerpt("docs/how-to/luns.md", "## Retire a LUN", "## Tasks"),
     Excerpt("docs/how-to/monitoring.md"),
-    Excerpt("docs/how-to/reboot-a-host.md"),
-    Excerpt("docs/how-to/replace-an-adapter.md"),
+    Excerpt("docs/how-to/audit.md", "## Reboot a host", "## Boot from SAN"),
+    Excerpt("docs/how-to/accept.md", "## Replace a host adapter"),
     Excerpt("docs/how-to/scripting.md", "## Read the matrix", "## Read the status"),
     Excerpt("docs/how-to/scripting.md", "## Read the status"),
     Excerpt("docs/how-to/upgrade.md"),

@@ -1,4 +1,8 @@
-"""The questions that the audit asks the tools of a host. Their output can contain secrets, so callers publish only their verdicts."""
+"""The questions that the audit asks the tools of a host. Their output can contain secrets, so callers publish only their verdicts.
+
+A tool is asked again only on request, or when its files or the devices have changed. The guards therefore read fstab with `entries.py`:
+they must not use a cached answer, and they also need the `noauto` lines.
+"""
 
 import os
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping

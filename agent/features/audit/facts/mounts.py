@@ -1,4 +1,9 @@
-"""The reader of the entries of fstab and crypttab, and of the mount units, whose sources are or were on a LUN."""
+"""The reader of the entries of fstab and crypttab, and of the mount units, whose sources are or were on a LUN.
+
+If a node's entries or groups do not fit into their cell, it omits sound ones. One entry without a target then has the LUNs of all sound
+entries, about 900 WWIDs at most, so that a LUN without a working path is still not checked. The node as a whole is not checked only if a
+fault, a doubt or that entry does not fit.
+"""
 
 import os
 import re

@@ -1,4 +1,7 @@
-"""The cluster manager of a host, which may mount file systems and activate volumes on whichever node it chooses."""
+"""The cluster manager of a host, which may mount file systems and activate volumes on whichever node it chooses.
+
+While one runs, a mount, volume or array that the boot would not set up is not checked, unless a resource of Pacemaker names it.
+"""
 
 import re
 from collections.abc import Collection

@@ -12,6 +12,13 @@ The first of these that applies is the evidence:
 | a platform such as Kubernetes | The host itself mounts none of its namespaces. |
 
 A discovery controller lists other addresses than its own, so a controller fails only if no entry can lead to it.
+
+An entry is evidence only if its unit waits for `network-online.target`, and an admin's unit with a plain `nvme connect` counts as one. It
+is not enough with an unknown option or value, with TLS, or if the same files left no controller at the last boot. The last boot is no
+evidence for a controller that has reconnected since.
+
+nvme-cli 3 is recognized by its units and files, and the steps then name `nvme-fabrics.conf` and `nvme-discoverd.service`. The entries of
+that file need the evidence of a boot. The older files are ignored once it exists, and are not checked before that.
 """
 
 from collections import defaultdict

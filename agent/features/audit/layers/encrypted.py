@@ -1,4 +1,8 @@
-"""The layer of an encrypted volume, according to the unit that systemd's generator makes of its line in crypttab."""
+"""The layer of an encrypted volume, according to the unit that systemd's generator makes of its line in crypttab.
+
+The volume returns if the boot starts that unit, and the key file has not been written since the volume was opened. No key is tested, so a
+key that was changed in the header is a blind spot.
+"""
 
 import shlex
 from typing import NamedTuple

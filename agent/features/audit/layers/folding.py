@@ -1,4 +1,7 @@
-"""The conversion of a host's layers to facts that fit into one cell, however many LUNs and volumes the host has."""
+"""The conversion of a host's layers to facts that fit into one cell, however many LUNs and volumes the host has.
+
+A node with more than 150 layers folds those that return.
+"""
 
 from collections.abc import Callable, Sequence
 

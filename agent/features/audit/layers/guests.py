@@ -1,4 +1,12 @@
-"""The layers of the guests that are running or start at boot, and of the storages, as far as they are on LUNs."""
+"""The layers of the guests that are running or start at boot, and of the storages, as far as they are on LUNs.
+
+A guest or a storage returns if its hypervisor's service starts after the login, mount or LUKS volume of each disk on a network. A running
+guest that does not start at boot needs only its disks. A running libvirt guest's stored configuration must have the disks that it uses
+now.
+
+A guest is not checked if it starts after a login service that does not wait, such as `iscsiadm -W` or a daemon for NVMe, unless its
+hypervisor waits for the device or the mount.
+"""
 
 import re
 from collections import defaultdict

@@ -6,6 +6,10 @@
 | its last start failed | a doubt, except about the sessions and addresses that came up during that start |
 | it never started the unit, although the boot had the same files or waited in vain for its device | a doubt |
 | it never started the unit, which is newer than the boot | no doubt, because the files are the evidence |
+
+The times come from `systemctl show`, and survive `reset-failed` and a reload. A failure of a required unit, such as fsck, counts too.
+After a failed start, a session or an address whose files are newer than the boot passes if the service brought up any other. A mount that
+failed, and was then mounted by hand twice, looks like one that the boot had mounted.
 """
 
 import re

@@ -1,4 +1,8 @@
-"""The layers of multipath maps, of their partitions, and of LUNs that are used without a map."""
+"""The layers of multipath maps, of their partitions, and of LUNs that are used without a map.
+
+A map returns if it passes the rules of `map-not-persistent`, even if nothing uses it. multipathd must also have read the stored
+`uid_attribute`, and the blacklist's rules by property or protocol.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

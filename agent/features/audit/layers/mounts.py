@@ -1,4 +1,16 @@
-"""The layers of the mounts and swap areas on LUNs, according to the units that the next boot starts."""
+"""The layers of the mounts and swap areas on LUNs, according to the units that the next boot starts.
+
+A mount returns if the default target leads to its unit, which is the admin's or comes from systemd's fstab generator. Its source, type
+and options must be right, and the mounts and units that it requires must be able to start. An entry without a source is not checked if it
+has `_netdev` or would stop the boot.
+
+The audit never mounts anything. An option is proven if it is generic or in `apply/volumes/boot/mount_options.py`, if the running mount
+shows it, or if systemd has mounted the entry since its file changed. After an edit, that start must follow systemd's last reload.
+
+An `x-systemd.device-timeout` below 30 seconds in fstab or crypttab is proven only if the device came in that time at the last boot. A
+longer one is in doubt if the device came later during that boot. An automount is exempt, because the next access tries again. An
+`x-systemd.mount-timeout` or a unit's own timeout below 30 seconds needs a start by systemd that met it.
+"""
 
 import re
 from collections.abc import Collection, Iterator, Sequence

@@ -1,4 +1,9 @@
-"""The verdict on a name in /dev: whether the next boot creates it for the same device."""
+"""The verdict on a name in /dev: whether the next boot creates it for the same device.
+
+A name returns if it leads to the device in use, and is the device's own name or a link in udev's database. `blkid` must find a UUID or
+label on the device, and no other file system may have the label. No other disk may claim a link that does not depend on content. A
+partition must have the name that udev's rule for kpartx gives it, and an admin's rule must not have changed since it made the link.
+"""
 
 import re
 from collections import defaultdict

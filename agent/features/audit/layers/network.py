@@ -1,4 +1,15 @@
-"""The network's layers below an iSCSI session or an NVMe controller: its route, its address and its interfaces."""
+"""The network's layers below an iSCSI session or an NVMe controller: its route, its address and its interfaces.
+
+The plan of the network manager is compared with a session's gateway, routing table, address and prefix, and with each interface below:
+its MTU, members, uplinks, bond mode and VLAN ID. Guests' ports do not count. Below Open vSwitch, only the existence of the ports is
+checked. The route to a portal in the address's own subnet returns with the address.
+
+An interface is not checked if cloud-init configures the network and its settings or renderers' files mention the interface, unless
+neither has changed since the boot. An edited file passes if that boot found no datasource, or left a known instance alone.
+
+It is also not checked if it shares a subnet with the interface of another path, and only the running kernel has its `arp_ignore` or
+`arp_filter`. A file in `sysctl.d` counts, and so does a command in the manager's files after a boot.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence

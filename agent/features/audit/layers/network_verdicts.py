@@ -9,6 +9,9 @@
 | lacks it, or has it differently | does not return |
 
 The last boot vouches for a layer if the address above it appeared during that boot, and none of the manager's files has changed since.
+
+An answer is incomplete if a stanza has a command other than a plain `ip` call, if udev sets a name or a property, or with another manager
+such as wicked or RHEL's network-scripts. The initramfs counts like a script.
 """
 
 from collections.abc import Collection, Iterator, Sequence

@@ -1,4 +1,8 @@
-"""The evidence that all kinds of layer share: the host's tools, its last boot, and the services and software that its next boot has."""
+"""The evidence that all kinds of layer share: the host's tools, its last boot, and the services and software that its next boot has.
+
+A service returns if the default target leads to its unit without an ordering cycle, and it has started with an admin's conditions. Its
+programs and udev rules must be installed and not masked, and must not have been edited since the boot, or a unit since its start.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

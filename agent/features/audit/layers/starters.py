@@ -1,4 +1,8 @@
-"""The services of the programs that restore layers. Such a program is evidence only if the boot starts it. All calls block."""
+"""The services of the programs that restore layers. Such a program is evidence only if the boot starts it. All calls block.
+
+This applies to Pacemaker, the HA manager and the storages of Proxmox VE, libvirt's pools, platforms such as Kubernetes, and container
+runtimes. A platform or a runtime without a known unit is taken to start.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

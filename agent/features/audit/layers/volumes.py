@@ -1,4 +1,8 @@
-"""The layers of LVM's volume groups and logical volumes, according to LVM's own reports."""
+"""The layers of LVM's volume groups and logical volumes, according to LVM's own reports.
+
+A volume returns if `vgs` finds its whole group, and LVM's flags, settings and system ID allow autoactivation. A guest's volume also
+returns if a storage of Proxmox VE or a pool of libvirt activates it.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

@@ -1,4 +1,11 @@
-"""The lowest layers of storage: the iSCSI session, the NVMe controller or the adapter through which a disk is attached."""
+"""The lowest layers of storage: the iSCSI session, the NVMe controller or the adapter through which a disk is attached.
+
+A session returns if its record scans, and has the session's CHAP user names, initiator name, transport and interface. Its pings must pass
+the rule of `slow-failover`. A portal's host name must be in /etc/hosts, or have been resolved at the last boot.
+
+An adapter returns if it is hardware and its module is not blacklisted. FCoE, zfcp and SRP need the evidence of the last boot. NPIV ports
+are not checked.
+"""
 
 import os
 import re

@@ -1,4 +1,8 @@
-"""The verdict on a ZFS pool that no program imports on demand."""
+"""The verdict on a ZFS pool that no program imports on demand.
+
+The pool returns if an import service knows it and starts after the login, or if a storage of Proxmox VE has it. It is not checked if the
+login service does not wait for its sessions.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,7 @@
-"""The plan of ifupdown2, from `ifquery`."""
+"""The plan of ifupdown2, from `ifquery`.
+
+On Proxmox VE, it is the plan of `interfaces.new` if that file exists.
+"""
 
 import os
 import re

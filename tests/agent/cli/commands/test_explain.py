@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
 from agent.cli.explanations.manual_pages import CODES_BY_PAGE, MANUAL_ROOTS, troubleshooting_page
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from store.codes.entry import Severity
@@ -23,6 +24,11 @@ def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any)
     )
     assert "`pathmesh node maps NODE`" in result.stdout, "a command is not wrapped"
     assert max(map(len, result.stdout.splitlines()[:-1])) <= 60
+
+
+def test_a_check_of_the_audit_is_explained_with_its_conditions(run: Any) -> None:
+    assert CHECK_CONDITIONS.keys() <= CONDITIONS.keys()
+    assert f"Details: {CHECK_CONDITIONS['mtu-differs']}" in " ".join(run("explain", "mtu-differs").stdout.split())
 
 
 def test_json_and_tsv_have_the_same_fields(run: Any) -> None:

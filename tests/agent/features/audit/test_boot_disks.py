@@ -198,8 +198,8 @@ def claim_cure(used_by, paths, config=None, **facts):
     [
         ("zfs:tank", "import its ZFS pool"),
         ("dm:bcache0", "keep mounting that device"),
-        ("mount:/", "boot-from-san.md"),
-        ("pv:system", "boot-from-san.md"),
+        ("mount:/", "audit.md#boot-from-san"),
+        ("pv:system", "audit.md#boot-from-san"),
         ("mount:/srv", "by its UUID or by the map"),
     ],
 )
