@@ -40,7 +40,8 @@ A query flag without a value, such as `?dry_run`, is true. A request is rejected
 - a parameter with two values
 - a body for a write operation that expects none, except for the `reason` of a `DELETE`
 
-In `{wwid}`, `key` and `resource`, you can specify a LUN in [any notation](luns.md). Percent-encode a device path, for example
+In `{wwid}`, `key` and `resource`, you can specify a LUN in [any notation](../how-to/paths.md#lun-notations). Percent-encode a device
+path, for example
 `%2Fdev%2Fmapper%2Fvmpool-a`. Responses identify a LUN by its WWID.
 
 ## Changing the configuration
@@ -62,7 +63,7 @@ The response to a change contains these fields:
 - `luns` lists the removed or changed LUNs, each with `wwid`, `alias` and `becomes` (`removed`, `disabled` or `changed`). Use a dry run to
   see this list in advance.
 - `edit` is the change ID.
-- `edits` lists the change IDs in order if the request was too large for one change and was [split](luns.md#very-large-changes).
+- `edits` lists the change IDs in order if the request was too large for one change and was [split](../how-to/paths.md#very-large-changes).
   `edit` is then the last of them.
 
 To prevent accidents, a `PUT` of a text without any section is rejected with `no-section`, unless there is nothing to delete. To clear the
@@ -109,7 +110,7 @@ _FINDINGS = """
 ## Problems
 
 In `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}`, `findings` has one entry for each code that needs action, most severe first.
-The status also has them [grouped by cause](problems.md#json). `cluster_state` is derived from the same findings. See
+The status also has them [grouped by cause](../how-to/problems.md#json). `cluster_state` is derived from the same findings. See
 [Situations](situations.md) for examples. Each finding has these fields:
 
 | field | meaning |
@@ -126,7 +127,7 @@ For an unreachable node, `daemon` and `apply.state` are `unknown`, and `last` co
 
 ## NVMe subsystems
 
-`subsystems` in `GET /v1/status` lists the [native NVMe](nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.
+`subsystems` in `GET /v1/status` lists the [native NVMe](../how-to/nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.
 `GET /v1/luns/{wwid}` returns a subsystem if you specify its NQN or the WWID of a namespace. The response to `POST /v1/luns/{wwid}/accept`
 lists accepted namespaces under `namespaces`. If a request for a subsystem contains `shown`, only controllers are accepted.
 """
@@ -135,7 +136,8 @@ _EVENTS = """
 ## Events
 
 `GET /v1/events` returns the newest `limit` events, or the events after the cursor `since`, oldest first. Continue from the cursor `next`.
-`gap` indicates that events between `since` and the first returned event have been discarded. `from` and `until` are [times](times.md),
+`gap` indicates that events between `since` and the first returned event have been discarded. `from` and `until` are
+[times](../how-to/problems.md#times),
 and so are `since` and `until` of the incidents.
 
 To receive events as they happen, send `Accept: text/event-stream`. The response is a stream of server-sent events:

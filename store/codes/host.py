@@ -315,7 +315,7 @@ BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
     "der nächste Start wird fehlschlagen, weil dem initramfs der Alias des Root-Geräts fehlt",
-    f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/boot-from-san.md",
+    f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/audit.md#boot-from-san",
     reboot=Effect.REFUTES,
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(

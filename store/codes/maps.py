@@ -352,7 +352,7 @@ PATH_USED_DIRECTLY = NO_MAP_CODES.warning(
     "the LUN has several paths, but is in use through one path instead of a map",
     "die LUN hat mehrere Pfade, wird aber über einen einzelnen Pfad statt über eine Map genutzt",
     "Stop using the path device on NODE before you create a map. Then see `pathmesh lun add LUN --dry-run` or, in monitor mode, allow "
-    "the LUN in the host's own multipath configuration. Use the map from then on. For a boot disk, see docs/how-to/boot-from-san.md",
+    "the LUN in the host's own multipath configuration. Use the map from then on. For a boot disk, see docs/how-to/audit.md#boot-from-san",
     failover=Effect.REFUTES,
 )
 APPLY_IN_PROGRESS = NO_MAP_CODES.info(

@@ -83,7 +83,7 @@ INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
     "initramfs-not-ready",
     "the host boots from a LUN, and its initramfs does not match its multipath files",
     "der Host bootet von einer LUN, und sein initramfs passt nicht zu seinen Multipath-Dateien",
-    f"{RUN_UPDATE_INITRAMFS} before the next reboot. See docs/how-to/boot-from-san.md",
+    f"{RUN_UPDATE_INITRAMFS} before the next reboot. See docs/how-to/audit.md#boot-from-san",
 )
 LAYER_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
     "layer-not-persistent",

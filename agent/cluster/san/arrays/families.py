@@ -1,4 +1,4 @@
-"""The families of arrays, and what their names reveal. docs/internals/san.md lists the evidence for each rule.
+"""The families of arrays, and what their names reveal. docs/how-to/san.md#rules-for-array-families lists the evidence for each rule.
 
 A wrong rule can lead to a wrong "yes". Therefore a rule applies only if the vendor, the product and the form of the name all fit, and
 if all nodes that describe the port agree.

@@ -18,7 +18,7 @@ from store.shell import shell_command
 
 _CLAIMED = "the disk is used without a map, but its WWID is in /etc/multipath/wwids"
 _GREEDY = "the disk is used without a map, but `find_multipaths greedy` claims every disk that is not blacklisted"
-_BUILD_INITRAMFS = "Build the initramfs of that kernel with multipath. See docs/how-to/boot-from-san.md"
+_BUILD_INITRAMFS = "Build the initramfs of that kernel with multipath. See docs/how-to/audit.md#boot-from-san"
 
 
 def _claims(evidence: AuditEvidence) -> Iterator[Result]:
@@ -72,7 +72,7 @@ def _way_to_the_map(uses: Collection[str]) -> str:
     kinds = {use.partition(":")[0] for use in uses}
     # Any volume group but the system's follows the map by itself, and is only a note.
     if kinds == {"pv"} or any(f"mount:{place}" in uses for place in SYSTEM_MOUNTS):
-        return "let the initramfs create the map, as in docs/how-to/boot-from-san.md"
+        return "let the initramfs create the map, as in docs/how-to/audit.md#boot-from-san"
     if "zfs" in kinds:
         return "import its ZFS pool from the map in /dev/mapper"
     if kinds & {"dm", "md"}:
