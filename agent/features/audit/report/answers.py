@@ -204,7 +204,7 @@ def _unchecked_beyond_hosts(outcomes: Sequence[Outcome], by_node: Mapping[str, A
 
 def _unexamined_nodes(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> dict[str, str]:
     """Return the nodes that are skipped or possibly have no agent, each with the reason."""
-    reasons = {}
+    reasons: dict[str, str] = {}
     for outcome in (outcome for outcome in outcomes if outcome.check.code == peers.NODE_WITHOUT_AGENT):
         for reason, places in outcome.not_checked.items():
             reasons |= {node: reason for place in places for node in place.nodes if node not in evidence.nodes}

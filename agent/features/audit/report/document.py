@@ -137,6 +137,7 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     cure = advice.with_problem_ids([item.id]).instructions()
     entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
     title, german = _DOUBT_TITLES if item.is_doubt else check.fault or (entry.description, entry.german)
+    place = _place_json(item.places, evidence)
     return {
         "id": item.id,
         "title": _as_title(title),
@@ -144,7 +145,9 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
         "severity": (Severity.ERROR if entry.severity is Severity.ERROR else Severity.WARNING).value,
         "broken": item.warning.broken,
         "evidence": evidence.label_ports(item.warning.evidence),
-        **_place_json(item.places, evidence),
+        "nodes": place["nodes"],
+        "luns": place["luns"],
+        "where": place["where"],
         "consequence": item.warning.consequence or check.consequence,
         "cure": text_of(item.warning.cure) if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
