@@ -40,7 +40,7 @@ A query flag without a value, such as `?dry_run`, is true. A request is rejected
 - a parameter with two values
 - a body for a write operation that expects none, except for the `reason` of a `DELETE`
 
-In `{wwid}`, `key` and `resource`, you can specify a LUN in [any notation](../how-to/paths.md#lun-notations). Percent-encode a device
+In `{wwid}`, `key` and `resource`, you can specify a LUN in [any notation](../how-to/luns.md#lun-notations). Percent-encode a device
 path, for example
 `%2Fdev%2Fmapper%2Fvmpool-a`. Responses identify a LUN by its WWID.
 
@@ -63,7 +63,7 @@ The response to a change contains these fields:
 - `luns` lists the removed or changed LUNs, each with `wwid`, `alias` and `becomes` (`removed`, `disabled` or `changed`). Use a dry run to
   see this list in advance.
 - `edit` is the change ID.
-- `edits` lists the change IDs in order if the request was too large for one change and was [split](../how-to/paths.md#very-large-changes).
+- `edits` lists the change IDs in order if the request was too large for one change and was [split](../how-to/luns.md#very-large-changes).
   `edit` is then the last of them.
 
 To prevent accidents, a `PUT` of a text without any section is rejected with `no-section`, unless there is nothing to delete. To clear the
