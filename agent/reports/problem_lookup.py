@@ -9,8 +9,10 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.problems.documents import problem_details_json, problems_including
 from agent.cluster.problems.history import Fate
 from agent.cluster.view.time_format import format_timestamp
+from agent.features.accept.status_ids import open_weaknesses, weaknesses_by_problem
 from agent.features.accept.stored import acceptance_json, stored_acceptances
 from agent.features.audit.acceptances.covers import CHECK_OPTION
+from agent.features.audit.checks.san_report import all_weaknesses
 from agent.features.audit.report.cluster import ClusterAudit, run_audit
 from agent.features.audit.report.document import warning_json
 from agent.node import Node
@@ -51,7 +53,7 @@ async def look_up_problem(node: Node, name: str) -> ProblemDetailsJson:
     for other in sorted(node.view.maintenance(), key=lambda other: other != node.identity.name)[:_MAX_NODES_IN_MAINTENANCE]:
         if found := await _in_maintenance(node, name, other):
             return found
-    if found := _of_acceptance(node, name, evidence):
+    if found := _of_acceptance(node, name, evidence) or await _announced(node, name, evidence):
         return found
     raise UsageError(_absence(node, name, fate), code="not-found", hint=_LIST_HINT)
 
@@ -108,6 +110,19 @@ def _of_acceptance(node: Node, name: str, evidence: Evidence) -> ProblemDetailsJ
         remark = f"This was accepted on {text['by']} at {text['since']}: {text['reason']}"
         return _unlisted(node, remark, _as_problem(name, lead, (), evidence))
     return None
+
+
+async def _announced(node: Node, name: str, evidence: Evidence) -> ProblemDetailsJson | None:
+    """Search the IDs that `pathmesh accept` announces and takes before the status lists them."""
+    weaknesses = weaknesses_by_problem(open_weaknesses(node.view, await all_weaknesses(node.view))).get(name)
+    if not weaknesses:
+        return None
+    code = Code(weaknesses[0].code or SINGLE_POINT_OF_FAILURE)
+    message = abbreviate_list([weakness.message for weakness in weaknesses], _MAX_LISTED)
+    nodes = tuple(sorted({other for weakness in weaknesses for other in weakness.nodes}))
+    lead = Finding(code, message, "Run `pathmesh audit` for the step", Severity.WARNING, nodes=nodes)
+    remark = "The status does not list this warning while its LUNs are recovering or have another problem."
+    return _unlisted(node, remark, _as_problem(name, lead, (), evidence))
 
 
 def _absence(node: Node, name: str, fate: Fate | None) -> str:

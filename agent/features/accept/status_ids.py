@@ -4,9 +4,17 @@ from collections import defaultdict
 from collections.abc import Iterable
 
 from agent.cluster.diagnosis.grouped.attribution import attribute
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.san.weaknesses import Weakness
 from store.codes.finding import Source, Subject, finding
 from store.codes.maps import PATH_USED_DIRECTLY, SINGLE_POINT_OF_FAILURE
+
+
+def open_weaknesses(view: ClusterView, weaknesses: Iterable[Weakness]) -> list[Weakness]:
+    """Return those of the weaknesses that are not accepted."""
+    in_effect = accepted_in_effect(view)
+    return [weakness for weakness in weaknesses if weakness.accepted_reason(in_effect) is None]
 
 
 def weaknesses_by_problem(weaknesses: Iterable[Weakness]) -> dict[str, list[Weakness]]:

@@ -22,8 +22,7 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.diagnosis.removed_paths import LOSS_CODES
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.accept.status_ids import weaknesses_by_problem
-from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.accept.status_ids import open_weaknesses, weaknesses_by_problem
 from agent.features.audit.checks.core.results import FoldedWarning
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.san_report import all_weaknesses
@@ -95,8 +94,7 @@ class _Resolver:
         self._evidence = evidence
         self._problems = problem_list(evidence)
         self._weaknesses = {weakness.id: weakness for weakness in weaknesses}
-        in_effect = accepted_in_effect(view)
-        self.targets.open_weaknesses = [item for item in self._weaknesses.values() if item.accepted_reason(in_effect) is None]
+        self.targets.open_weaknesses = open_weaknesses(view, self._weaknesses.values())
         self._links: ProblemLinks | None = None
 
     async def add(self, name: str) -> None:

@@ -90,6 +90,8 @@ def test_two_commands_accept_a_removed_cable_and_a_later_failure_is_reported(set
         assert uncovered == {item["id"] for item in first["remaining"]}
         announced = [item["problem"] or item["id"] for item in first["remaining"]]
         assert shlex.split(first["next_command"])[2:-2] == announced
+        assert {item["problem"] for item in first["remaining"]} - {None, *(item["id"] for item in problems(night))}, "one is not listed yet"
+        assert [night.json("status", name)["id"] for name in announced] == announced
         assert night.json(*shlex.split(first["next_command"])[1:], "--dry-run")["silenced"], "the IDs work while the LUNs are recovering"
         night.cluster.wait(SETTLED)
         assert {item["id"] for item in problems(night)} == {item["problem"] for item in first["remaining"]} - {None} != set()
