@@ -28,6 +28,8 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     colour = _COLOURS.get(outline.verdict_of(report), "unknown")
     yield f"Audit of {printable_line(outline.subject(report))}: {console.paint(outline.verdict(report), colour)}"
     yield f"Examined: {outline.examined(report)}"
+    if not console.verbose:
+        yield from _omissions_line(report)
     if blocking := outline.blocking_checks(report):
         yield f"Not checked for the reboot of {report['strict']['node']}: {', '.join(blocking)}"
     sections = (
@@ -35,10 +37,12 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         _other_problem_lines(report, console),
         chain(_gap_lines(report, console), _note_lines(report, console)),
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
-        _layer_lines(report, console),
     )
-    ending = (_passed_lines(report, console), _advice_lines(report, console), _blind_spot_lines(report, console))
-    for section in (*sections, *(ending if console.verbose else [chain(*ending)])):
+    if console.verbose:
+        ending = [_layer_lines(report, console), _passed_lines(report, console), _advice_lines(report, console), _blind_spot_lines(report)]
+    else:
+        ending = [_advice_lines(report, console)]
+    for section in (*sections, *ending):
         if lines := list(section):
             yield from ("", *lines)
 
@@ -87,7 +91,7 @@ def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
 
 def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     """Yield the layers without their steps, which the findings above have."""
-    if not console.verbose or not report.get("layers"):
+    if not report.get("layers"):
         return
     yield f"{layers.TITLE}:"
     for stack in layers.stacks(report, _MAX_LISTED_LAYERS):
@@ -106,20 +110,22 @@ def _note_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
 
 
 def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    passed, idle = outline.passed(report), list(filter(outline.is_not_applicable, report["checks"]))
-    if console.verbose:
-        for check in passed:
-            yield _labelled(console, "passed", f"{check['code']}: {check['title']} ({outline.extent(check)})")
-        if idle:
-            yield _labelled(console, "n/a", f"not applicable: {', '.join(check['code'] for check in idle)}")
-        return
-    counts = [f"{amount(len(passed), 'check')} passed"] if passed else []
-    if idle:
-        counts.append(f"{amount(len(idle), 'check')} not applicable")
-    if details := list(outline.notes(report, detail=True)):
-        counts.append(f"{amount(len(details), 'note')} on times and settings")
-    if counts:
-        yield f"{', '.join(counts)}. Add -v for details."
+    for check in outline.passed(report):
+        yield _labelled(console, "passed", f"{check['code']}: {check['title']} ({outline.extent(check)})")
+    if idle := list(filter(outline.is_not_applicable, report["checks"])):
+        yield _labelled(console, "n/a", f"not applicable: {', '.join(check['code'] for check in idle)}")
+
+
+def _omissions_line(report: AuditReportJson) -> Iterator[str]:
+    """Yield the one row that stands for all that only -v lists."""
+    counts = [f"{amount(len(passed), 'check')} passed"] if (passed := outline.passed(report)) else []
+    if idle := sum(map(outline.is_not_applicable, report["checks"])):
+        counts.append(f"{amount(idle, 'check')} not applicable")
+    summary = f"{', '.join(counts)}. " if counts else ""
+    if any(outline.cannot_see(report, with_codes=False)):
+        yield f"{summary}Add -v for details and what the audit cannot see."
+    elif counts or any(outline.notes(report, detail=True)):
+        yield f"{summary}Add -v for details."
 
 
 def _advice_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
@@ -138,14 +144,10 @@ def _advice_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         yield "If you know that a layer returns although it was not checked, run `pathmesh accept ID --reason TEXT`."
 
 
-def _blind_spot_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    texts = list(outline.cannot_see(report, with_codes=True))
-    if texts and console.verbose:
+def _blind_spot_lines(report: AuditReportJson) -> Iterator[str]:
+    if texts := list(outline.cannot_see(report, with_codes=True)):
         yield f"{outline.CANNOT_SEE}:"
         yield from (f"  - {printable_line(text)}" for text in texts)
-    elif texts:
-        example = "the array and the other nodes of a cluster" if outline.cluster_checks(report) else "the state of the array"
-        yield f"Add -v to list what the audit cannot see, such as {example}."
 
 
 def records(report: AuditReportJson) -> Iterator[list[str]]:

@@ -77,3 +77,18 @@ def test_a_sound_host_with_xfs_guests_and_nvme_fits_14_rows(monkeypatch):
         assert len(rows) <= MAX_ROWS and outline.verdict(report) == "No warnings.", "\n".join(rows)
         blind_spots = report_page(report).partition(outline.CANNOT_SEE)[2]
         assert all(reason in blind_spots for reason in (XFS, NATIVE_NVME, NVME_NOT_PROBED))
+
+
+@pytest.mark.slow
+def test_an_unlabelled_iscsi_cluster_with_guests_and_a_note_fits_14_rows_and_keeps_its_gap(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "100")
+    with virtual_cluster() as cluster:
+        san = SimulatedSan(cluster.directory, 2, iscsi=True, guests=True)
+        san.write()
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait(3 * POLL_SECONDS)
+            report = cluster.get("/v1/audit")
+    text = screen(report)
+    assert len(list(wrap_lines(Console(), text.splitlines()))) <= MAX_ROWS, text
+    assert all(words in text for words in ("(single-point-of-failure)", "pathmesh san label", "(array-settings)", "cannot see"))

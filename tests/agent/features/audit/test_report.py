@@ -171,7 +171,7 @@ def test_every_form_ends_with_the_blind_spots_that_apply(boot):
     report = report_of(evidence_of(n1=host(lun("a"), boot=boot)), check(IO_FAILING))
     assert ("chap" in [spot["topic"] for spot in report["cannot_see"]]) == (boot is SESSION)
     last = report["cannot_see"][-1]["text"]
-    assert last not in screen(report) and "cannot see" in screen(report).splitlines()[-1]
+    assert last not in screen(report) and screen(report).count("cannot see") == 1
     assert screen(report, verbose=True).endswith(last) and last in list(records(report))[-1] and last in report_page(report)[-200:]
 
 

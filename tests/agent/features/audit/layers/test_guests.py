@@ -11,6 +11,7 @@ from apply.volumes.boot.last_boot import LastBoot
 from store.health.cells import STORAGE, Cell
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
+from tests.agent.features.audit.test_report import screen
 from tests.apply.host.iscsi_tree import TARGET
 
 pytestmark = pytest.mark.anyio
@@ -39,6 +40,15 @@ async def test_libvirt_activates_a_guests_volume_only_through_a_pool(host, autos
     assert await host.faults() == ""
     host.groups = []
     assert await host.faults() == "volume-group!"
+
+
+async def test_a_sound_volume_group_with_a_guest_adds_no_row_to_the_report(host):
+    without = screen(await host.report())
+    host.add_group()
+    add_guest(host, "/dev/vg/lv")
+    report = await host.report()
+    assert {"volume-group", "logical-volume"} <= {layer["kind"] for stack in report["layers"] for layer in stack["layers"]}
+    assert len(screen(report).splitlines()) <= len(without.splitlines()), screen(report)
 
 
 async def test_a_guest_needs_its_hypervisor_and_its_disk(host):
