@@ -51,6 +51,7 @@ NOT_PROVOKED = {
     "LinkTraffic",
     "PathIo",
     "PathReason",
+    "PortGap",  # it needs a host without LUNs, so tests/agent/cluster/diagnosis/test_no_luns.py checks it
     "Proposal",
     "ReasonStep",
     "Rename",

@@ -18,6 +18,7 @@ from apply.health.reasons.connections import HostConnections
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.port_reach import REACH_FACTS
 from store.health.cells import NVME_SUBSYSTEM, Cell
+from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.test_peers import lun
@@ -113,6 +114,8 @@ def test_the_scan_and_the_audit_name_the_ports_and_keep_their_exit_status():
             assert [(gap["node"], gap["initiator"], gap["gap"]) for gap in node.get("/v1/luns/scan")["without_luns"]] == [
                 ("n1", WWPN, "link")
             ]
+            check = SchemaCheck()
+            assert check.response("GET", "/v1/luns/scan", node.get("/v1/luns/scan")) == [] and "PortGap" in check.seen
             assert WWPN in node.run("lun", "scan").stdout
             assert WWPN in node.run("audit").stdout
             assert json.loads(node.run("status", "-o", "json").stdout)["problems"] == []
