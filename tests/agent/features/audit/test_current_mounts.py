@@ -204,6 +204,14 @@ def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
     cluster.wait_for(
         "the warning", lambda: [(item["code"], item["severity"]) for item in shown(n1)] == [("mounted-beside-writer", "warning")], 20, 1
     )
-    assert n1.run("accept", shown(n1)[0]["id"], "--reason", "x", check=False).returncode
+    [problem] = shown(n1)
+    assert n1.run("accept", problem["id"], "--reason", "x", check=False).returncode
+    warnings = [(check["code"], item) for check in n1.get("/v1/audit")["checks"] for item in check["warnings"]]
+    [repeating] = [item for _, item in warnings if problem["id"] in item.get("problems", ())]
+    assert not repeating["accept_command"] and n1.run("accept", repeating["id"], "--reason", "x", check=False).returncode
+    of_layers = [item for code, item in warnings if code == "layer-not-persistent"]
+    overruled = [item for item in of_layers if problem["id"] in item["cure"] and not item["accept_command"]]
+    assert overruled == [item for item in of_layers if item["evidence"].startswith("mount ")] != [], of_layers
+    assert len(overruled) < len(of_layers), "the other layers of the LUN keep their steps"
     describe(n1)
     cluster.wait_for("the end", lambda: not shown(n1) and not shown(n2), 10, 1)
