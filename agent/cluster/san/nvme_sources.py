@@ -1,8 +1,9 @@
 """The host ports of NVMe/TCP connections that were made without a host address. Their path identities name no host port."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from agent.cluster.san.paths import Pattern
+from apply.cells.link_ages import LinkAge
 from apply.cells.ports import AMBIGUOUS, PortFacts
 
 
@@ -17,3 +18,9 @@ def with_sources(pattern: Pattern, sources: Mapping[str, str]) -> Pattern:
         return pattern
     paths = (path._replace(host_port=path.host_port or sources.get(path.array_port, "")) for path in pattern.paths)
     return pattern._replace(paths=tuple(sorted(paths)))
+
+
+def ages_by_ends(ages: Iterable[LinkAge], sources: Mapping[str, str]) -> dict[tuple[str, str], LinkAge]:
+    """Return the latest change of each link, by the host port and the array port that `with_sources` gives its paths."""
+    oldest_first = sorted(ages, key=lambda age: -age.seconds)
+    return {(age.host_port or sources.get(age.array_port, ""), age.array_port): age for age in oldest_first}

@@ -14,7 +14,7 @@ from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
-from agent.cluster.san.nvme_sources import nvme_sources, with_sources
+from agent.cluster.san.nvme_sources import ages_by_ends, nvme_sources, with_sources
 from agent.cluster.san.parts import Link, Part
 from agent.cluster.san.paths import Group, LinkTimes, Pattern, SanNode
 from agent.cluster.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns, with_direct_ports
@@ -105,13 +105,14 @@ class _NodeIndex:
         if direct != self._direct:
             self._direct, self._grouped = direct, None
         before, self._ports = self._ports, with_direct_ports(self._cells.port_facts(self._name), report.disks)
-        if nvme_sources(before) != nvme_sources(self._ports):
+        sources = nvme_sources(self._ports)
+        if has_new_sources := sources != nvme_sources(before):
             self._grouped = None
         ages = self._cells.cell(self._name, *LINK_AGES_CELL)
         report_of_ages = ages.read(LinkAges) if ages is not None else LinkAges()
-        if report_of_ages.last_change != self._last_link_change:  # a repeated report must cause no new snapshot
+        if has_new_sources or report_of_ages.last_change != self._last_link_change:  # a repeated report must cause no new snapshot
             self._last_link_change = report_of_ages.last_change
-            self._link_times = _link_times(report_of_ages, ages.observed_at if ages is not None else 0)
+            self._link_times = _link_times(report_of_ages, sources, ages.observed_at if ages is not None else 0)
         gaps = {
             Gap.NO_MULTIPATHD: facts.daemon not in ("running", "busy", "not-installed"),
             Gap.OMITTED_MAPS: facts.omits_maps,
@@ -151,12 +152,12 @@ class _NodeIndex:
         return tuple(Group(pattern, _shared_luns(frozenset(luns[pattern]))) for pattern in sorted(luns))
 
 
-def _link_times(ages: LinkAges, reported_at: float) -> LinkTimes:
+def _link_times(ages: LinkAges, sources: Mapping[str, str], reported_at: float) -> LinkTimes:
     """Return the ages in a form that does not depend on when they were reported."""
     if not ages.changed or len(ages.changed) > MAX_CHANGED_LINKS:
         return LinkTimes()
     latest = min(link.seconds for link in ages.changed)
-    changed = {(link.host_port, link.array_port): round(link.seconds - latest, 0) for link in ages.changed}
+    changed = {ends: round(age.seconds - latest, 0) for ends, age in ages_by_ends(ages.changed, sources).items()}
     return LinkTimes(changed, round(ages.others - latest, 0), reported_at - latest)
 
 

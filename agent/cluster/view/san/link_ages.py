@@ -8,7 +8,7 @@ from typing import Protocol
 from agent.cluster.san.checks.question import NodeAges
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.faults.unconfirmed import reporting_node
-from agent.cluster.san.nvme_sources import nvme_sources
+from agent.cluster.san.nvme_sources import ages_by_ends, nvme_sources
 from agent.cluster.san.parts import Link
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
@@ -61,10 +61,8 @@ def node_ages(view: AgeInputs, name: str) -> NodeAges | None:
     report, elapsed = entry.cell.read(LinkAges), view.link_age_arrivals.elapsed(name, entry, boottime_ms() / 1000)
     if len(report.changed) > MAX_CHANGED_LINKS:
         return None
-    # The links must have the names that they have in the snapshot, which adds the host ports that the kernel chose.
     sources = nvme_sources(view.port_facts(name)) if any(not link.host_port for link in report.changed) else {}
-    oldest_first = sorted(report.changed, key=lambda age: -age.seconds)
-    latest = {Link(name, age.host_port or sources.get(age.array_port, ""), age.array_port): age for age in oldest_first}
+    latest = {Link(name, *ends): age for ends, age in ages_by_ends(report.changed, sources).items()}
     changed = {link: age.seconds + elapsed for link, age in latest.items()}
     new = {link for link, age in latest.items() if age.new}
     return NodeAges(report.others + elapsed, changed, _detection_seconds(view.node_facts(name)), new)
