@@ -59,7 +59,7 @@ def headline_problem(node: Node, evidence: Evidence, problem: Problem) -> Headli
         **problem_json(problem, node.problems),
         "names": [evidence.name_of(resource) for resource in resources[:MAX_NAMES]],
         "count": len(resources),
-        "paths_left": outage.own_paths_left if outage else None,
+        "paths_left": outage.own_paths_left if outage and not outage.remainder.is_charged_to_others else None,
         "io_waits": not HANGS_IO.isdisjoint(problem.codes),
         "standard_step": problem.advice.key or None,
         "reason_step": _reason_step(problem),

@@ -35,6 +35,7 @@ class HeadlineProblemJson(ClusterProblemJson):
     """A problem of the status, with the facts from which the web page translates it.
 
     It is about `count` resources, with the first `names`. `paths_left` is the fewest paths of a LUN that its cause harms.
+    It is null without a cause, and if all affected LUNs have no path because of another fault.
     `standard_step` is down, sick, flapping, lun or planned if the `hint` is the usual one for that kind of cause.
     `reason_step` is set if the `hint` follows from a reason alone.
     """

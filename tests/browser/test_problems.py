@@ -70,6 +70,13 @@ def test_german_problems_keep_what_only_the_agent_can_say(cluster: Cluster, visi
     expect(warning).not_to_contain_text("Problem 2.")
 
 
+def test_a_part_whose_outages_belong_to_another_problem_is_translated_so(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
+    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
+    show_problems(page, [problem(1, cause="host:n2", paths_left=None, standard_step="down")], causes=[cause])
+    expect(page.locator(".problem")).to_contain_text("Die betroffenen LUNs haben wegen eines anderen Fehlers keinen Pfad.")
+
+
 def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}

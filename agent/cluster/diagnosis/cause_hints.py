@@ -22,6 +22,7 @@ REFUSED_HINT = Advice.of(
     "The NVMe controllers are connected. Check on the array that the namespaces are online and attached to all of them"
 )
 OTHER_LUNS_WORK = "Other LUNs work through the same ports"
+CONNECTIONS_WORK = "The connections to the array work"
 
 _MAPPING = "Check on the array that the LUN is online and mapped to the hosts"
 _MAPPING_AND_RESCAN = f"{_MAPPING}, then run `pathmesh lun rescan`"

@@ -87,6 +87,8 @@ class Outage(NamedTuple):
     """Whether all NVMe controllers are connected, so that the paths are down only because of their ANA states."""
     is_in_maintenance: bool = False
     """Whether the links are down and belong to parts in maintenance. That is not `planned` if a LUN has no path left."""
+    others_work: bool = True
+    """Whether other LUNs work through the ports of a cause that names LUNs."""
     first_part: str = ""
     """The title of the first of the `parts`. Unlike `name`, which may be that of a link, it lasts as long as the ID."""
 

@@ -124,7 +124,8 @@ class San:
 
     def luns_of(self, part: Part) -> frozenset[str]:
         """Return the LUNs that have a path through the part."""
-        sets = {self._distinct_luns[id(group)] for link in part.links for group in self.links[link].groups}
+        groups = (group for link in part.links for group in self.links[link].groups)
+        sets = {self._distinct_luns[id(group)] for group in groups if not group.pattern.is_stand_in}
         return sets.pop() if len(sets) == 1 else frozenset().union(*sets)
 
     @cached_property
@@ -223,8 +224,10 @@ def _links_of(node: SanNode) -> dict[Link, LinkStatus]:
         for path in group.pattern.paths:
             ends = (path.host_port, path.array_port)
             count, groups = counts[ends], users[ends]
-            count[0] += size
-            if observed:
+            # The lost namespaces have a down path over each link of a stand-in already.
+            is_counted = path.state in UP_STATES or not group.pattern.is_stand_in
+            count[0] += size * is_counted
+            if observed and is_counted:
                 count[1] += size * (path.state in UP_STATES)
                 count[2] += size * (path.state in DOWN_STATES)
             if not groups or groups[-1] is not group:  # several sessions may share a link

@@ -49,6 +49,8 @@ class SanPath(NamedTuple):
     """Whether the path is flapping and down. While it is up, its state is `FLAPPING`."""
     left_out: bool = False
     """Whether the path is lost only because its device is not in the map. It carries no I/O, but shows no fault of its link."""
+    is_passive: bool = False
+    """Whether the path is on standby, and only the array can make it serve I/O. Its link works, but it does not replace a failed path."""
 
 
 class InUse(StrEnum):
@@ -92,6 +94,8 @@ class Pattern(NamedTuple):
     """Whether only one path is listed, although the node expects more, or has more to a disk that it uses without a map."""
     is_unmapped: bool = False
     """Whether the LUN is known to be missing behind a connection that works, so that no failed part explains its loss."""
+    is_stand_in: bool = False
+    """Whether these are the connections of a subsystem that has lost all its namespaces. They show which links work, but are no LUN."""
 
     @property
     def paths_up(self) -> int:

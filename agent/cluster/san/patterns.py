@@ -188,7 +188,8 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
         patterns.setdefault(gone.wwid, all_lost._replace(is_unmapped=bool(live)))
     if all(item.is_unmapped for item in patterns.values()):
         paths = (SanPath(*path_ends(controller.id), _controller_state(controller)) for controller in controllers)
-        patterns[cell.id] = pattern(paths, InUse.NO if detail.namespace_count == 0 else InUse.UNKNOWN)
+        connections = pattern(paths, InUse.NO if detail.namespace_count == 0 else InUse.UNKNOWN)
+        patterns[cell.id] = connections._replace(is_stand_in=bool(patterns))
     return patterns, (detail.namespace_count or 0) <= len(listed)
 
 
@@ -203,7 +204,7 @@ def _namespace_paths(subsystem: SubsystemDetail, namespace: ListedNamespace) -> 
     for controller in subsystem.path_list[:_MAX_PATHS]:
         ends, state, ana = path_ends(controller.id), _controller_state(controller), namespace.paths.get(controller.id)
         if subsystem.is_standby(ana):
-            yield SanPath(*ends, PathState.STANDBY if state in UP_STATES else state)
+            yield SanPath(*ends, PathState.STANDBY if state in UP_STATES else state, is_passive=True)
         elif ana in ANA_LOST:  # it stays failed while its controller reconnects
             yield SanPath(*ends, PathState.FAILED)
         elif state not in UP_STATES:

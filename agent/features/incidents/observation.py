@@ -17,6 +17,7 @@ from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
 from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
+from agent.cluster.san.faults.losses import paths_left_of
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind
 from agent.cluster.san.paths import PathState
@@ -127,7 +128,7 @@ class Observation:
         rest = set(luns)
         for node in (self._san.nodes[name] for name in nodes if name in self._san.nodes):
             for pattern, members in node.groups:
-                if pattern.paths_up or pattern.truncated:
+                if paths_left_of(pattern):
                     rest.difference_update(members, (node.subsystems.get(lun) for lun in members))
         return rest
 
@@ -340,7 +341,7 @@ class Observation:
         for pattern, luns in self._san.nodes[node].groups:
             if links := links_of_down_paths(node, pattern):
                 ids = luns.union(subsystems.get(lun, lun) for lun in luns) if subsystems else luns
-                yield ids, links, None if pattern.truncated else pattern.paths_up
+                yield ids, links, None if pattern.truncated else paths_left_of(pattern)
 
     def _lost_sessions(self, node: str, ids: Iterable[str]) -> Iterator[tuple[frozenset[str], frozenset[Link], int | None]]:
         """Yield the same for iSCSI storages. A session can fail before its paths, and return after them."""

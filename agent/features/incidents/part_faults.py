@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence, Set
 from msgspec.structs import replace
 
 from agent.cluster.san.faults.causes import Cause
+from agent.cluster.san.faults.losses import paths_left_of
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import LunAccess
@@ -103,8 +104,7 @@ class PartFaults:
                 common = luns if luns is affected else luns & affected
                 if not common or pattern.attachment is LunAccess.DIRECT:
                     continue
-                # A path that the report omits may still work.
-                paths_left = max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
+                paths_left = paths_left_of(pattern)
                 shares.append(Share(node, common, paths_left, not paths_left))
                 if not paths_left and not links_of_down_paths(node, pattern) <= self._down_links:
                     dead[node] |= common

@@ -2,7 +2,7 @@
 
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
+from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, CONNECTIONS_WORK, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
 from agent.cluster.diagnosis.grouped.affected import problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
@@ -122,7 +122,7 @@ class Problem(ProblemExtent):
             return self._with_removal(steps) if self.code in LOSS_CODES and not self._removal.offers_acceptance else steps
         if not self.outage.parts and self.without_access:  # the LUN's own hint may warn against the usual steps
             steps = self._with_id(self.grouped(self.without_access)[0]).first_steps()
-            return Advice.of(OTHER_LUNS_WORK, steps, key=steps.key)
+            return Advice.of(OTHER_LUNS_WORK if self.outage.others_work else CONNECTIONS_WORK, steps, key=steps.key)
         return self._with_removal(self.outage._replace(planned=False).finding().advice)
 
     @property

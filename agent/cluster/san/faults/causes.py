@@ -72,6 +72,8 @@ class Cause(NamedTuple):
     """Whether the paths would be down anyway, so that only host ports without a link show this fault."""
     is_blameless: bool = False
     """Whether each LUN without a path looks unmapped or is charged to another cause."""
+    others_work: bool = True
+    """Whether other LUNs clear the links of a cause that names LUNs. Otherwise, only NVMe connections do."""
     unconfirmed: Part | None = None
     """A part that only other nodes clear, which have not had time to notice a failure (`agent.cluster.san.faults.unconfirmed`)."""
 

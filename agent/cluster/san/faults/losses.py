@@ -8,7 +8,7 @@ from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import DirectPath
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import DOWN_STATES, Group, Pattern
+from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Group, PathState, Pattern, SanNode
 
 
 class Loss(NamedTuple):
@@ -22,7 +22,11 @@ class Loss(NamedTuple):
 def observed_groups(san: San) -> list[tuple[str, Group]]:
     """Return the LUNs whose paths count, with their node. Those of a node that is in maintenance or has left do not."""
     nodes = (node for node in san.nodes.values() if not node.maintenance and not node.left)
-    return [(node.name, group) for node in nodes for group in node.groups if node.observes(group.pattern)]
+    return _observed_luns(nodes)
+
+
+def _observed_luns(nodes: Iterable[SanNode]) -> list[tuple[str, Group]]:
+    return [(node.name, group) for node in nodes for group in node.groups if node.observes(group.pattern) and not group.pattern.is_stand_in]
 
 
 def find_losses(san: San) -> list[Loss]:
@@ -40,8 +44,18 @@ def _losses_of(groups: Iterable[tuple[str, Group]]) -> list[Loss]:
 
 
 def paths_left_of(pattern: Pattern) -> int:
-    """Return the paths that are up. Unlisted paths count as one: if they are down too, the LUN's own error reports that."""
-    return max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
+    """Return the number of paths that the host can use for I/O.
+
+    Unlisted paths and those whose ALUA state allows no I/O are unknown, not dead. If no other path is left, they count as one. If they
+    are down too, the LUN's own error reports that.
+    """
+    usable = sum(path.state in UP_STATES and path.state is not PathState.NO_ACCESS and not path.is_passive for path in pattern.paths)
+    return max(usable, 1) if pattern.truncated or lacks_access(pattern) else usable
+
+
+def lacks_access(pattern: Pattern) -> bool:
+    """Return whether paths are up, but the ALUA state of each allows no I/O."""
+    return {path.state for path in pattern.paths if path.state in UP_STATES} == {PathState.NO_ACCESS}
 
 
 def looks_unmapped(loss: Loss, down: Set[Link]) -> bool:
@@ -79,5 +93,5 @@ def failed_on_working_links(san: San, causes: Sequence[Cause]) -> dict[str, froz
 def dead_luns(san: San) -> dict[str, frozenset[str]]:
     """Return, by node, the LUNs that have no path for a reason of their own. Unlike the causes, this includes nodes in maintenance."""
     down = {link for link, status in san.links.items() if status.state is LinkState.DOWN}
-    observed = [(node.name, group) for node in san.nodes.values() for group in node.groups if node.observes(group.pattern)]
+    observed = _observed_luns(san.nodes.values())
     return luns_by_node(loss for loss in _losses_of(observed) if looks_unmapped(loss, down))

@@ -8,7 +8,7 @@ from agent.cluster.san.faults.causes import Cause, CauseKind, Harm
 from agent.cluster.san.faults.charges import Charges
 from agent.cluster.san.faults.cover import Explanation, Suspect
 from agent.cluster.san.faults.direct_paths import DirectPath, are_unplugged, direct_paths, lost_direct_paths, unplugged_ports
-from agent.cluster.san.faults.losses import Loss, looks_unmapped, luns_by_node, observed_groups, paths_left_of
+from agent.cluster.san.faults.losses import Loss, lacks_access, looks_unmapped, luns_by_node, observed_groups, paths_left_of
 from agent.cluster.san.faults.remainder import PathsLeft, Remainder
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part, PartKind
@@ -87,7 +87,7 @@ class PartCauses:
         self._direct_links = frozenset(self._direct)
         self._lost_direct = {path.link: path for path in lost_direct_paths(san)}
         patterns = [group.pattern for _, group in observed_groups(san)]
-        self._fewest_paths = min(pattern.paths_up for pattern in patterns)
+        self._fewest_paths = min(map(paths_left_of, patterns))
         self._counts_all_luns = not self._direct and not any(pattern.truncated for pattern in patterns)
 
     def build(self, explanation: Explanation, charges: Charges | None = None) -> Cause:
@@ -116,9 +116,11 @@ class PartCauses:
         direct_of_others = [path for path in direct if path not in own_direct]
         has_other_faults = bool(dead_anyway or of_others or direct_of_others)
         own_left = _fewest_paths_left(own, own_direct)
-        has_own_outage = own_left == 0 and bool(own or own_direct or dead_anyway)
-        others_dead = bool(of_others or direct_of_others or (own and dead_anyway))
-        remainder = self._remainder(own or dead_anyway, own_direct, len(affected), others_dead=others_dead)
+        # A LUN that is known to be missing behind a working connection is never this part's outage.
+        described = own or [loss for loss in dead_anyway if not loss.group.pattern.is_unmapped]
+        has_own_outage = own_left == 0 and bool(described or own_direct)
+        others_dead = bool(of_others or direct_of_others) or len(described) < len(own) + len(dead_anyway)
+        remainder = self._remainder(described, own_direct, len(affected), others_dead=others_dead)
 
         only_link = self._undecided_link(parts)
         place = paths_through(only_link or parts[0])
@@ -224,7 +226,14 @@ class PartCauses:
     def _remainder(self, losses: Sequence[Loss], direct: Sequence[DirectPath], affected_nodes: int, *, others_dead: bool) -> Remainder:
         """Return the paths that are left. `others_dead` means that `losses` lack LUNs that have no path anyway."""
         shares = [
-            PathsLeft(node, luns, paths_left_of(pattern), pattern.truncated, subsystems=self._san.nodes[node].subsystems)
+            PathsLeft(
+                node,
+                luns,
+                paths_left_of(pattern),
+                pattern.truncated,
+                subsystems=self._san.nodes[node].subsystems,
+                lacks_access=lacks_access(pattern),
+            )
             for node, (pattern, luns), _ in losses
         ]
         of_all = self._counts_all_luns and self._fewest_paths >= min((share.paths for share in shares), default=0)

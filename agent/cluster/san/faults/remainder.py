@@ -21,6 +21,8 @@ class PathsLeft(NamedTuple):
     """Whether these are disks in use without a map."""
     subsystems: Mapping[str, str] = {}
     """The NVMe subsystem of each namespace of the node."""
+    lacks_access: bool = False
+    """Whether the ALUA states of the paths that are up allow no I/O."""
 
     def of_resources(self, ids: Set[str]) -> "PathsLeft":
         """Return the part that concerns these LUNs and subsystems."""
@@ -47,6 +49,11 @@ class Remainder(NamedTuple):
         """The lowest number of paths that a LUN has."""
         return min((share.paths for share in self.shares), default=0)
 
+    @property
+    def is_charged_to_others(self) -> bool:
+        """Whether all affected LUNs have no path because of another fault."""
+        return self.others_dead and not self.shares
+
     def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "Remainder":
         """Return the remainder of a selection, or this one if it describes the selection as well. Without `ids`, all LUNs are selected."""
         on_nodes = [share for share in self.shares if share.node in nodes]
@@ -70,9 +77,11 @@ class Remainder(NamedTuple):
             yield self._no_path_sentence(direct, "disk", " in use without a map")
         if any(share.truncated for share in self.shares):
             yield _UNKNOWN
+        elif any(share.lacks_access for share in self.shares):
+            yield "The ALUA state of the remaining paths allows no I/O to some or all of these LUNs."
         elif self.shares and not (without_path or direct):
             yield self._paths_sentence()
-        elif self.others_dead and not self.shares:
+        elif self.is_charged_to_others:
             yield "The affected LUNs have no path because of another fault."
 
     def _no_path_sentence(self, shares: Sequence[PathsLeft], noun: str, detail: str = "") -> str:

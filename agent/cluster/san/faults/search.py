@@ -67,7 +67,7 @@ def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Seque
     if len(explanations) > 1 and not all(cause.paths_left for cause in causes):
         charges = Charges(causes, planned)
         causes = [cause if cause.paths_left else builder.build(explanation_of[cause.id], charges) for cause in causes]
-    causes += _lun_causes(unmapped, good, lun_name)
+    causes += _lun_causes(san, unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
 
 
@@ -88,7 +88,7 @@ def _without_guesses_about_one_lun(causes: Sequence[Cause], losses: Sequence[Los
 
     No other LUN can clear the ports of an array that has only one. The LUN's own problem is then the shorter explanation.
     """
-    dead = luns_by_node(loss for loss in losses if not paths_left_of(loss.group.pattern))
+    dead = luns_by_node(loss for loss in losses if not paths_left_of(loss.group.pattern) and not loss.group.pattern.is_unmapped)
     by_lun = defaultdict(list)
     for cause in causes:
         if cause.luns != 1 or cause.direct or any((link.node, link.host_port) in unplugged for link in cause.links):
@@ -132,7 +132,7 @@ def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
         paths=sick.paths,
         luns=luns,
         nodes=len(affected),
-        paths_left=min(group.pattern.paths_up for _, group in sick.groups),
+        paths_left=min(paths_left_of(group.pattern) for _, group in sick.groups),
         message=" ".join([*sentences, remark]),
         sick_links=sick.links,
         truncated=truncated,
@@ -141,24 +141,30 @@ def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
     )
 
 
-def _lun_causes(losses: Sequence[Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:
+def _lun_causes(san: San, losses: Sequence[Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:
     """Return the causes for the LUNs that have no path left on a node, although links that they use are up."""
     paths: dict[str, dict[str, int]] = defaultdict(dict)
+    beside_others: set[str] = set()
     for loss in losses:
-        if count := sum(link in good for link in loss.links):
+        if working := [link for link in loss.links if link in good]:
             for lun in loss.group.luns:
-                paths[lun][loss.node] = count
+                paths[lun][loss.node] = len(working)
+            patterns = (group.pattern for link in working for group in san.links[link].groups)
+            if any(paths_left_of(pattern) and not pattern.is_stand_in for pattern in patterns):
+                beside_others |= loss.group.luns
     if len(paths) > MAX_LUN_CAUSES:
-        return [_lun_cause("luns", f"{len(paths)} LUNs", paths)]
-    return [_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: by_node}) for lun, by_node in paths.items()]
+        return [_lun_cause("luns", f"{len(paths)} LUNs", paths, beside_others)]
+    return [_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: by_node}, beside_others) for lun, by_node in paths.items()]
 
 
-def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int]]) -> Cause:
-    """Build one cause from the number of down paths by LUN and node."""
+def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int]], beside_others: Set[str]) -> Cause:
+    """Build one cause from the number of down paths by LUN and node. Other LUNs work over links of the LUNs `beside_others`."""
     nodes = sorted({node for by_node in paths.values() for node in by_node})
     affected = {node: frozenset(lun for lun, by_node in paths.items() if node in by_node) for node in nodes}
     total = sum(sum(by_node.values()) for by_node in paths.values())
     where = nodes[0] if len(nodes) == 1 else amount(len(nodes), "node")
     verb = "has" if len(paths) == 1 else "have"
-    message = f"{subject} {verb} no path left on {where} ({total} paths down). Other LUNs still work through the same ports."
-    return Cause(cause_id, CauseKind.LUN, affected, paths=total, luns=len(paths), nodes=len(nodes), paths_left=0, message=message)
+    others_work = paths.keys() <= beside_others
+    evidence = "Other LUNs still work through the same ports" if others_work else "The connections through the same ports still work"
+    message = f"{subject} {verb} no path left on {where} ({total} paths down). {evidence}."
+    return Cause(cause_id, CauseKind.LUN, affected, total, len(paths), len(nodes), paths_left=0, message=message, others_work=others_work)

@@ -179,6 +179,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         closing=cause.closing,
         array_side_opening=cause.array_side_opening,
         array_side_summary=cause.array_side_summary,
+        others_work=cause.others_work,
         first_part=cause.parts[0].title if cause.parts else "",
         direct=frozenset((path.link.node, lun) for path in direct for lun in path.luns),
     )

@@ -33,6 +33,8 @@ def test_one_acceptance_covers_later_namespaces_and_swapped_roles_but_no_outage(
 
         site.set(10, CT1=CONNECTING)  # the standby has not taken over yet
         assert severities(site) == ["error"]
+        [cause] = site.json("status")["causes"]
+        assert cause["paths_left"] == 0 and "still has" not in site.problems()[0]["message"], "a standby path serves no I/O"
         assert [site.may_stop(part)["answer"] for part in ("CT0", "CT1")] == ["no", "unknown"]
         site.set(30, CT0=ACTIVE)
         assert severities(site) == ["warning"], "a lost standby controller is a problem"

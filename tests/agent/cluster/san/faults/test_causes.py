@@ -232,3 +232,10 @@ def test_the_order_of_reports_does_not_matter(world: Scenario, seed: int) -> Non
     nodes = list(san.nodes.values())
     Random(seed).shuffle(nodes)
     assert find_causes(San(nodes, dict(reversed(world.labels.items())))) == find_causes(san)
+
+
+def test_a_path_whose_alua_state_allows_no_io_is_neither_left_nor_dead() -> None:
+    world = scenario().set(PathState.FAILED, target="a0").set(PathState.NO_ACCESS, target="a1")
+    assert [cause.paths_left for cause in find_causes(world.san())] == [2]
+    [cause] = find_causes(world.set(PathState.NO_ACCESS, target=("b0", "b1")).san())
+    assert cause.paths_left and "still has" not in cause.message and "no path left" not in cause.message

@@ -178,3 +178,10 @@ def test_a_disk_without_a_map_behind_two_failed_parts_is_charged_once() -> None:
     nodes = [replace(node, groups=(*node.groups, raw)) if node.name == "n2" else node for node in san.nodes.values()]
     found = find_causes(San(nodes, san.labels))
     assert sorted(len((cause.own or cause).direct) for cause in found) == [0, 1]
+
+
+def test_a_part_knows_when_other_causes_have_all_its_outages() -> None:
+    assert {short(cause.parts[0]): cause.remainder.is_charged_to_others for cause in causes(failed("n2", "array"))} == {
+        "array": False,
+        "n2": True,
+    }

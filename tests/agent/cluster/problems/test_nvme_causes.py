@@ -1,0 +1,37 @@
+"""What the causes count and which times they use on NVMe, as complete agents report it in virtual time."""
+
+import pytest
+
+from agent.cluster.view.san.index import SanIndex
+from tests.agent.cluster.problems.nvme_site import CONNECTING, running_nvme_site, wwid
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_subsystem_that_has_lost_its_only_namespace_is_no_lun(monkeypatch):
+    snapshots, snapshot = [], SanIndex.snapshot
+    monkeypatch.setattr(SanIndex, "snapshot", lambda index: snapshots.append(snapshot(index)) or snapshots[-1])
+    with running_nvme_site(1) as site:
+        site.nsids.clear()
+        site.set(20)
+        [lost] = site.problems()
+        assert (lost["cause"], lost["severity"], lost["nodes"]) == (f"lun:{wwid(1)}", "error", ["n1", "n2"])
+        assert "Other LUNs" not in site.n1.run("status", "-o", "json", check=False).stdout
+
+        site.set(50, CT0=CONNECTING)
+        headlines = site.n1.get("/v1/status/headlines")
+        [error, port], [cause, _] = headlines["problems"], sorted(headlines["causes"], key=lambda cause: cause["kind"])
+        assert (error["id"], port["severity"], port["names"], port["paths_left"]) == (lost["id"], "warning", [wwid(1)], None)
+        assert (cause["luns"], cause["paths"]) == (1, 2) and "another fault" in port["message"]
+        san = snapshots[-1]
+        assert {san.luns_of(part) for part in san.parts} == {frozenset({wwid(1)})}
+
+        timed = {(name, *ends) for name, node in san.nodes.items() for ends in node.link_times.changed}
+        assert timed == {link for link, status in san.links.items() if not status.paths_up}, (
+            "the times have the host ports that the kernel chose"
+        )
+        assert all(link.host_port for link in san.links)
+
+        site.n1.run("san", "maintenance", "CT0", "on", "--reason", "firmware")
+        site.set(10)
+        assert [problem["severity"] for problem in site.problems()] == ["error", "info"]
