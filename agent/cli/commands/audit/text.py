@@ -117,13 +117,14 @@ def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
 
 
 def _omissions_line(report: AuditReportJson) -> Iterator[str]:
-    """Yield the one row that stands for all that only -v lists."""
+    """Yield the one line that stands for all that only -v lists."""
     counts = [f"{amount(len(passed), 'check')} passed"] if (passed := outline.passed(report)) else []
     if idle := sum(map(outline.is_not_applicable, report["checks"])):
         counts.append(f"{amount(idle, 'check')} not applicable")
     summary = f"{', '.join(counts)}. " if counts else ""
     if any(outline.cannot_see(report, with_codes=False)):
-        yield f"{summary}Add -v for details and what the audit cannot see."
+        example = ", such as the other nodes of a cluster" if outline.cluster_checks(report) else ""
+        yield f"{summary}Add -v for details and what the audit cannot see{example}."
     elif counts or any(outline.notes(report, detail=True)):
         yield f"{summary}Add -v for details."
 
