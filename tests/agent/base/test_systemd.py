@@ -116,4 +116,4 @@ def test_the_journal_gets_priorities_and_no_time(
     if inherited:
         assert lines[0][:4].isdigit() and not any(line.startswith("<") for line in lines)
     else:
-        assert [line[:7] for line in lines] == ["<6>[inf", "<3>[err", "<3>Valu", "<4>libr", "<3>path", "<3>  hi"]
+        assert [line[:7] for line in lines] == ["<6>[inf", "<3>[err", "<3>Valu", "<4>libr", "<3>path", "<3>  st"]
