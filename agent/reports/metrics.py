@@ -265,7 +265,8 @@ def _add_cluster_samples(scrape: _Scrape, whole: Evidence) -> None:
         if outage.sick:
             continue
         scrape.add("cause_paths", outage.paths, **labels)
-        scrape.add("cause_paths_left", outage.own_paths_left, **labels)
+        if not outage.remainder.is_charged_to_others:  # A zero would repeat the critical alert of the other fault.
+            scrape.add("cause_paths_left", outage.own_paths_left, **labels)
         scrape.add("cause_maintenance", outage.planned, **labels)
     scrape.add("cluster_nodes", len(whole.reporters))
     scrape.add("cluster_nodes_silent", sum(freshness is not Freshness.FRESH for freshness in whole.reporters.values()))
