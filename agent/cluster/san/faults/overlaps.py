@@ -10,12 +10,15 @@ those are the port's. A narrower part that has all of these *own* links competes
     the narrow part is a fabric                                          the wide one, because the host ports have kept their links
     the own links went down after the shared ones                        the narrow part
     both went down together, unless the other fault began then too       the wide one, whose problem is open and keeps its ID
-    the times are unknown, and a maintenance explains one of the two     the narrow part
+    a maintenance explains the own links                                 the narrow part
+    the times are unknown, and a maintenance explains the shared links   the narrow part
+    the wide suspect is a connection, and the shared links are unplugged the narrow part
     the wide suspect is on the array's side                              the wide one
     otherwise                                                            the narrow part
 
 The loser remains an alternative, unless the times rule it out. While the times are known, a maintenance changes the answer in only one
-way: a part in maintenance that is down is separated from a wider suspect that contains it.
+way: a part in maintenance that is down is separated from a wider suspect that contains it. If all links went down together, the other
+fault may explain the whole rest of that suspect.
 
 A host port without a link is a fault that nothing on the array's side explains, so it is named even while its whole array is down.
 """
@@ -69,7 +72,14 @@ class Overlaps:
         coverage = Counter(link for suspect in suspects for link in suspect.links)
         shared = {link for link, count in coverage.items() if count > 1}
         planned = [explanation.suspect for explanation in self._cover_exactly(self._san.parts, self._planned, self._planned)]
-        for wide in sorted(suspects, key=lambda suspect: KIND_ORDER[suspect.parts[-1].kind], reverse=True):
+
+        def precedence(suspect: Suspect) -> tuple[bool, int]:
+            """A suspect of which only a maintenance would remain is the first to give up its shared links."""
+            own = suspect.links - shared
+            is_only_planned = bool(own) and own <= self._planned and not suspect.links <= self._planned
+            return is_only_planned, KIND_ORDER[suspect.parts[-1].kind]
+
+        for wide in sorted(suspects, key=precedence, reverse=True):
             inside = [part for part in planned if part.links < wide.links and any(coverage[link] == 1 for link in part.links)]
             if not inside and shared.isdisjoint(wide.links):
                 continue
@@ -110,8 +120,10 @@ class Overlaps:
             return None
         if order is Timing.TOGETHER and order_of_others is not Timing.TOGETHER:
             return _Contest(narrow, sharers, prefers_narrow=False, is_open=order_of_others is Timing.UNKNOWN)
-        is_planned = order is Timing.UNKNOWN and (shared <= self._planned) != (own <= self._planned)
-        prefers_narrow = order is Timing.LATER or is_planned or not self._has_no_host_side(wide)
+        is_own_planned, is_shared_planned = own <= self._planned, shared <= self._planned
+        is_planned = is_own_planned != is_shared_planned and (is_own_planned or order is Timing.UNKNOWN)
+        is_unplugged_connection = all(part.kind in BETWEEN_PARTS for part in wide.parts) and shared <= self._unplugged
+        prefers_narrow = order is Timing.LATER or is_planned or is_unplugged_connection or not self._has_no_host_side(wide)
         # A node is no part to repair, so it adds nothing to a host port that has no link.
         is_open = not (prefers_narrow and is_node and own <= self._unplugged)
         return _Contest(narrow, sharers, prefers_narrow and narrow.parts[0].kind is not PartKind.FABRIC, is_open)

@@ -109,7 +109,10 @@ class ReusedSite:
         self.maintenance(part, "off")
         # Without the maintenance, nothing tells two parts from the one wider part that consists of them.
         if not truth.look_like_one_part():
-            yield from lost_ids(during, site.problems(), "the maintenance ends")
+            # Nor does anything tell a port from its controller if the other fabric went down at the same time.
+            is_like_controller = order is Order.TOGETHER and part.kind == "array-port" and self._has_failed_fabric(truth)
+            lasting = [problem for problem in during if not (is_like_controller and answers.options(problem)[:1] == [(name,)])]
+            yield from lost_ids(lasting, site.problems(), "the maintenance ends")
         if was_down:
             return
         # A problem whose first guess was another of its possibilities is corrected when the return of the part reveals more.
@@ -118,6 +121,9 @@ class ReusedSite:
         self.hosts.restore(name)
         self.poll(2)
         yield from lost_ids(right, site.problems(), "the part returns")
+
+    def _has_failed_fabric(self, truth):
+        return any(fault.name in self.hosts.wiring.fabrics for fault in truth.visible)
 
     def maintenance(self, part, state):
         body = {"part": self.admin.part_id(part), "on": state == "on"}

@@ -124,6 +124,18 @@ def test_a_part_in_maintenance_is_separated_from_the_wider_part_that_contains_it
         assert named(failed(*steps), planned).keys() == {planned, other}
 
 
+@pytest.mark.parametrize("fabric", ["B", "~B"])
+def test_a_port_in_maintenance_and_the_other_fabric_are_no_failed_controller(fabric: str) -> None:
+    for steps in ((f"a0 {fabric}",), ("a0", fabric), (fabric, "a0")):
+        assert named(failed(*steps), "a0").keys() == {"a0", "B"}
+    assert "C0" in named(failed("C0", fabric), "a0"), "the maintenance of a port hides no failure of its controller"
+
+
+def test_a_link_beside_a_fabric_without_links_is_not_widened_to_its_controller() -> None:
+    for steps in (("A n2>b1",), ("A", "n2>b1"), ("n2>b1", "A")):
+        assert named(failed(*steps)).keys() == {"A", "n2>b1"}
+
+
 def test_a_wider_part_that_really_fails_is_not_split_by_a_maintenance() -> None:
     assert named(failed("C0"), "a0").keys() == {"C0"}
     assert named(failed("~A"), "a0").keys() == {"A"}
