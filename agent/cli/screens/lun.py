@@ -257,7 +257,8 @@ def _flag_lines(cells: "Mapping[str, CellJson]", reported_codes: Collection[str]
 def _node_table(console: Console, cells: "Mapping[str, CellJson]") -> list[str]:
     rows: list[list[TableCell]] = []
     for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
-        state, redundancy = str(cell.get("state", "unknown")), format_value(cell.get("redundancy"))
+        state = str(cell.get("state", "unknown"))
+        redundancy = format_value(None if state == "unknown" else cell.get("redundancy"))  # a last report proves no redundancy
         rows.append(
             [
                 name,

@@ -17,7 +17,9 @@ from typing import Any
 import pytest
 from click.testing import Result
 
+from agent.cli.screens.lun import _node_table
 from agent.cli.screens.status_luns import format_paths
+from agent.cli.terminal.console import Console
 from agent.cli.terminal.problems import problem_text
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
@@ -449,6 +451,11 @@ def test_an_unknown_state_shows_the_last_state_and_no_paths(run: Run, fake_agent
     assert "n2: unknown (was degraded)" in run("status").stdout
     assert "      n2: unknown (offline) was degraded" in run("status", "-v").stdout.splitlines()
     assert run("matrix", "-v").stdout.splitlines()[1].endswith("unknown (was degraded)  healthy 2/2")
+
+
+def test_a_last_report_shows_no_redundancy() -> None:
+    cells = {"n1": {"state": "healthy", "redundancy": "full"}, "n2": {"state": "unknown", "redundancy": "full"}}
+    assert [line.split()[0] for line in _node_table(Console(), cells) if "full" in line] == ["n1"]
 
 
 def test_the_problems_of_storages_are_messages(run: Run) -> None:
