@@ -1,6 +1,6 @@
 """Outages: the causes in the SAN, with the findings that each cause or a part in maintenance explains. This module does no I/O."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -169,6 +169,12 @@ class Outages:
     def all_causes(self) -> list[Outage]:
         """The causes of both kinds."""
         return [*self.lun_causes, *self.causes]
+
+    @cached_property
+    def shared_links(self) -> frozenset[Link]:
+        """The links that lead through several failed parts."""
+        counts = Counter(link for outage in self.causes if not outage.sick for link in outage.links)
+        return frozenset(link for link, count in counts.items() if count > 1)
 
     @cached_property
     def locations(self) -> Mapping[str, Mapping[str, frozenset[str]]]:

@@ -54,7 +54,8 @@ class Problem(ProblemExtent):
             fewest = 0
         risks_data = not RISKS_DATA.isdisjoint(self.codes)
         is_failed_part = self.outage is not None and not self.outage.sick
-        return SEVERITY_RANK[self.severity], not risks_data, fewest, not is_failed_part, worst_first(self.code), self.id
+        paths = self.outage.paths if self.outage is not None else 0
+        return SEVERITY_RANK[self.severity], not risks_data, fewest, not is_failed_part, worst_first(self.code), -paths, self.id
 
     @cached_property
     def symptoms(self) -> list[Finding]:

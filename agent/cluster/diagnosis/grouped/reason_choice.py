@@ -44,7 +44,7 @@ def choose_step(
         return None
     paths = [item for item in reasons.of_problem(places) if is_about_paths or item.entry.reason == Reason.NOT_CONNECTED]
     if outage is not None and outage.parts:
-        paths = [item for item in paths if item.link in outage.links]
+        paths = _without_reasons_of_others([item for item in paths if item.link in outage.links], outages)
     else:  # a failed part is another problem, and has its own step
         paths = [item for item in paths if not any(item.link in other.links for other in outages.causes if not other.sick)]
     is_flapping = outage.flapping if outage is not None else any(item.code == FLAPPING for item in group.findings)
@@ -78,6 +78,12 @@ def without_guesses(item: Finding, steps: Iterable[ReasonStep]) -> Finding:
     return item._replace(
         advice=as_advice(item.advice).only(lambda step: step.role is Role.DETAILS or (may_be_removed and bool(step.retires)))
     )
+
+
+def _without_reasons_of_others(paths: list[ExplainedPaths], outages: Outages) -> list[ExplainedPaths]:
+    """Leave out the paths whose reason occurs only on links that also lead through another failed part. That part has the step."""
+    own = {item.entry.reason for item in paths if item.link not in outages.shared_links}
+    return [item for item in paths if item.entry.reason in own] if own else paths
 
 
 def _explains_flapping(entry: DownPaths) -> bool:

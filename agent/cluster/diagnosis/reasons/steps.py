@@ -169,6 +169,8 @@ def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Re
     name = entry.reason or "candidates"
     if entry.reason in _NAMES_A_DEVICE:
         return f"{name}.{entry.remedy}" if f"{name}.{entry.remedy}" in STEPS else name
+    if entry.reason == Reason.NO_LINK and len(nodes) > 1:
+        return f"{name}.nodes"
     if entry.reason == Reason.NO_LINK:
         return f"{name}.several" if len({item.link[:2] for item in paths}) > 1 else name
     if candidates and set(candidates) <= {Reason.ALUA_STATE, Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE}:

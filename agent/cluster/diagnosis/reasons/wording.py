@@ -47,6 +47,7 @@ STEPS: dict[str, tuple[str, str]] = {
     "interface-disabled": ("The interface {interface} is disabled on {nodes}", "Unless that is intended, run `{command}` there"),
     "no-link": ("The host port {host_ports} on {nodes} has no link", "Check its cable, and the port at the other end"),
     "no-link.several": ("Several host ports have no link on {nodes}", "Check their adapters, and the switch or array that they lead to"),
+    "no-link.nodes": ("Several host ports have no link on {nodes}", "Check the switch or array that they lead to, then their cables"),
     "no-route": ("There is no route from {host_ports} on {nodes} to {ports}", "Restore the address, the VLAN or the route there"),
     "not-connected": (
         _NOT_CONNECTED,

@@ -141,6 +141,7 @@ export default {
   "reason.step.interface-disabled": "Die Schnittstelle {interface} ist auf {nodes} abgeschaltet. Falls das nicht beabsichtigt ist, führen Sie dort `{command}` aus.",
   "reason.step.no-link": "Der Host-Port {host_ports} auf {nodes} hat keinen Link. Prüfen Sie sein Kabel und den Port am anderen Ende.",
   "reason.step.no-link.several": "Auf {nodes} haben mehrere Host-Ports keinen Link. Prüfen Sie ihre Adapter sowie den Switch oder das Array, zu dem sie führen.",
+  "reason.step.no-link.nodes": "Auf {nodes} haben mehrere Host-Ports keinen Link. Prüfen Sie den Switch oder das Array, zu dem sie führen, und danach ihre Kabel.",
   "reason.step.no-route": "Von {host_ports} auf {nodes} gibt es keine Route zu {ports}. Stellen Sie dort die Adresse, das VLAN oder die Route wieder her.",
   "reason.step.not-connected": "Der Pfad von {nodes} zu {ports} ist nicht verbunden. Seine Einstellungen sind unbekannt. Verbinden Sie ihn so, wie er eingerichtet wurde. Zuerst muss der Array-Port funktionieren.",
   "reason.step.not-connected.connect": "Der Pfad von {nodes} zu {ports} ist nicht verbunden. Führen Sie auf {nodes} `{command}` aus.",

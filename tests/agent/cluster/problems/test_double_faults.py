@@ -69,3 +69,12 @@ def test_an_array_port_is_not_charged_with_the_outage_of_a_host():
         incidents = {incident["subject"]["id"]: incident for incident in site.json("incidents")["incidents"]}
         port, host = incidents[before[1]], incidents["host:n2"]
         assert (port["severity"], port["stopped_seconds"], host["severity"]) == ("warning", 0, "error")
+
+
+def test_of_two_faults_that_leave_as_few_paths_the_wider_one_comes_first():
+    with running_site() as site:
+        site.hosts.fail("n2-hba1", "CT0")
+        site.settle(15)
+        controller, port = site.problems()
+        assert (controller["cause"], controller["reason"], port["reason"]) == ("controller:CT0", "left-fabric", "no-link")
+        assert controller["id"] > port["id"], "the IDs alone would give the other order"

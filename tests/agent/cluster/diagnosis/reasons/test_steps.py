@@ -122,6 +122,30 @@ def test_only_a_part_that_is_down_takes_a_path_from_another_problem():
     assert step(entries, outages=Outages([part._replace(sick=True, flapping=True)])).key == "requests-too-large"
 
 
+def step_of_part(reason_by_port, shared):
+    """Return the step of a part with one link to each of these ports. The links to the `shared` ports have another cause too."""
+    links = {port: path_ends(f"fc:0xa>{port}") for port in reason_by_port}
+    san = San([SanNode("n1", (Group(Pattern(tuple(SanPath(*ends, PathState.FAILED) for ends in links.values())), frozenset("a")),))])
+    report = PathReasons([DownPaths(*links[port], rest=True, reason=reason) for port, reason in reason_by_port.items()])
+    part = Outage("part", "", "", ("part",), 2, 1, ("a",), ("n1",), frozenset(("n1", *ends) for ends in links.values()))
+    other = part._replace(id="other", links=frozenset(("n1", *links[port]) for port in shared))
+    group = FindingGroup("0000000a", outage=part)
+    return choose_step(group, {"n1": ("a",)}, Reasons(san, {"n1": report}), Outages([part, other]), {})
+
+
+def test_a_part_does_not_get_the_step_of_another_part_that_shares_its_links():
+    reasons = {"0xc0": "no-link", "0xc1": "left-fabric"}
+    chosen = step_of_part(reasons, shared=["0xc0"])
+    assert (chosen.key, chosen.has_others) == ("left-fabric", False)
+    assert step_of_part(reasons, shared=["0xc0", "0xc1"]).key == step_of_part(reasons, shared=[]).key == "no-link"
+    assert step_of_part({"0xc0": "no-link", "0xc1": ""}, shared=["0xc0"]) is None
+    assert step_of_part(dict.fromkeys(reasons, "left-fabric"), shared=["0xc0"]).key == "left-fabric.several"
+
+
+def test_the_switch_is_checked_first_if_several_nodes_have_no_link():
+    assert step({"n1": {"reason": "no-link"}, "n2": {"reason": "no-link"}}).key == "no-link.nodes"
+
+
 def test_one_more_failure_does_not_hide_that_a_path_flaps():
     assert step({"n1": {"reason": "no-link"}}, PATH_FAILED, FLAPPING) is None
     assert step({"n1": {"reason": "no-link", "lasting": True}}, PATH_FAILED, FLAPPING).key == "no-link"
