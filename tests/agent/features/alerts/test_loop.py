@@ -54,7 +54,8 @@ def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox:
     n2.ask_host("fail path sda")
     wait_for("a mail and a webhook", lambda: box.got and posts.got)
     print(f"sent after {time.monotonic() - begun:.2f} s\n{box.got[0]['Subject']}\n{box.got[0].get_content()}")
-    assert ": vmpool-a on n2: " in box.got[0]["Subject"] and f"failed: {path_id(n2, 1)}" in box.got[0].get_content()
+    assert "WARNING: One path left. vmpool-a on n2: " in box.got[0]["Subject"]
+    assert f"failed: {path_id(n2, 1)}" in box.got[0].get_content()
     assert json.loads(wait_for("n2 runs the program that fails on n1", fed.read_text))["luns"] == posts.got[0]["luns"]
     assert "alert-failed" in codes(n2) and "alert-failed" in codes(n1, "doctor")
     done = n1.run("alerts", "test", check=False)
