@@ -124,7 +124,11 @@ class Detaches:
             current[SUBSYSTEM] = replace(current[SUBSYSTEM], vanished=True)
             lost.add(SUBSYSTEM)
         self._undecided[nqn] = absent - lost
-        if rule.detaching and not lost and not any(attachment.faulted for attachment in current.values()):
+        # A namespace's paths are learned after the controllers, so its own record may not show that it has lost one.
+        stays_in_use = any(attachment.in_use and name not in rule.detaching for name, attachment in current.items())
+        lost_controller_in_use = SUBSYSTEM in rule.detaching and stays_in_use
+        has_fault = bool(lost) or lost_controller_in_use or any(attachment.faulted for attachment in current.values())
+        if rule.detaching and not has_fault:
             self.detaching.add(nqn)
         if before and not tracked:
             self._forget_subsystem(nqn)
