@@ -70,10 +70,13 @@ def test_a_ticket_names_changed_luns_and_counts_stopped_io_once(night):
     night.fail("n1-hba1", seconds=40)
     night.fail("n2-hba1")
     night.restore()
-    (incident,) = night.incidents()
-    detail = night.json("incidents", "show", incident["id"])
-    assert any("changed vm-01, vm-02" in step["message"] for step in detail["before"])
-    assert [lun["queued_seconds"] + lun["failed_seconds"] for lun in detail["stopped_io"]] == [about(65)] * 4
+    incidents = night.incidents()
+    assert [incident["subject"]["id"].partition("@")[0] for incident in incidents] == ["fabric", "fabric"]
+    for incident in incidents:  # the repair of either fabric would have ended the outage
+        detail = night.json("incidents", "show", incident["id"])
+        assert any("changed vm-01, vm-02" in step["message"] for step in detail["before"])
+        assert [lun["queued_seconds"] + lun["failed_seconds"] for lun in detail["stopped_io"]] == [about(65)] * 4
+    assert night.totals()["101"]["stopped_seconds"] == about(65)
 
 
 def test_the_cabling_is_not_an_incident():
