@@ -26,6 +26,7 @@ from collections.abc import Callable, Sequence, Set
 from agent.features.incidents.course import Course
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.gaps import GapTracker
+from agent.features.incidents.mixtures import continues, is_failed_part, links_of_others, remainders
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
 from agent.features.incidents.observation import MAX_NAMED, Observation
@@ -91,7 +92,7 @@ class Tracker:
         self._assigned.clear()
         unusable = set[str]().union(*(fault.resources for fault in seen.faults if fault.headline.level is Level.UNUSABLE))
         for fault in sorted(seen.faults, key=lambda fault: fault.headline.rank, reverse=True):
-            self._assign(fault, unusable, now)
+            self._assign(fault, seen, unusable, now)
         # The LUNs that have an incident of their own for their stopped I/O come first, so that the incidents of parts leave them out.
         dead: dict[str, set[str]] = defaultdict(set)
         for episode in sorted(state.episodes, key=self._level):
@@ -121,9 +122,8 @@ class Tracker:
         """Return the links of the parts that were already down when this episode began, and still have an incident of their own."""
         links: set[tuple[str, str, str]] = set()
         for other in self.state.episodes:
-            headline = other.incident.headline
-            is_failed_part = headline.level is Level.PART and headline.family == ACCESS and other.narrowed_at is None
-            if is_failed_part and other.incident.start < episode.incident.start:
+            is_down = is_failed_part(other.incident.headline) and other.narrowed_at is None
+            if is_down and other.incident.start < episode.incident.start:
                 links |= other.links
         return links
 
@@ -151,13 +151,17 @@ class Tracker:
 
     # -- finding the episode of a fault -------------------------------------------------------------------------------
 
-    def _assign(self, fault: Fault, unusable: Set[str], now: float) -> None:
+    def _assign(self, fault: Fault, seen: Observation, unusable: Set[str], now: float) -> None:
         """Find or begin the episode of a fault. `unusable` are all resources that some node cannot use now."""
         family = [episode for episode in self.state.episodes if episode.incident.headline.family == fault.headline.family]
         # The narrowest episode comes first, so that a wider one ends when only an older failure is left.
         family.sort(key=lambda episode: (episode.incident.headline.level, len(episode.links)))
+        if shares := remainders(fault, family, seen.down_links):
+            for episode, share in shares.items():
+                self._assigned[episode].append(share)
+            return
         if fault.headline.id:
-            owners = [episode for episode in family if _continues(fault, episode) and not self._is_beside(fault, episode)][:1]
+            owners = [episode for episode in family if continues(fault, episode) and not self._is_beside(fault, episode)][:1]
         else:
             fault = self._assign_known_resources(fault, family)
             if not fault.affected:
@@ -171,7 +175,7 @@ class Tracker:
                 taken = (episode for episode in family if episode not in owners and self._level(episode) is Level.UNUSABLE)
                 free = set(unusable).difference(*map(self._resources, taken))
                 others = [episode for episode in others if episode.incident.luns.keys() <= free]
-            owners += self._precursors(fault, others, now)
+            owners += self._precursors(fault, others, seen, now)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
 
     def _is_beside(self, fault: Fault, episode: Episode) -> bool:
@@ -179,11 +183,13 @@ class Tracker:
         of_parts = (other for other in self._assigned.get(episode, ()) if other.headline.level is Level.PART)
         return bool(fault.links) and any(fault.links < other.links for other in of_parts)
 
-    def _precursors(self, fault: Fault, episodes: Sequence[Episode], now: float) -> list[Episode]:
+    def _precursors(self, fault: Fault, episodes: Sequence[Episode], seen: Observation, now: float) -> list[Episode]:
         """Return the episodes of which the fault is a wider form. A part can fail in several steps, each soon after the one before."""
         precursors, next_step = [], now
         for episode in sorted(episodes, key=lambda episode: episode.grew_at, reverse=True):
-            if _has_spread(episode, fault, min(next_step, self._courses[episode].suspected_since(fault.headline.id, now))):
+            own_links = episode.links - links_of_others(episode, fault, seen.faults)
+            if _has_spread(episode, own_links, fault, min(next_step, self._courses[episode].suspected_since(fault.headline.id, now))):
+                episode.links = own_links
                 precursors.append(episode)
                 if fault.headline.level is Level.PART:
                     next_step = episode.grew_at
@@ -336,12 +342,6 @@ def _restricted(fault: Fault, resources: Set[str]) -> Fault:
     return fault._replace(affected={node: common for node, ids in fault.affected.items() if (common := ids & resources)})
 
 
-def _continues(fault: Fault, episode: Episode) -> bool:
-    """Return whether the fault of a part or a node is the episode's failure, or a remainder of it."""
-    headline = episode.incident.headline
-    return headline.id == fault.headline.id or (headline.level is Level.PART and fault.links <= episode.links)
-
-
 def _owned(episode: Episode, fault: Fault, resources: set[str]) -> set[str]:
     """Return those resources whose problem is the episode's failure, or a remainder of it."""
     incident = episode.incident
@@ -361,15 +361,15 @@ def _gathers(episode: Episode, fault: Fault, now: float) -> bool:
     return incident.headline.level is fault.headline.level and incident.planned == fault.planned and now - incident.start < GATHER_SECONDS
 
 
-def _has_spread(episode: Episode, fault: Fault, now: float) -> bool:
-    """Return whether the fault is a wider form of the episode's failure."""
+def _has_spread(episode: Episode, links: Set[tuple[str, str, str]], fault: Fault, now: float) -> bool:
+    """Return whether the fault is a wider form of the episode's failure, which consists of these links."""
     incident = episode.incident
     if now - episode.grew_at >= _spread_seconds(episode, fault) or incident.planned != fault.planned:
         return False
-    if fault.headline.level is Level.PART and fault.headline.family == ACCESS:
-        return bool(episode.links) and episode.links <= fault.part_links
+    if is_failed_part(fault.headline):
+        return bool(links) and links <= fault.part_links
     if incident.headline.level is Level.PART:
-        return episode.links <= fault.part_links
+        return links <= fault.part_links
     return incident.headline.level < fault.headline.level and not fault.resources.isdisjoint(incident.luns)
 
 
@@ -378,8 +378,7 @@ def _spread_seconds(episode: Episode, fault: Fault) -> float:
 
     A part was working while other ports, LUNs or nodes kept using it, so its incident does not begin with their earlier failure.
     """
-    is_failed_part = fault.headline.level is Level.PART and fault.headline.family == ACCESS
-    return GATHER_SECONDS if is_failed_part and episode.incident.headline.kind != "storage" else JOIN_SECONDS
+    return GATHER_SECONDS if is_failed_part(fault.headline) and episode.incident.headline.kind != "storage" else JOIN_SECONDS
 
 
 def _is_relapse(earlier: Incident, later: Incident) -> bool:

@@ -14,6 +14,9 @@ pytestmark = pytest.mark.slow
 ORDERS = list(permutations(("n1", "n2", "n3")))
 PORT, OTHER_PORT, CONTROLLER, FABRIC = {"target": "a0"}, {"target": "b1"}, {"target": ("a0", "b0")}, {"host": "h1"}
 HOST_PORT = {"node": "n2", "host": "h2"}
+PARTNER_PORT = {"target": "a1"}
+SWITCH = dict(FABRIC)
+"""A fabric whose host ports lose their links. Beside a failed `CONTROLLER`, nothing else tells it from `PARTNER_PORT`."""
 
 
 def outcomes(stages, **labels):
@@ -25,7 +28,11 @@ def outcomes(stages, **labels):
         reports = [(node, stage, PathState.FAILED) for stage in stages for node in failing]
         reports += [(node, [{}], PathState.WORKING) for node in recovering]
         for number, (node, parts, state) in enumerate(reports, 1):
+            if state is PathState.WORKING:
+                site.host_ports[node].clear()
             for part in parts:
+                if part is SWITCH:
+                    site.report(node, part["host"], link="down")
                 if part.get("node", node) == node:
                     site.set(state, **part | {"node": node})
             states = tuple(path.state for path in site.paths)
@@ -44,8 +51,9 @@ def outcomes(stages, **labels):
         (OTHER_PORT, HOST_PORT, ["array port b1", "host port h2 of n2"]),
         (PORT, OTHER_PORT, ["array port a0", "array port b1"]),
         (CONTROLLER, HOST_PORT, ["controller C0", "host port h2 of n2"]),
-        (FABRIC, HOST_PORT, ["all ports of n2", "fabric A"]),
-        (CONTROLLER, FABRIC, ["controller C0", "fabric A"]),
+        (FABRIC, HOST_PORT, ["fabric A", "host port h2 of n2"]),
+        (CONTROLLER, PARTNER_PORT, ["array port a1", "controller C0"]),
+        (CONTROLLER, SWITCH, ["controller C0", "fabric A"]),
     ],
 )
 @pytest.mark.parametrize("timing", ["in order", "reversed", "together"])
