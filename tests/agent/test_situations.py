@@ -353,7 +353,10 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     assert (brief["state"], {on: cell[0] for on, cell in brief["cells"].items()}) == (row["state"], cells)
     screen = world.run("status")
     has_lost_disks = any(problem["guests_without_disk"] for problem in status["problems"])
-    assert screen.splitlines()[0].endswith("no disk" if has_lost_disks else status["cluster_state"].replace("partial", "partly down"))
+    verdict = "no disk" if has_lost_disks else status["cluster_state"].replace("partial", "partly down")
+    if status["config"]["conflicts"] and status["cluster_state"] in ("healthy", "unused"):
+        verdict = "1 open conflict"
+    assert screen.splitlines()[0].endswith(verdict)
     problems = [node.get(f"/v1/problems/{problem['id']}") for problem in status["problems"]]
     assert all(problem["message"] in screen for problem in problems if problem["code"] != "conflicts")
     codes = {found["code"] for problem in problems for found in (problem, *problem["symptoms"])}
