@@ -5,14 +5,13 @@ from collections.abc import Collection
 from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
-from apply.host.kernel.files import read_bytes_or_empty
+from apply.host.kernel.system import booted_by_systemd_boot
 
 _KERNEL = re.compile(r"(?:vmlinu[xz]|Image)-([0-9]+\.[\w.+~-]+)")
 """Rescue kernels, and the links without a version, do not match."""
 _COPY = re.compile(r"\.(?:old|bak|gz|xz|zst|sig|hmac|dpkg-\w+)$")
 _PINS = ("etc/kernel/next-boot-pin", "etc/kernel/proxmox-boot-pin")
 """The files of `proxmox-boot-tool kernel pin`, in order of precedence."""
-_LOADER_INFO = "sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 _DEFAULT = re.compile(r"""^\s*set default=["']?(.*?)["']?\s*$""", re.MULTILINE)
 _LINUX = re.compile(r"^\s*linux(?:efi|16)?\s+(\S+)", re.MULTILINE)
 
@@ -31,7 +30,7 @@ def chosen_kernel(root: Path, installed: Collection[str]) -> str:
     for pin in _PINS:
         if (release := read_or_empty(root / pin, "replace").strip()) in installed:
             return release
-    if b"systemd-boot" in read_bytes_or_empty(root / _LOADER_INFO).replace(b"\0", b""):
+    if booted_by_systemd_boot(root):
         return ""  # GRUB's files are left over
     for directory in (root / "boot/grub", root / "boot/grub2"):
         if menu := read_or_empty(directory / "grub.cfg", "replace"):

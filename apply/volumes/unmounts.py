@@ -7,6 +7,7 @@ look the same. The watcher of the mount table therefore examines the device as s
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
+from apply.host.kernel import disks
 from apply.host.kernel.files import kernel_name
 from apply.host.kernel.mounts import Mount
 from apply.host.udev_database import udev_properties
@@ -51,5 +52,4 @@ class Unmounts:
 
 def _device_of(mount: Mount, root: Path) -> str:
     """Return the kernel name of a mount's device, or an empty string if it no longer exists. Btrfs has no device's number."""
-    link = root / "sys/dev/block" / mount.number
-    return link.resolve().name if link.exists() else kernel_name(mount.source, root)
+    return disks.name_of(root / "sys", mount.number) or kernel_name(mount.source, root)

@@ -54,6 +54,24 @@ def numbers(sysfs: Path) -> dict[str, str]:
     return {directory.name: read_attribute(directory / "dev") for directory in sorted((*sysfs.glob("block/*"), *partitions))}
 
 
+def names(sysfs: Path) -> list[str]:
+    """Return the sorted names of all block devices, without partitions."""
+    return list_names(f"{sysfs}/block")
+
+
+def numbers_on(sysfs: Path, dev: str) -> dict[str, str]:
+    """Return the numbers of one disk and of its partitions, by name."""
+    disk = sysfs / "block" / dev
+    directories = [disk, *(disk / name for name in list_names(disk, dev))]
+    return {directory.name: read_attribute(directory / "dev") for directory in directories}
+
+
+def name_of(sysfs: Path, number: str) -> str:
+    """Return the name of the disk or partition that has the number `major:minor`."""
+    link = sysfs / "dev/block" / number
+    return link.resolve().name if link.exists() else ""
+
+
 def with_number(sysfs: Path, number: str) -> NumberedDevice | None:
     """Return the device that has the number `major:minor`, or None."""
     link = sysfs / "dev/block" / number

@@ -91,6 +91,14 @@ def session_state(sysfs: Path, session: str) -> str:
     return _of_session(sysfs, session, "state")
 
 
+def session_dated(sysfs: Path, session: str) -> float | None:
+    """Return the Unix time of a session's directory, or None. sysfs dates a directory when it is first looked up."""
+    try:
+        return (sysfs / "class/iscsi_session" / session).stat().st_mtime
+    except OSError:
+        return None
+
+
 def session_names(sysfs: Path) -> list[str]:
     """Return the names of all sessions."""
     return list_names(f"{sysfs}/class/iscsi_session", "session")

@@ -3,10 +3,11 @@
 import re
 from pathlib import Path
 
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
 from apply.host.kernel.mounts import Mount, parse_mounts
 
 MOUNT_TABLE = "proc/self/mountinfo"
+_LOADER_INFO = "sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 
 
 def shows_devices(root: Path) -> bool:
@@ -35,6 +36,16 @@ def device_mounts(root: Path) -> frozenset[Mount]:
     return frozenset(
         mount for mount in mounts if not mount.number.startswith("0:") or mount.source.startswith("/dev/") or mount.kind == "zfs"
     )
+
+
+def ext4_lacks_journal(root: Path, dev: str) -> bool:
+    """Return whether a device is mounted by the ext4 driver without a journal."""
+    return read_or_empty(root / "sys/fs/ext4" / dev / "journal_task") == "<none>"
+
+
+def booted_by_systemd_boot(root: Path) -> bool:
+    """Return whether systemd-boot has started this kernel. It leaves its name in an EFI variable, as UTF-16."""
+    return b"systemd-boot" in read_bytes_or_empty(root / _LOADER_INFO).replace(b"\0", b"")
 
 
 def booted_at(root: Path) -> int:

@@ -26,8 +26,8 @@ from agent.features.audit.layers.mounters import Mounter, runtime_of
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
-from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.mounts import Mount
+from apply.host.kernel.system import ext4_lacks_journal
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
@@ -220,7 +220,7 @@ class Mounts:
     def _option_doubt(self, unit: str, source: str, mount: Mount | None, kernel: str) -> Verdict | None:
         """Return the verdict on an entry with an option that its file system may refuse. Nothing is mounted to find out."""
         kind = mount.kind if mount else self._content(source)
-        has_journal = not kernel or read_or_empty(self._boot.root / "sys/fs/ext4" / kernel / "journal_task").strip() != "<none>"
+        has_journal = not kernel or not ext4_lacks_journal(self._boot.root, kernel)
         shown = f'{mount.options},X-mount.subdir="{mount.inside}"' if mount else ""
         options = unproven_options(self._units.value(unit, "Mount.Options"), kind, shown, has_journal=has_journal)
         if not options or self._boot.has_mounted_as_written(unit):

@@ -16,7 +16,6 @@ from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel import disks
-from apply.host.kernel.files import list_names, read_attribute
 from apply.host.udev_database import udev_links, udev_properties, udev_record_time
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings, lasting_name
@@ -121,11 +120,10 @@ class Names:
     def _claimants(self) -> dict[str, list[BlockDevice]]:
         """The devices that udev has given each link. A map stands for its paths, whose records can describe former content."""
         devices = self._inventory.mapper_devices()
-        top = self._boot.root / "sys/block"
-        for disk in list_names(top):
+        sysfs = self._boot.root / "sys"
+        for disk in disks.names(sysfs):
             if not disk.startswith("dm-") and not self._backings.map_of_path(disk):
-                directories = [top / disk, *(top / disk / name for name in list_names(top / disk, disk))]
-                devices += [BlockDevice(directory.name, read_attribute(directory / "dev")) for directory in directories]
+                devices += [BlockDevice(name, number) for name, number in disks.numbers_on(sysfs, disk).items()]
         claimants = defaultdict(list)
         for device in devices:
             for link in udev_links(device.number, self._boot.root):

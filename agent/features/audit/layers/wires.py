@@ -10,7 +10,6 @@ are not checked.
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import cached_property
 
 from agent.features.audit.layers.controllers import Controllers
@@ -22,7 +21,7 @@ from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
 from apply.host.iscsi.records import ISCSI_RECORD_DIRS
 from apply.host.kernel import disks, scsi_hosts
 from apply.host.kernel.attachment import attachment_of
-from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_dated
 from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot import record_values as names
@@ -152,9 +151,9 @@ class Wires:
         return starts.has_failed(unit) and any(starts.brought_up(unit, self._seen_at(session)) for session in self._details)
 
     def _seen_at(self, session: SessionDetail) -> Iterator[float | None]:
-        """Yield uptimes at which a session existed. sysfs dates a directory when it is first looked up, which iscsid does at once."""
-        with suppress(OSError):
-            yield (self._sysfs / f"class/iscsi_session/session{session.number}").stat().st_mtime - self._boot.last.started
+        """Yield uptimes at which a session existed. iscsid looks up a new session's directory immediately, which dates it."""
+        if (dated := session_dated(self._sysfs, f"session{session.number}")) is not None:
+            yield dated - self._boot.last.started
         yield from (self._boot.appeared_at(disks.number(self._sysfs, disk)) for disk in session.disks)
 
     @cached_property
