@@ -20,7 +20,7 @@ from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN
 from apply.files.root_device import LAST_BOOT, NEXT_BOOT, refers_to, root_names, root_wwid
 from apply.host.kernel import system
-from store.codes.distributions import UPDATE_INITRAMFS, dracut_command
+from store.codes.distributions import dracut_command, with_initramfs_command
 from store.codes.finding import decode_note, encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from store.shell import shell_command
@@ -86,7 +86,7 @@ class Initramfs:
             return ""
         note = decode_note(notes[0])
         if note.code == BOOT_NAME:  # a new image alone would not have the alias either
-            return f"{note.message}. {note.hint.replace(UPDATE_INITRAMFS, f'`{image.command}`')}"
+            return f"{note.message}. {with_initramfs_command(note.hint, f'`{image.command}`')}"
         return note.message
 
     def _find_image(self) -> _Image | None:
