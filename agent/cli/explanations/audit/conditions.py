@@ -44,8 +44,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
     "map-settings-differ": (
         "The check compares `no_path_retry`, `failback`, `path_selector`, `path_checker`, `hardware_handler`, `fast_io_fail_tmo` and "
         "`dev_loss_tmo`, but not values in `protocol` subsections. A `dev_loss_tmo` that is not set differs from every value. It also "
-        "warns while `multipathd disablequeueing` is in force for a map with an active path. A node that applies a change is not checked "
-        "until it has read its settings again."
+        "warns while multipathd's command `disablequeueing` is in force for a map with an active path. A node that applies a change is "
+        "not checked until it has read its settings again."
     ),
     "map-name-ambiguous": (
         "Both nodes must see both LUNs. A generated name, such as `mpatha`, passes unless a guest or a boot file of these nodes uses it."
@@ -77,7 +77,7 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "something else logs in to its portal in time. That can be the boot firmware, or a login service that includes `onboot` records, "
         "as on SUSE. An enabled `iscsi` storage of Proxmox VE and a libvirt pool with autostart count too, but come too late for "
         "/etc/fstab. In Proxmox VE, a guest that starts at boot must have a volume of that storage, or of one with that `base`. A pool "
-        "logs in to one portal, if the target has no session yet. A Pathmesh storage with `login yes` counts outside monitor mode, and "
+        "logs in to one portal, if the target has no session yet. A Pathmesh storage with `login=yes` counts outside monitor mode, and "
         "its portals are assumed to be allowed. Its login can come after `remote-fs.target`, which is a note, or a warning if a guest "
         "that starts at boot needs a LUN without an earlier session. On hosts of Kubernetes, OpenStack and oVirt, the check covers the "
         "sessions of the host's own mounts."
