@@ -2,7 +2,7 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
@@ -18,6 +18,7 @@ from agent.cli.client import WWIDS_ROUTE
 from agent.cli.commands import lun as lun_commands
 from agent.cli.screens.filters import StatusFilter
 from agent.cluster.diagnosis.cluster import Evidence, all_findings
+from agent.cluster.diagnosis.reached_luns import is_reached_by_others
 from agent.features.audit.report.cluster import audit_report_json
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import Incident
@@ -86,6 +87,7 @@ class TheList:
             "recovering" in cell.reasons or (cell.cell and "paths_arriving" in cell.cell.detail) for cell in cells
         )
         self._cells = {node: [row.nodes[node] for row in rows if node in row.nodes] for node in evidence.reporters}
+        self._rows = evidence.rows[MULTIPATH_MAP]
         self.findings: dict[Entry, list[Finding]] = defaultdict(list)
         for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
             for entry in entries([finding._asdict()]):
@@ -94,6 +96,10 @@ class TheList:
 
     def on(self, node: str) -> set[Entry]:
         return {entry for entry in self.entries if entry.node == node}
+
+    def others_reach(self, wwids: Iterable[str], nodes: Collection[str]) -> bool:
+        """Return whether a node other than these reports a working path to one of the LUNs."""
+        return any(is_reached_by_others(self._rows.get(wwid), nodes) for wwid in wwids)
 
     def can_accept_losses(self, nodes: Iterable[str]) -> bool:
         """Return True if these nodes have only lost paths, and another node shows that the array's ports work. Otherwise it depends."""

@@ -6,6 +6,7 @@ The sets of codes are written out here, so that a changed trait shows as a disag
 import re
 from collections.abc import Iterable
 
+from store.codes.advice import as_advice
 from store.codes.finding import Finding
 from store.codes.published import advice_from_text
 from tests.agent.sequences import same_problems
@@ -41,7 +42,16 @@ def _hints(listed: TheList, shown: Json) -> set[str]:
     first = [item for entry, found in sorted(by_entry.items()) if entry.wwid in (*ids[:1], "") for item in found]
     arguments = tuple(argument for item in first for argument in item.arguments)
     names = {"ids": ids, "nodes": nodes, "arguments": arguments, "alias": listed.aliases.get(ids[0], "") if ids else ""}
-    return {item._replace(**names).instructions() for item in first if item.hint in templates}
+    return {_as_shown(item._replace(**names), listed).instructions() for item in first if item.hint in templates}
+
+
+def _as_shown(item: Finding, listed: TheList) -> Finding:
+    """Return the finding without its offer to retire a LUN that another node reaches."""
+    advice = as_advice(item.advice)
+    named = [step.retires for step in advice.steps if step.retires]
+    if named and listed.others_reach(item.ids or named, item.nodes):
+        return item._replace(advice=advice.only(lambda step: not step.retires))
+    return item
 
 
 def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> None:
