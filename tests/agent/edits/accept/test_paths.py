@@ -46,7 +46,7 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
         written.update(changes)
 
     cluster_view: Any = SimpleNamespace(
-        matrix=SimpleNamespace(rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {}, lun_names=DisplayNames),
+        matrix=SimpleNamespace(row_with_paths={W: row}.get, lun_names=DisplayNames),
         freshness_by_node=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
