@@ -201,7 +201,7 @@ async def test_a_label_must_belong_to_one_file_system(host, other_uuid, expected
 async def test_a_mount_without_an_entry_is_never_simply_added(host, monkeypatch):
     host.change({"etc/fstab": ""})
     [(_, warning)] = warnings_of(await host.report())
-    assert "cluster manager or another node" in warning["cure"] and not warning["broken"] and "`" not in warning["cure"]
+    assert "moves between nodes" in warning["cure"] and not warning["broken"] and "`" not in warning["cure"]
     monkeypatch.setattr(cluster_manager.DaemonProcess, "is_running", lambda self: True)
     assert await host.faults() == "mount?"
     host.change({"var/lib/pacemaker/cib/cib.xml": '<nvpair id="a" name="directory" value="/srv/data/"/>'})
