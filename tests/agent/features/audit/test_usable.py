@@ -172,7 +172,7 @@ async def test_a_retried_write_does_not_hide_failing_reads(node):
 
 async def test_missing_counters_are_not_checked(node):
     (node.root / "sys/block/sdb/device/iodone_cnt").unlink()
-    assert await node.scan() == [NotChecked("n1", failing_io.NO_COUNTERS, [WWID])]
+    assert await node.scan() == [NotChecked("n1", failing_io.NO_COUNTERS, [WWID], is_limit=True)]
 
 
 def test_the_last_map_of_a_large_host_has_its_turn_and_is_forgotten_when_removed(node):

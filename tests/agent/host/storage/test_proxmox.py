@@ -350,13 +350,21 @@ async def test_a_volume_group_has_the_health_of_its_own_namespace(states: Any, e
 
 @pytest.mark.parametrize(
     ("storage", "count", "state"),
-    [(SHARED, 0, "pending"), (SHARED, 1, "pending"), (SHARED, 65, None), (OWN, 0, None), (FABRIC, 0, "pending"), (FABRIC, 1, "healthy")],
+    [
+        (SHARED, 0, "pending"),
+        (SHARED, 1, "pending"),
+        (SHARED, 65, "pending"),
+        (SHARED, 1025, None),
+        (OWN, 0, None),
+        (FABRIC, 0, "pending"),
+        (FABRIC, 1, "healthy"),
+    ],
 )
 async def test_a_namespace_of_another_node_is_needed_only_if_a_shared_storage_lacks_it(storage: Any, count: int, state: str | None) -> None:
-    """With 65 namespaces, it may be the one that is not listed."""
-    of_peer = Cell(NVME_SUBSYSTEM, NQN, "healthy", (), {"namespaces": [{"wwid": "eui.99", "state": "healthy"}]})
+    """With 1,025 namespaces, it may be the one that is not listed."""
+    of_peer = Cell(NVME_SUBSYSTEM, NQN, "healthy", (), {"namespaces": [{"wwid": "eui.9999", "state": "healthy"}]})
     rig = Rig(storage, reports={"n1": [FACTS], "n2": [of_peer]})
-    rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": ["eui.99"]}
+    rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": ["eui.9999"]}
     assert (storage_on_namespaces(rig, *[UP] * count) or [None])[0] == state
 
 
