@@ -61,13 +61,14 @@ host sees. A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest 
 A path stays in its phase until you edit the file. Give all paths of a remote port or session the same phase. When a remote port
 returns, the host scans it, so deleted devices and newly exported LUNs appear.
 
-    phase     remote port   iSCSI session   device              udev's record   multipathd lists
-    blocked   Blocked       FAILED          blocked             yes             active ready running
-    failed    Blocked       FREE            transport-offline   yes             failed faulty offline
-    removed   Not Present   none            none                no              nothing
-    scanned   Online        LOGGED_IN       running             no              nothing
-    handled   Online        LOGGED_IN       running             yes             nothing
-    mapped    Online        LOGGED_IN       running             yes             the path's state
+| phase | remote port | iSCSI session | device | udev's record | multipathd lists |
+|--|--|--|--|--|--|
+| blocked | Blocked | FAILED | blocked | yes | active ready running |
+| failed | Blocked | FREE | transport-offline | yes | failed faulty offline |
+| removed | Not Present | none | none | no | nothing |
+| scanned | Online | LOGGED_IN | running | no | nothing |
+| handled | Online | LOGGED_IN | running | yes | nothing |
+| mapped | Online | LOGGED_IN | running | yes | the path's state |
 
 If a path's `host_adapter` is a PCI address, its `protocol` determines the adapter: a SAS adapter for "scsi:sas", a SATA controller for
 "scsi:ata", and a MegaRAID adapter for a path without a transport. The volumes of a MegaRAID adapter are on channel 2.
