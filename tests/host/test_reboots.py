@@ -70,7 +70,7 @@ def check_confinement(host):
         results.append({(layer["kind"], layer["result"], layer["evidence"]) for layer in layers if layer["kind"] != "iscsi-session"})
     assert results[0] == results[1]
     assert {"interface", "logical-volume", "mount"} <= {kind for kind, _, _ in results[0]}
-    assert {result for _, result, _ in results[0]} == {"returns"}
+    assert [layer for layer in results[0] if layer[1] != "returns"] == []
 
 
 def run(host, target, commands, lun=1):

@@ -34,6 +34,8 @@ class LastBoot(NamedTuple):
     """The last start of each unit. See `read_runs`."""
     unread_runs: str = ""
     """The reason why `runs` is empty, if systemd should have answered."""
+    systemd_started: float = 0.0
+    """The uptime at which systemd started, or 0 if that is unknown. It then loaded the units that the initramfs had written too."""
 
     def includes(self, uptime: float | None) -> bool:
         """Return whether something that appeared at this uptime came up during the boot. 0 and None stand for an unknown time."""
@@ -76,9 +78,11 @@ async def read_last_boot(root: Path, tools: Tools) -> LastBoot:
         return boot
     try:
         minute = min(uptime, MAX_BOOT_SECONDS) // 60  # the answer is 0 until the boot has ended
-        output = await tools.output("systemctl", "show", "--property=FinishTimestampMonotonic", "--value", state=minute)
-        return boot._replace(seconds=min(int(output.stdout) / 1e6, MAX_BOOT_SECONDS))
-    except (UnavailableError, ValueError):
+        output = await tools.output("systemctl", "show", "--property=UserspaceTimestampMonotonic,FinishTimestampMonotonic", state=minute)
+        times = {name: int(value) / 1e6 for name, value in (line.split("=") for line in output.stdout.split())}
+        seconds = min(times["FinishTimestampMonotonic"], MAX_BOOT_SECONDS)
+        return boot._replace(seconds=seconds, systemd_started=times["UserspaceTimestampMonotonic"])
+    except (UnavailableError, KeyError, ValueError):
         return boot
 
 

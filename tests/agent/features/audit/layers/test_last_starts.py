@@ -257,6 +257,14 @@ async def test_a_reload_casts_no_doubt_on_a_file_that_the_boot_has_loaded(host, 
     assert await host.faults() == expected
 
 
+@pytest.mark.parametrize(("systemd_started", "expected"), [(10, ""), (0, "service?")])
+async def test_a_unit_that_was_written_before_systemd_started_needs_no_reload(host, monkeypatch, systemd_started, expected):
+    last = boot(host, monkeypatch, {}, systemd_started=systemd_started)
+    host.change({f"etc/systemd/system/{LOGIN}.d/if.conf": "[Unit]\nConditionPathExists=/etc"})
+    start_and_reload(host, last, LOGIN, started=17, reloaded=600)
+    assert await host.faults() == expected
+
+
 async def test_an_unusual_option_is_proven_by_a_mount_of_the_same_entry(host, monkeypatch):
     line = FSTAB_LINE.replace("_netdev", "_netdev,max_batch_time=15000")
     host.change({"etc/fstab": line})
