@@ -66,6 +66,8 @@ class SanCauseJson(TypedDict):
     link: NotRequired[str]
     """The link that the message names instead of the first part, because either end of it may be at fault."""
     truncated: NotRequired[bool]
+    lacks_access: NotRequired[bool]
+    """Whether the ALUA state of all remaining paths of a LUN allows no I/O. They count as one in `paths_left`."""
     flapping: NotRequired[bool]
     reasons: NotRequired[list[PathReasonJson]]
 

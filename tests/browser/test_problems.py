@@ -77,6 +77,14 @@ def test_a_part_whose_outages_belong_to_another_problem_is_translated_so(cluster
     expect(page.locator(".problem")).to_contain_text("Die betroffenen LUNs haben wegen eines anderen Fehlers keinen Pfad.")
 
 
+def test_paths_without_access_are_not_translated_as_paths_that_are_left(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
+    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 1}
+    show_problems(page, [problem(1, cause="host:n2", paths_left=1, standard_step="down")], causes=[cause | {"lacks_access": True}])
+    expect(page.locator(".problem")).to_contain_text("Der ALUA-Zustand der verbliebenen Pfade")
+    expect(page.locator(".problem")).not_to_contain_text("mindestens 1 Pfad")
+
+
 def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}

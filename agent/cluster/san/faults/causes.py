@@ -121,6 +121,8 @@ class Cause(NamedTuple):
             document["link"] = self.link.id
         if self.truncated:
             document["truncated"] = True
+        if any(share.lacks_access for share in self.remainder.shares):
+            document["lacks_access"] = True
         if self.flapping:
             document["flapping"] = True
         return document

@@ -32,6 +32,7 @@ export function translateCause(cause, sanParts, problem) {
 function remainder(cause, { paths_left: left, nodes, nodes_without_disk: withoutDisk = [] }) {
   if (left === null) return t("san.cause.other-fault");
   if (left === 0) return withoutDisk.length > 0 ? t("san.cause.none-left-on", { nodes: nodeList(withoutDisk) }) : t("san.cause.none-left");
+  if (cause.lacks_access) return t("san.cause.no-access");
   if (nodes.length < cause.nodes && left !== cause.paths_left) return t("san.cause.left-on", { n: left, nodes: nodeList(nodes) });
   return t(cause.paths_left === 0 ? "san.cause.others-left" : "san.cause.left", { n: left });
 }

@@ -236,6 +236,7 @@ def test_the_order_of_reports_does_not_matter(world: Scenario, seed: int) -> Non
 
 def test_a_path_whose_alua_state_allows_no_io_is_neither_left_nor_dead() -> None:
     world = scenario().set(PathState.FAILED, target="a0").set(PathState.NO_ACCESS, target="a1")
-    assert [cause.paths_left for cause in find_causes(world.san())] == [2]
+    assert [(cause.paths_left, "lacks_access" in cause.json()) for cause in find_causes(world.san())] == [(2, False)]
     [cause] = find_causes(world.set(PathState.NO_ACCESS, target=("b0", "b1")).san())
+    assert cause.json()["lacks_access"]
     assert cause.paths_left and "still has" not in cause.message and "no path left" not in cause.message
