@@ -17,7 +17,7 @@ from apply.cells.connections import ConnectionFacts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail, SubsystemMeasures
 from apply.cells.unmapped import UnmappedFacts
-from apply.health.nvme.luns import lists_all
+from apply.health.nvme.luns import lists_all, omits_losses
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.kernel.nvme_records import controller_works
@@ -118,7 +118,7 @@ def namespace_absences(view: ClusterView, nqn: str, namespace: str = "") -> list
             continue
         devs = read_detail(cells[node].measures, SubsystemMeasures).devs if node in cells else {}
         live = [devs.get(path.id, "") for path in detail.path_list if controller_works(path.state)]
-        is_partial = not lists_all(detail) or view.node_facts(node).omits_maps
+        is_partial = not lists_all(detail) or omits_losses(detail) or view.node_facts(node).omits_maps
         gap = _NOT_CURRENT if node not in fresh else "it does not list all its namespaces" if is_partial else ""
         lacking = _lacking_node(view, san, node)._replace(gap=gap, controller=next(iter(live), ""))
         all_routes = set[Route]().union(*(routes[wwid] for wwid in missing))

@@ -83,6 +83,8 @@ def _namespaces(
         for lost in detail.lost_namespaces or ():
             add(node, ListedNamespace(lost.nsid, lost.wwid))
     for entry in namespaces.values():
+        for node in sorted(rows[entry["wwid"]].nodes.keys() - entry["nodes"].keys()):  # it may have lost the namespace without listing it
+            add(node, ListedNamespace(entry["nsid"], entry["wwid"]))
         states = {node: CellState(cell["state"]) for node, cell in entry["nodes"].items() if node not in excluded}
         entry["state"] = roll_up(states, Expectation(frozenset(states), wanted=True)).value
         if nodes := sorted(node for node, wwids in lacking.items() if entry["wwid"] in wwids):

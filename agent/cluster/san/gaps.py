@@ -10,6 +10,7 @@ class Gap(StrEnum):
     NO_MULTIPATHD = "cannot read its maps from multipathd"
     OMITTED_MAPS = "has more maps than it can report"
     OMITTED_NAMESPACES = "has more NVMe namespaces than it can report"
+    OMITTED_LOSSES = "has lost more NVMe namespaces than it can report"
     UNKNOWN_USERS = "does not report all disks that it uses without a map"
     MERGED_LUNS = "has a LUN whose paths lead to different disks"
     WRONG_DISK = "has a map that leads to another disk"
@@ -21,6 +22,7 @@ REMEDIES = {
     Gap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
     Gap.OMITTED_MAPS: "Remove the maps that it does not need",
     Gap.OMITTED_NAMESPACES: "Disconnect the namespaces that it does not need",
+    Gap.OMITTED_LOSSES: "Follow `pathmesh explain namespace-lost`",
     Gap.UNKNOWN_USERS: "Check that its agent runs as root and that `multipath.storage_tools` is not off, and add `--wait`",
     Gap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",
     Gap.WRONG_DISK: "Follow `pathmesh explain wrong-disk`",

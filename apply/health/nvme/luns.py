@@ -38,7 +38,7 @@ def disk_cells(cell: CellView) -> dict[str, Cell]:
     for wwid in replaced_namespaces(detail):
         name = wwid + FORMER_SUFFIX
         cells[name] = _lun_cell(cell, name, "failed", [NAMESPACE_REPLACED], _with_users(MapDetail(), detail, name))
-    if not lists_all(detail):
+    if not lists_all(detail) or omits_losses(detail):
         cells[cell.id] = _lun_cell(cell, cell.id, cell.state, cell.reasons, MapDetail(paths=detail.paths, flags=detail.flags))
     return cells
 
@@ -54,6 +54,11 @@ def supersedes(namespace: CellView, other: CellView | None) -> bool:
 def lists_all(detail: SubsystemDetail) -> bool:
     """Return whether a cell lists every namespace that its node has."""
     return (detail.namespace_count or 0) <= min(len(detail.namespaces or ()), _MAX_LISTED)
+
+
+def omits_losses(detail: SubsystemDetail) -> bool:
+    """Return whether a node has lost more namespaces than its cell lists. Any namespace that the cell lacks may be among them."""
+    return (detail.lost_namespace_count or 0) > len(detail.lost_namespaces or ())
 
 
 def replaced_namespaces(detail: SubsystemDetail) -> list[str]:

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterable, Mapping
 
 from agent.cluster.diagnosis.rows.cell_findings import escalate
 from agent.cluster.diagnosis.rows.sizes import undersized
-from apply.cells.nvme_subsystem import FORMER_SUFFIX
-from apply.health.nvme.luns import disk_cells, supersedes
-from store.codes.maps import SIZES_DIFFER
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, SubsystemDetail
+from apply.health.nvme.luns import disk_cells, omits_losses, supersedes
+from store.codes.maps import SIZES_DIFFER, TRUNCATED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
 
@@ -57,6 +57,7 @@ def namespace_rows(subsystem: Row) -> dict[str, Row]:
     for node, effective in subsystem.nodes.items():
         for name, cell in disk_cells(effective.cell).items() if effective.cell is not None else ():
             cells[name][node] = _effective(cell, effective)
+    _add_unlisted_losses(subsystem, cells)
     rows, smaller = {}, {node for node, effective in subsystem.nodes.items() if SIZES_DIFFER in effective.reasons}
     for name, on_nodes in cells.items():
         if smaller:
@@ -70,6 +71,16 @@ def namespace_rows(subsystem: Row) -> dict[str, Row]:
                 findings.append(item._replace(nodes=affected))
         rows[name] = Row(MULTIPATH_MAP, name, _state(on_nodes, subsystem.state), on_nodes, tuple(findings))
     return rows
+
+
+def _add_unlisted_losses(subsystem: Row, cells: Mapping[str, dict[str, EffectiveCell]]) -> None:
+    """Mark the namespaces of other nodes as unknown on each node that may have lost them without listing them."""
+    for node, effective in subsystem.nodes.items():
+        if effective.cell is None or not omits_losses(effective.cell.read(SubsystemDetail)):
+            continue
+        for name, on_nodes in cells.items():
+            if not name.endswith(FORMER_SUFFIX):
+                on_nodes.setdefault(node, EffectiveCell(CellState.UNKNOWN, (TRUNCATED,), None))
 
 
 def _effective(namespace: Cell, subsystem: EffectiveCell) -> EffectiveCell:

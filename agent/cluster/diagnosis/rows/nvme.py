@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import PathClass
-from apply.health.nvme.luns import lists_all, replaced_namespaces
+from apply.health.nvme.luns import lists_all, omits_losses, replaced_namespaces
 from apply.host.kernel.nvme_records import controller_works
 from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.entry import Code
@@ -95,7 +95,7 @@ def lacking_namespaces(cells: Mapping[str, EffectiveCell], details: Mapping[str,
     present = {namespace.wwid for detail in current.values() for namespace in detail.namespaces or ()} - {""}
     lacking = {}
     for node, detail in current.items():
-        has_whole_list = detail.namespaces is not UNSET and lists_all(detail)
+        has_whole_list = detail.namespaces is not UNSET and lists_all(detail) and not omits_losses(detail)
         if cells[node].state is CellState.PENDING or not detail.paths["usable"] or not has_whole_list:
             continue
         own = {*(namespace.wwid for namespace in detail.namespaces or ()), *(lost.wwid for lost in detail.lost_namespaces or ())}

@@ -23,8 +23,10 @@ from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
 from apply.cells.node_maps import NO_MAPS
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.ports import PortFacts
 from apply.cells.situations import MapCell
+from apply.health.nvme.luns import omits_losses
 from store.codes.maps import MERGED_LUNS, PATHS_UNVERIFIED, WRONG_DISK
 from store.health.cells import DIRECT_DISKS, NODE_FACTS, NVME_SUBSYSTEM, SAN_PORTS
 from store.health.matrix import Freshness
@@ -61,6 +63,7 @@ class _NodeIndex:
         self._samples: list[MapCell] = []
         """One map in each situation."""
         self._unhealthy_subsystems: set[str] = set()
+        self._with_omitted_losses: set[str] = set()
         self._subsystems: dict[str, tuple[dict[str, Pattern], bool]] = {}
         self._subsystem_of: dict[str, str] = {}
         self._direct: list[tuple[str, Pattern]] = []
@@ -94,10 +97,13 @@ class _NodeIndex:
         self._grouped = None
         self._subsystems.pop(nqn, None)
         self._unhealthy_subsystems.discard(nqn)
+        self._with_omitted_losses.discard(nqn)
         if (cell := self._cells.cell(self._name, NVME_SUBSYSTEM, nqn)) is not None:
             self._subsystems[nqn] = subsystem_patterns(cell)
             if may_have_down_paths(cell):
                 self._unhealthy_subsystems.add(nqn)
+            if omits_losses(cell.read(SubsystemDetail)):
+                self._with_omitted_losses.add(nqn)
 
     def _decode_node_cells(self) -> None:
         facts, report = self._cells.node_facts(self._name), self._cells.direct_disks(self._name)
@@ -129,6 +135,7 @@ class _NodeIndex:
             self._subsystem_of = {wwid: nqn for nqn, (patterns, _) in sorted(self._subsystems.items()) for wwid in patterns}
         truncated = not all(complete for _, complete in self._subsystems.values())
         gaps = (*self._gaps, Gap.OMITTED_NAMESPACES) if truncated else self._gaps
+        gaps += (Gap.OMITTED_LOSSES,) if self._with_omitted_losses else ()
         gaps += (Gap.MERGED_LUNS,) if any(MERGED_LUNS in cell.reasons for cell in self._samples) else ()
         flags = {flag for cell in self._samples for flag in cell.situation.detail.flags}
         gaps += tuple(gap for flag, gap in ((WRONG_DISK, Gap.WRONG_DISK), (PATHS_UNVERIFIED, Gap.UNVERIFIED_PATHS)) if flag in flags)

@@ -52,3 +52,12 @@ def test_a_namespace_that_is_used_through_one_of_its_devices_points_to_native_mu
     uses = {(WWID, "n1"): [DirectDisk(WWID, dev, paths=2, confirmed=True, used_by=["mount:/srv"])]}
     [finding] = direct_use_findings(uses, NO_ROWS)
     assert ("nvme_core.multipath" in finding.hint) == expected
+
+
+@pytest.mark.parametrize(("count", "unlisted", "state"), [(1, set(), "healthy"), (2, {OLD.id}, "unknown")])
+def test_a_node_may_have_lost_any_namespace_if_it_lists_only_some_losses(count, unlisted, state):
+    losses = Cell(NVME_SUBSYSTEM, OLD.id, "failed", OLD.reasons, {"lost_namespaces": [{"wwid": "eui.2"}], "lost_namespace_count": count})
+    cells = {"n1": EffectiveCell(CellState.HEALTHY, (), NEW), "n2": EffectiveCell(CellState.FAILED, OLD.reasons, losses)}
+    rows = namespace_rows(Row(NVME_SUBSYSTEM, OLD.id, RollUp.PARTIAL, cells, ()))
+    assert rows.keys() == {WWID, "eui.2", *unlisted}, "the row of the subsystem has the unknown guests"
+    assert (rows[WWID].state, rows["eui.2"].nodes["n2"].state) == (state, "missing")
