@@ -136,6 +136,7 @@ _EVENTS = """
 ## Events
 
 `GET /v1/events` returns the newest `limit` events, or the events after the cursor `since`, oldest first. Continue from the cursor `next`.
+Cursors always increase, and skip ahead after a crash.
 `gap` indicates that events between `since` and the first returned event have been discarded. `from` and `until` are
 [times](../how-to/problems.md#times),
 and so are `since` and `until` of the incidents.

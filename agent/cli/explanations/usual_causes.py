@@ -327,16 +327,26 @@ USUAL_CAUSES: Mapping[str, str] = {
     "join-timeout": "The other node is overloaded, or the connection was interrupted after the request was sent.",
     "join-failed": "The other node timed out or hit an error while it processed the request, or these keys already belong to another node.",
     # Retiring LUNs
-    "retire-unknown": "multipathd is stopped or busy, LVM hangs on a device, or no path of the LUN responds.",
+    "retire-unknown": (
+        "multipathd is stopped or busy, LVM hangs on a device, or no path of the LUN responds. "
+        "A file server with images of libvirt's guests may hang too: each image is checked, because it can be a symbolic link to the LUN."
+    ),
     "retire-boot-disk": "The host boots from the SAN, and the LUN contains its root file system or its boot loader.",
     "retire-in-use": "A guest still runs, a file system is still mounted, or LVM activated the volumes automatically at boot.",
-    "retire-listed": "The file system was unmounted or the encrypted volume was closed, or the guest stopped, but the entry remains.",
+    "retire-listed": (
+        "The file system was unmounted or the encrypted volume was closed, or the guest stopped, but the entry remains. "
+        "While the adapter of a libvirt pool of the type `scsi` does not exist, every LUN with a volume's number counts as that volume. "
+        "Start the pool to distinguish them."
+    ),
     "retire-shared-group": "The volume group was extended with this LUN, or the data was moved off it without a `vgreduce` afterwards.",
     "retire-has-volumes": "Stopped guests or templates still have disks on the LUN, or a volume was created after the confirmation.",
     "retire-map-restored": "The LUN is on the target of a Proxmox VE `iscsi` storage that has `managed-multipath`.",
     "retired-map-back": "A program allowed the LUN again, or `find_multipaths` is not `strict` and a scan or a login found the LUN.",
     "retire-not-dead": "The LUN was unmapped for only some hosts or ports, or the paths were down because of an outage that has ended.",
-    "retire-maybe-outage": "The fabric or the array is down, or the array removed the whole target together with its last LUN.",
+    "retire-maybe-outage": (
+        "The fabric or the array is down, or the array removed the whole target together with its last LUN. "
+        "After an earlier `--dead`, the map has no devices left through which to ask the array."
+    ),
     "retire-users-remain": "Guests and mounts keep a device open after I/O errors, and logical volumes stay active.",
     "retire-device-reused": "The array gave the dead LUN's number to a new disk, and a program uses that disk through the old device.",
     "retire-map-remains": "udev or LVM is probing the map, multipathd is busy, or it created the map again after an event.",

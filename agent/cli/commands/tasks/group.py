@@ -84,6 +84,9 @@ def cancel(console: Console, task_id: str, reason: str | None, dry_run: bool) ->
 
     Completed steps are not undone. A retired LUN stays removed from the configuration until you add it again with `pathmesh lun add`.
     Only an admin node can cancel a retirement.
+
+    The command names the nodes that have not confirmed the cancellation within three seconds (`unreached_nodes` in JSON). They may
+    continue until it reaches them.
     """
     answer: TaskCancellationJson = WriteOptions(None, reason, dry_run).send(console.client(), "POST", f"{_task_path(task_id)}/cancel")
     if console.output == "json":
