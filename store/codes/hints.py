@@ -21,6 +21,8 @@ _HOST_COMMAND = re.compile(
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
 _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on th(?:is|at) (?:node|host))\b)?")
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
+_HOST_COMMAND_AND_NODE = re.compile(rf"{_HOST_COMMAND.pattern} on (?!th(?:e|is|at) )")
+"""A host command that is meant for particular nodes, which may be only some of those that have the problem."""
 
 
 def placeholders(hint: str) -> set[str]:
@@ -77,7 +79,7 @@ def fill_alternatives(hint: str, placeholder: str, values: Sequence[str]) -> str
 
 def names_host(hint: str, hosts: str) -> bool:
     """Return whether a hint says on which host to run its commands."""
-    return re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint) is not None
+    return re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint) is not None or bool(_HOST_COMMAND_AND_NODE.search(hint))
 
 
 def name_host(hint: str, hosts: str) -> str:

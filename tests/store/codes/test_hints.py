@@ -46,6 +46,7 @@ def test_a_host_command_names_its_hosts():
     assert name_host("see `pathmesh matrix` and `min-paths`", "n1") == "see `pathmesh matrix` and `min-paths`"
     for vague in ("there", "on this node", "on that node", "on this host"):
         assert name_host(f"Run `pathmesh apply` {vague} to check", "n1") == "Run `pathmesh apply` (on n1) to check"
+    assert name_host("Run `nvme connect` on n1", "n1, n2") == "Run `nvme connect` on n1", "the command has the address of n1"
     assert name_host("on n1: `pathmesh apply`", "n1") == "on n1: `pathmesh apply`"
     assert name_host("on n12 it works: `pathmesh apply`", "n1") == "on n12 it works: `pathmesh apply` (on n1)"
 
