@@ -442,10 +442,9 @@ IO_HANGS = FLAG_CODES.error(
     "I/O hangs because no path is usable or the map is suspended",
     "I/O hängt, weil kein Pfad nutzbar oder die Map angehalten ist",
     Advice.of(
-        "Restore a path (`pathmesh lun show LUN` lists the failed ones)",
+        "If all paths are down, restore one of them. The queued I/O then continues",
         RETIRE_IF_REMOVED,
         Step("To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP` on NODE", Role.LOSES_DATA),
-        "The option `no-path-retry` limits how long I/O is queued",
     ),
     hangs_io=True,
     describes_map=True,

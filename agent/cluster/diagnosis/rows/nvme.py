@@ -37,6 +37,7 @@ _RECONNECT = "Check the links and the array's ports. After `ctrl_loss_tmo`, the 
 _SUBSYSTEM_LOST = f"{_RECONNECT}. If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`"
 """The loss of all controllers is an error, which `pathmesh accept` refuses."""
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
+_CHECK_ARRAY_THEN_RECONNECT = f"{_CHECK_ARRAY}. If it is, restore the lost connections"
 _CHECK_ARRAY_OR_ACCEPT = Advice.of(_CHECK_ARRAY, Step("If it was detached on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT))
 _WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
 
@@ -198,7 +199,8 @@ def _flapping(detail: SubsystemDetail, message: str) -> _Text:
 
 
 def _remedy(detail: SubsystemDetail) -> str:
-    return _RECONNECT if detail.missing_paths or detail.paths["failed"] else _CHECK_ARRAY
+    """Return the step for a namespace that the live controllers do not serve. A lost controller may be another fault."""
+    return _CHECK_ARRAY_THEN_RECONNECT if detail.missing_paths or detail.paths["failed"] else _CHECK_ARRAY
 
 
 def _failed_namespaces(detail: SubsystemDetail) -> list[str]:

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, NAMESPACE_LOST
+from apply.cells.multipath_map import no_paths
+from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST
 from store.codes.table import hint_for
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import RollUp
@@ -36,3 +37,12 @@ def test_a_flapping_controller_is_named(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (FLAPPING,), {"flapping_paths": ["nvme:a"]})})
     [found] = row.findings
     assert found.message.endswith(": nvme:a") and found.hint == hint_for(FLAPPING)
+
+
+def test_a_namespace_that_live_controllers_refuse_is_not_blamed_on_a_lost_one(diagnose_row: Any) -> None:
+    namespaces = [{"nsid": 1, "wwid": "eui.1", "state": "failed"}]
+    detail = {"paths": no_paths() | {"usable": 2, "failed": 2}, "namespaces": namespaces, "flags": [IO_HANGS]}
+    row = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "failed", (ALL_PATHS_FAILED,), detail)})
+    assert {each.code for each in row.findings} == {ALL_PATHS_FAILED, IO_HANGS}
+    [hint] = {each.hint for each in row.findings}
+    assert hint.startswith("Check on the array that the namespace is online") and "lost connections" in hint
