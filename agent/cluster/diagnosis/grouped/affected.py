@@ -27,8 +27,8 @@ def problem_impact(problem: ProblemExtent) -> ProblemImpactJson:
     guests.add("no-disk", _guests_without_disk(problem))
     guests.add("fewer-paths", reports, _nodes_with_fewer_paths(problem))
     guests.add("other", reports)
-    silent_nodes = sorted({node for item in problem.last_errors for node in item.nodes})
-    guests.add("unknown", {node: last_guests(problem.evidence.luns, node, problem.last_errors) for node in silent_nodes})
+    luns, errors = problem.evidence.luns, problem.last_errors
+    guests.add("unknown", {node: last_guests(luns, problem.selected, node, errors) for node in problem.silent_nodes})
     storages = [storage for impact in affects for storage in impact["storages"]]
     storages += [name for item in problem.group.symptoms if _harms_storage(item) for name in item.ids]
     return {

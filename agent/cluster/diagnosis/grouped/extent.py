@@ -103,12 +103,15 @@ class ProblemExtent:
             return self.without_access
         return [item for item in self.findings if item.code in FOLLOWS_PATH_LOSS or item.code in NO_ACCESS]
 
+    @property
+    def silent_nodes(self) -> list[str]:
+        """The nodes that have stopped reporting, if that is the problem."""
+        return self.nodes if self.outage is None and self.code in NOT_REPORTING else []
+
     @cached_property
     def last_errors(self) -> list[Finding]:
-        """The errors that the nodes had before they stopped reporting, if that is the problem."""
-        if self.outage is not None or self.code not in NOT_REPORTING:
-            return []
-        return [item for node in self.nodes for item in last_errors(self.selected, node, self.evidence.last_findings)]
+        """The errors that the `silent_nodes` had in their last reports."""
+        return [item for node in self.silent_nodes for item in last_errors(self.selected, node, self.evidence.last_findings)]
 
     @cached_property
     def lead(self) -> Finding:

@@ -50,11 +50,13 @@ def _errors_of_cells(rows: Rows, node: str) -> Iterator[Finding]:
         yield from (finding(code, about=about, ids=sorted(ids[code]), nodes=[node]) for code in sorted(ids, key=worst_first))
 
 
-def last_guests(luns: LunRows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
-    """Return the guests that the node last reported on the LUNs of its errors."""
+def last_guests(luns: LunRows, selected: Rows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
+    """Return the guests that the node last reported on the LUNs of its errors, and then those on its other LUNs among these rows."""
     own = [item for item in errors if item.about in (Subject.LUN, Subject.SUBSYSTEM) and node in item.nodes]
     ids = [name for item in own for name in item.ids]
-    cells = [row.nodes[node].cell for row in luns.on_node(node, ids, lambda codes: not TAKES_DISK.isdisjoint(codes))]
+    rows = luns.on_node(node, ids, lambda codes: not TAKES_DISK.isdisjoint(codes))
+    rows += luns.on_node(node, [*selected[MULTIPATH_MAP], *selected[NVME_SUBSYSTEM]])
+    cells = [row.nodes[node].cell for row in rows if node in row.nodes]
     return guests_json(EffectiveCell(read_state(cell.state), cell.reasons, cell) for cell in cells if cell is not None)
 
 

@@ -51,17 +51,19 @@ def test_an_offline_node_keeps_the_errors_and_guests_of_its_last_report():
         with night.stopped("n2"):
             night.cluster.wait(6 * POLL_SECONDS)
             [healthy_before] = problems(night)
-            assert healthy_before["guests"] == [] and healthy_before["last_reported"] == []
-        night.fail("vm-02", seconds=3 * POLL_SECONDS)
+            assert harms(healthy_before) == {102: "unknown", 104: "unknown"} and healthy_before["last_reported"] == []
+            assert (healthy_before["guests_without_disk"], healthy_before["guests_with_fewer_paths"]) == (0, 0)
+            assert "Guests at the last report: VM 102" in night.cluster.run("status").stdout
+        night.fail("vm-04", seconds=3 * POLL_SECONDS)
         with night.stopped("n2"):
             night.cluster.wait(6 * POLL_SECONDS)
             dead, offline = problems(night)
             assert (dead["nodes"], dead["guests"]) == (["n1"], [])
             assert (offline["id"], offline["severity"]) == (healthy_before["id"], "warning")
-            assert (harms(offline), offline["guests_without_disk"]) == ({102: "unknown"}, 0)
-            assert [(error["ids"], error["nodes"]) for error in offline["last_reported"]] == [([night.hosts.wwids["vm-02"]], ["n2"])]
+            assert (list(harms(offline).items()), offline["guests_without_disk"]) == ([(104, "unknown"), (102, "unknown")], 0)
+            assert [(error["ids"], error["nodes"]) for error in offline["last_reported"]] == [([night.hosts.wwids["vm-04"]], ["n2"])]
             screen = night.cluster.run("status").stdout
-            assert "Last reported: vm-02 on n2" in screen and "Guest at the last report: VM 102" in screen
+            assert "Last reported: vm-04 on n2" in screen and "Guests at the last report: VM 104" in screen
             assert "VM 102" in night.cluster.run("check", "--lun", "vm-02", check=False).stdout
             assert "VM 102" not in night.cluster.run("check", "--lun", "vm-04", check=False).stdout
 
@@ -79,7 +81,7 @@ def test_an_offline_node_keeps_its_failing_io():
         with night.stopped("n2"):
             night.cluster.wait(6 * POLL_SECONDS)
             [offline] = problems(night)
-            assert (offline["severity"], harms(offline)) == ("warning", {102: "unknown"})
+            assert (offline["severity"], harms(offline)) == ("warning", {102: "unknown", 104: "unknown"})
             assert [error["code"] for error in offline["last_reported"]] == ["io-failing"]
             assert "VM 102" not in night.cluster.run("check", "--lun", "vm-04", check=False).stdout
 
