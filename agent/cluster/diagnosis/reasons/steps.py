@@ -86,7 +86,7 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     has_others = not all(item in chosen or _may_follow(item.entry, reason) for item in paths)
     has_others |= reason in _NAMES_A_DEVICE and (len(chosen[0].luns) > 1 or len(chosen[0].entry.devices) > 1)
     values = {**_values(chosen, key, reasons), "details": shell_command("pathmesh", "status", problem_id)}
-    return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key != "candidates")
+    return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key not in ("candidates", "candidates.recent"))
 
 
 def reconnection_steps(reasons: Reasons) -> list[str]:
@@ -178,12 +178,19 @@ def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Re
     routes = {(item.entry.interface, item.entry.detour) for item in paths}
     if candidates and len(routes) == 1 and _INTERFACE.fullmatch(entry.interface) and _INTERFACE.fullmatch(entry.detour):
         return f"{name}.detour"
-    # In the first minute, the others may not have noticed a fault of the array port yet.
-    is_lasting = all(item.entry.lasting for item in paths)
-    ports = {item.link.array_port for item in paths}
-    if is_lasting and f"{name}.alone" in STEPS and all(reasons.others_reach(port, nodes) for port in ports):
+    return _key_for_side(name, paths, reasons)
+
+
+def _key_for_side(name: str, paths: Sequence[ExplainedPaths], reasons: Reasons) -> str:
+    """Return the variant of a step that points to the array's side or to the nodes' side."""
+    nodes, ports = {item.link.node for item in paths}, {item.link.array_port for item in paths}
+    of_array = f"{name}.several" if len(ports) > 1 and f"{name}.several" in STEPS else name
+    if f"{name}.alone" not in STEPS or not all(reasons.others_reach(port, nodes) for port in ports):
+        return of_array
+    if all(item.entry.lasting for item in paths):
         return f"{name}.alone"
-    return f"{name}.several" if len(ports) > 1 and f"{name}.several" in STEPS else name
+    # The others may not have noticed a fault of the array port yet. But nobody should pull the cable of a port that they still use.
+    return f"{of_array}.recent" if f"{of_array}.recent" in STEPS else of_array
 
 
 def _values(paths: Sequence[ExplainedPaths], key: str, reasons: Reasons) -> dict[str, str]:

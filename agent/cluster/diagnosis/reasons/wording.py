@@ -23,6 +23,11 @@ _OFFLINE = "The device {device} on {nodes} was set offline, by an admin or by er
 _KERNEL_LOG = "Look for the cause in `journalctl -k` there"
 _TOO_LARGE = "The map sends larger requests than the device {device} on {nodes} accepts"
 _OTHERS = "although other nodes reach it"
+_IF_OTHERS_KEEP = "Other nodes still report paths there. If they keep them for a minute"
+_PORTAL_SILENT = "The portal {ports} does not answer {nodes}"
+_PORT_LEFT = "The array port {ports} is no longer visible to {nodes} in the fabric"
+_PORTS_LEFT = "The array ports {ports} are no longer visible to {nodes} in the fabric"
+_DOWN = "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}"
 _DOWN_ALONE = f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}"
 _LOGGED_IN = "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet"
 _READ_LOG = "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there"
@@ -68,9 +73,10 @@ STEPS: dict[str, tuple[str, str]] = {
         "It leads through a part in maintenance. When the maintenance has ended, this step shows how to connect it",
     ),
     "router-silent": ("The router between {nodes} and {ports} does not answer", "Check the router, and the VLAN and the cables to it"),
-    "portal-silent": ("The portal {ports} does not answer {nodes}", "Check the array port, and the VLAN and the cables that lead to it"),
+    "portal-silent": (_PORTAL_SILENT, "Check the array port, and the VLAN and the cables that lead to it"),
+    "portal-silent.recent": (_PORTAL_SILENT, f"{_IF_OTHERS_KEEP}, check the switch port, the VLAN and the cables on the side of {{nodes}}"),
     "portal-silent.alone": (
-        f"The portal {{ports}} does not answer {{nodes}}, {_OTHERS}",
+        f"{_PORTAL_SILENT}, {_OTHERS}",
         "Check the switch port, the VLAN and the cables on the side of {nodes}",
     ),
     "tcp-dropped": (
@@ -89,16 +95,12 @@ STEPS: dict[str, tuple[str, str]] = {
         f"The portal {{ports}} is closed for {{nodes}} or the login fails, {_OTHERS}",
         "Read `{command}` there. Check the host's access on the array, its secret and its firewall",
     ),
-    "left-fabric": (
-        "The array port {ports} is no longer visible to {nodes} in the fabric",
-        "Check that port, its cable, its switch port and the zoning",
-    ),
-    "left-fabric.several": (
-        "The array ports {ports} are no longer visible to {nodes} in the fabric",
-        "Check their controller, their cables and the zoning",
-    ),
+    "left-fabric": (_PORT_LEFT, "Check that port, its cable, its switch port and the zoning"),
+    "left-fabric.recent": (_PORT_LEFT, f"{_IF_OTHERS_KEEP}, check the zoning of {{nodes}}"),
+    "left-fabric.several": (_PORTS_LEFT, "Check their controller, their cables and the zoning"),
+    "left-fabric.several.recent": (_PORTS_LEFT, f"{_IF_OTHERS_KEEP}, check the zoning of {{nodes}}"),
     "left-fabric.alone": (
-        f"The array port {{ports}} is no longer visible to {{nodes}} in the fabric, {_OTHERS}",
+        f"{_PORT_LEFT}, {_OTHERS}",
         "Check the zoning of {nodes}, and the links between the switches",
     ),
     "device-offline": (
@@ -118,10 +120,8 @@ STEPS: dict[str, tuple[str, str]] = {
         "Set `max_sectors_kb` for this array to the device's limit, and create the map again while it is unused",
     ),
     "requests-too-large.raise-limit": (_TOO_LARGE, "Run `{command}` there, and remove the rule that has lowered the limit"),
-    "candidates": (
-        "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}",
-        "Check the array port and the way to it",
-    ),
+    "candidates": (_DOWN, "Check the array port and the way to it"),
+    "candidates.recent": (_DOWN, f"{_IF_OTHERS_KEEP}, check the link of {{nodes}} and its access on the array"),
     "candidates.alone": (_DOWN_ALONE, "Check the link and the zoning of {nodes}, and the host's access on the array"),
     "candidates.alone.ip": (_DOWN_ALONE, "Check the link and the route of {nodes}, and the host's access on the array"),
     "candidates.detour": (
@@ -141,7 +141,7 @@ STEPS: dict[str, tuple[str, str]] = {
     "logged-in.ip": (_LOGGED_IN, f"{_READ_LOG}: timeouts point to the network or its MTU, and rejected commands to the LUN's mapping"),
 }
 """What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port.
-The suffix `port` means that no node reaches it.
+The suffix `recent` means that they seem to, but may not have noticed its failure yet. The suffix `port` means that no node reaches it.
 
 A step that any transport can have must not name things of IP, such as the MTU. Its variant with the suffix `ip` does.
 """
@@ -149,6 +149,7 @@ A step that any transport can have must not name things of IP, such as the MTU. 
 POINTS_TO_DETAILS = {
     "not-connected.plugin": "`{details}` names the plugin",
     "candidates": "`{details}` shows what is known",
+    "candidates.recent": "`{details}` shows what is known",
     "candidates.detour": "`{details}` lists the other possible reasons",
     "candidates.requests": "`{details}` shows both",
 }

@@ -81,9 +81,16 @@ def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES, elsewhere=(),
 
 def test_one_node_is_blamed_only_after_the_others_have_had_time_to_notice():
     lasting = {"reason": "portal-silent", "lasting": True}
-    assert step({"n1": {"reason": "portal-silent"}}, working=["n2"]).key == "portal-silent"
+    assert step({"n1": {"reason": "portal-silent"}}, working=["n2"]).key == "portal-silent.recent"
     assert step({"n1": lasting}, working=["n2"]).key == "portal-silent.alone"
     assert step({"n1": lasting, "n2": None}).key == step({"n1": lasting}).key == "portal-silent"
+
+
+@pytest.mark.parametrize("entry", [{"reason": "left-fabric"}, {"reason": "portal-silent"}, {"candidates": ["no-link", "left-fabric"]}])
+def test_nobody_is_sent_to_an_array_port_that_other_nodes_still_use(entry):
+    recent, of_all = step({"n1": entry}, working=["n2"]), step({"n1": entry})
+    assert recent.key == f"{of_all.key}.recent" and not re.search("array port|that port", STEPS[recent.key][1])
+    assert recent.fact == of_all.fact, "an incident records the fact, which must stay true if the other nodes follow"
 
 
 @pytest.mark.parametrize(("ports", "key"), [(["0xc0"], "left-fabric"), (["0xc0", "0xc1"], "left-fabric.several")])
