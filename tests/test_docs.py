@@ -30,11 +30,16 @@ def prose(path: Path) -> str:
     return re.sub(r"^```.*?^```", "", path.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
+def titles(path: Path) -> list[str]:
+    """Return the text of all headings, without the targets of their links."""
+    headings = re.findall(r"^#+ +(.*?)\s*$", prose(path), re.MULTILINE)
+    return [re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading) for heading in headings]
+
+
 def anchors(path: Path) -> set[str]:
     """Return the anchors of all headings: lower case, with dashes for spaces and without other punctuation."""
     anchor_of = GitHubAnchors()
-    headings = re.findall(r"^#+ +(.*?)\s*$", prose(path), re.MULTILINE)
-    return {anchor_of(re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading), "-") for heading in headings}
+    return {anchor_of(title, "-") for title in titles(path)}
 
 
 def broken(path: Path) -> list[str]:
@@ -74,16 +79,41 @@ def missing_pages(text: str) -> list[str]:
     return missing
 
 
+def missing_sections(text: str) -> list[str]:
+    """Return the titles that a text names as `"Title" in the manual` or `"Title" in docs/…`, and that no such heading has."""
+    missing = []
+    for title, page in re.findall(r'"([^"\\\n]+)\\?"\s+in\s+(?:the manual|(docs/[\w/-]+\.md))', text):
+        pages = ROOT.glob(page or "docs/**/*.md")
+        if not any(title in titles(path) for path in pages):
+            missing.append(title)
+    return missing
+
+
 @pytest.mark.parametrize("folder", ["agent", "apply", "gossip", "store", "packaging"])
-def test_the_program_and_the_package_name_only_existing_pages(folder: str) -> None:
+def test_the_program_and_the_package_name_only_existing_pages_and_sections(folder: str) -> None:
     files = [path for path in (ROOT / folder).rglob("*") if path.is_file() and path.suffix != ".pyc"]
     assert files
-    assert {str(path): missing for path in files if (missing := missing_pages(path.read_text(errors="replace")))} == {}
+    texts = {str(path): path.read_text(errors="replace") for path in files}
+    assert {name: missing for name, text in texts.items() if (missing := missing_pages(text) + missing_sections(text))} == {}
 
 
 def test_a_missing_page_is_detected() -> None:
     text = "See docs/README.md#reference, docs/README.md#gone and /usr/share/doc/pathmesh/docs/how-to/gone.md."
     assert missing_pages(text) == ["docs/README.md#gone", "docs/how-to/gone.md"]
+
+
+@pytest.mark.parametrize(
+    ("text", "missing"),
+    [
+        ('Follow "Boot from SAN" in the manual', []),
+        ('Follow "Boot from tape" in the manual', ["Boot from tape"]),
+        (r'hint = "Follow \"Boot from tape\" in the manual"', ["Boot from tape"]),
+        ('See "Boot from SAN" in docs/how-to/audit.md.', []),
+        ('See "Boot from SAN" in docs/how-to/san.md.', ["Boot from SAN"]),
+    ],
+)
+def test_a_missing_section_is_detected(text: str, missing: list[str]) -> None:
+    assert missing_sections(text) == missing
 
 
 def commands(text: str) -> Iterator[list[str]]:
