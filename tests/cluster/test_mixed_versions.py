@@ -121,12 +121,21 @@ def test_the_older_node_reads_the_new_namespaces_and_standby_paths_wait_for_its_
 
 
 def report_many_namespaces(mixed):
+    def count_of(reader, name):
+        return reader.get("/v1/status")["subsystems"][0]["nodes"][name]["namespace_count"]
+
     write_subsystem(mixed.new.host_root, 70)
-    wait_for("the old node has the count", lambda: mixed.old.get("/v1/status")["subsystems"][0]["nodes"]["n2"]["namespace_count"] == 70)
+    wait_for("the old node has the count", lambda: count_of(mixed.old, "n2") == 70, SECONDS)
     answer = mixed.ask_old(NVME_PORT, "0")
     assert answer["answer"] == "unknown" and any("n2 has more NVMe namespaces" in reason for reason in answer["reasons"])
     assert mixed.old.get("/v1/audit?refresh=0")["answers"]["failover"]["answer"] != "yes"
-    assert mixed.new.get(f"/v1/san/ok-to-stop?parts={NVME_PORT}&settle=0&confirm=true")["answer"] == "yes"
+    question = f"/v1/san/ok-to-stop?parts={NVME_PORT}&settle=0&confirm=true"
+    assert mixed.new.get(question)["answer"] == "yes"
+
+    write_subsystem(mixed.old.host_root, 65)
+    wait_for("the new node has the count", lambda: count_of(mixed.new, "n1") == 65, SECONDS)
+    answer = mixed.new.get(question)
+    assert answer["answer"] == "unknown" and any("n1 has more NVMe" in text and "Upgrade" in text for text in answer["reasons"])
     assert problems(mixed.old) == problems(mixed.new) == []
 
 
