@@ -33,7 +33,6 @@ _REGULAR_EXPRESSIONS = 'blacklist {\n devnode "^[[:alpha:]]{2}z\\\\>"\n wwid "a{
 _IMPORT_ALL = """
 import importlib, pathlib, sys
 import apprise
-from sqlalchemy.ext.asyncio import create_async_engine
 site = pathlib.Path(sys.path[-1])
 files = [*site.glob("pathmesh/**/*.pyc"), *site.rglob("*.so")]
 names = {".".join(file.relative_to(site).parts).replace(file.name, file.name.partition(".")[0]) for file in files}

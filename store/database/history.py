@@ -5,7 +5,7 @@ These functions run inside the caller's transaction, so the checkpoint and the l
 
 from collections.abc import Iterable
 
-from sqlalchemy import Connection, Executable, delete, func, insert, select, text
+from sqlalchemy import ClauseElement, Connection, delete, func, insert, select, text
 from sqlalchemy.dialects.sqlite import insert as upsert
 
 from store.database.schema import base, edits, history
@@ -61,7 +61,7 @@ def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
     return position + len(new_log)
 
 
-def history_query(before: int | None, max_rows: int) -> Executable:
+def history_query(before: int | None, max_rows: int) -> ClauseElement:
     """Return the query for `(position, raw)` of the compacted edits before a position, newest first."""
     query = select(history.c.position, history.c.raw).order_by(history.c.position.desc()).limit(max_rows)
     if before is not None:

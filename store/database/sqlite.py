@@ -20,7 +20,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
 
-from sqlalchemy import URL, Connection, Engine, Executable, Table, bindparam, create_engine, delete, event, func, insert, select
+from sqlalchemy import (
+    URL,
+    ClauseElement,
+    Connection,
+    Engine,
+    Executable,
+    Table,
+    bindparam,
+    create_engine,
+    delete,
+    event,
+    func,
+    insert,
+    select,
+)
 from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
@@ -28,7 +42,7 @@ from store.codes.node_lifecycle import DATABASE_CORRUPT, DATABASE_FAILED, DATABA
 from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
 from store.database.files import lock_directory, preallocate, quarantine_database
 from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
-from store.database.reader import ReadConnection
+from store.database.reader import DatabaseReader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import upgrade_schema
 from store.errors import UnavailableError
@@ -78,7 +92,7 @@ class Database:
 
     def __init__(self, path: Path, durable: Engine, unsynced: Engine, lock: IO[bytes], worker: WorkerThread, busy_ms: int) -> None:
         self.path = path
-        self._reader = ReadConnection(path, busy_ms)
+        self._reader = DatabaseReader(path, busy_ms)
         self._lock = lock
         self._worker = worker
         self._durable, self._unsynced = durable.connect(), unsynced.connect()
@@ -181,11 +195,11 @@ class Database:
         await self._worker.run(self._close)
         self._worker.shutdown()
 
-    async def _read(self, query: Executable) -> list[Any]:
+    async def _read(self, query: ClauseElement) -> list[Any]:
         try:
-            return [tuple(row) for row in await self._reader.rows(query)]
-        except DatabaseError as error:
-            raise _map_error(self.path, error) from None
+            return await self._reader.rows(query)
+        except sqlite3.Error as error:
+            raise _map_driver_error(self.path, error) from None
 
     # -- code that runs in the worker thread --------------------------------------------------------------------------
 
@@ -199,7 +213,7 @@ class Database:
         except DatabaseError as error:
             raise _map_error(self.path, error) from None
         except sqlite3.Error as error:
-            raise _map_error(self.path, DatabaseError.instance(None, None, error, sqlite3.Error)) from None
+            raise _map_driver_error(self.path, error) from None
 
     def _load(self) -> StoredState:
         with self._durable.begin():
@@ -370,6 +384,11 @@ def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
         connection.exec_driver_sql("BEGIN IMMEDIATE")
 
     return engine
+
+
+def _map_driver_error(path: Path, error: sqlite3.Error) -> UnavailableError:
+    """Map the error of a statement that SQLAlchemy did not run."""
+    return _map_error(path, DatabaseError.instance(None, None, error, sqlite3.Error))
 
 
 def _map_error(path: Path, error: StatementError) -> UnavailableError:

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 from sqlalchemy import delete, select
-from sqlalchemy.exc import OperationalError
 
-from store.database.reader import ReadConnection
+from store.database.reader import DatabaseReader
 from store.database.schema import events
 from store.database.sqlite import DATABASE_FILE_NAME, Database
+from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
 FIRST, SECOND = (1, 1.0, b"{}"), (2, 2.0, b"{}")
@@ -57,10 +57,23 @@ async def test_startup_needs_no_reader_and_cancelled_queries_leave_nothing_open(
 
 async def test_the_reader_cannot_write_whatever_the_file_is_called(tmp_path: Path) -> None:
     await (await Database.open(tmp_path)).close()
-    reader = ReadConnection((tmp_path / DATABASE_FILE_NAME).rename(tmp_path / "K\udcf6ln %41?mode=rw#"), 100)
+    reader = DatabaseReader((tmp_path / DATABASE_FILE_NAME).rename(tmp_path / "K\udcf6ln %41?mode=rw#"), 100)
     try:
-        with pytest.raises(OperationalError, match="readonly"):
+        with pytest.raises(sqlite3.OperationalError, match="readonly"):
             await reader.rows(delete(events))
         assert await reader.rows(select(events)) == []
     finally:
         await reader.close()
+
+
+async def test_a_failed_query_is_reported_like_a_failed_write(tmp_path: Path) -> None:
+    database = await Database.open(tmp_path)
+    try:
+        with closing(sqlite3.connect(database.path, isolation_level=None)) as other:
+            other.execute("DROP TABLE events")
+        with pytest.raises(UnavailableError) as raised:
+            await database.load_events(0, 9)
+        assert raised.value.code == "database-failed"
+        assert await database.history(None, 9) == []
+    finally:
+        await database.close()
