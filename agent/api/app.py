@@ -7,9 +7,10 @@ from functools import cache
 from typing import Any
 
 import structlog
-from starlette.applications import Starlette
 from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
+from starlette.middleware import Middleware
+from starlette.middleware.exceptions import ExceptionMiddleware
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route, Router
@@ -94,7 +95,7 @@ OPERATIONS: tuple[Operation, ...] = (
 )
 
 
-def make_app(node: Node) -> Starlette:
+def make_app(node: Node) -> Router:
     """Build the ASGI application for a node."""
     by_path: dict[str, dict[str, Operation]] = {}
     for operation in OPERATIONS:
@@ -105,22 +106,23 @@ def make_app(node: Node) -> Starlette:
     routes = [
         Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
     ]
-    app = Starlette(
-        exception_handlers={PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error},
-    )
-    app.router = _IndexedRouter(routes)
-    return app
+    return _Application(routes)
 
 
-class _IndexedRouter(Router):
-    """A router that finds a path without parameters in a dictionary. Starlette alone tries the pattern of each route in turn."""
+class _Application(Router):
+    """A router that answers every error with a problem document. The class `Starlette` would load 0.5 MB for its debugging page.
+
+    A path without parameters is found in a dictionary. Starlette alone tries the pattern of each route in turn.
+    """
 
     def __init__(self, routes: list[Route]) -> None:
-        super().__init__(routes)
+        handlers = {PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error}
+        super().__init__(routes, middleware=[Middleware(ExceptionMiddleware, handlers=handlers)])
         fixed_routes = [route for route in routes if not route.param_convertors]
         self._endpoints = {(method, route.path): route.app for route in fixed_routes for method in route.methods or ()}
 
     async def app(self, scope: Scope, receive: Receive, send: Send) -> None:
+        scope["app"] = self  # otherwise Starlette answers an unknown path or method itself, in plain text
         endpoint = self._endpoints.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
         await (endpoint or super().app)(scope, receive, send)
 

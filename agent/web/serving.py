@@ -9,8 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 import structlog
-from starlette.applications import Starlette
-from starlette.routing import Route
+from starlette.routing import Route, Router
 from starlette.types import ASGIApp
 
 from agent.api.operations.monitoring import get_metrics
@@ -115,7 +114,7 @@ class MetricsService(PortService):
     description = "the metrics page"
 
     def __init__(self, listen: str, port: Callable[[str], socket.socket], node: Node) -> None:
-        super().__init__(listen, port, Starlette(routes=[Route("/metrics", partial(get_metrics, node))]), lambda: None)
+        super().__init__(listen, port, Router(routes=[Route("/metrics", partial(get_metrics, node))]), lambda: None)
         self._unserved = node.port_errors
 
     def _report_bind_error(self, reason: str) -> None:
