@@ -21,6 +21,8 @@ from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.names import host_names
 from apply.host.run_command import HostProgramRunner
+from apply.host.scsi.kernel import KernelScsiDevices
+from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
@@ -30,6 +32,11 @@ from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.socket_activation import ADDRESSES
 from apply.reconcile.host import ReconcileHost
 from apply.tasks.context import TaskHost
+from apply.tasks.inspect import LunInspector
+from apply.tasks.inspection.hypervisors import Hypervisors
+from apply.tasks.inspection.stack import StackUsageCheck
+from apply.tasks.resize_inspection import inspect_with_resize_risks
+from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from store.codes.finding import Finding
@@ -63,8 +70,6 @@ class HostAccess:
         self.programs = HostProgramRunner(read_only=multipath.monitor_only)
         self.in_use: UsageCheck = HostUsageCheck(programs=self.programs)
         if has_own_devices:
-            from apply.tasks.inspection.stack import StackUsageCheck
-
             self.in_use = StackUsageCheck(root)
 
     def ports(self) -> set[str]:
@@ -102,13 +107,7 @@ class HostAccess:
 
     @cached_property
     def task_host(self) -> TaskHost:
-        """The access for tasks. Its modules are imported on first use, because most agents never run a task."""
-        from apply.host.scsi.kernel import KernelScsiDevices
-        from apply.host.scsi.simulated import SimulatedScsiDevices
-        from apply.tasks.inspect import LunInspector
-        from apply.tasks.inspection.hypervisors import Hypervisors
-        from apply.tasks.resize_inspection import inspect_with_resize_risks
-
+        """The access for tasks, and for the check of stale paths."""
         settings, real, read_only = self._settings, self.is_real, self._settings.multipath.monitor_only
         # The periodic LVM query must not count as a user of a LUN. If it hangs on one LUN, it must not block the tasks of the others.
         runner = self.programs.sibling()
@@ -133,10 +132,6 @@ class HostAccess:
         )
 
     async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:
-        # These modules are imported lazily, because they are needed only while a path has failed.
-        from apply.tasks.inspection.stack import StackUsageCheck
-        from apply.tasks.retire.stale_paths import stale_path_errors
-
         in_use = self.in_use if self.is_real else StackUsageCheck(self.task_host.root)
         return await stale_path_errors(self.task_host, in_use, wwids, dead)
 

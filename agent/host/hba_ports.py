@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from agent.base.settings.own_addresses import interface_addresses
 from apply.host.kernel import fc, iscsi, pci
 from apply.host.kernel.files import read_or_empty
 from apply.host.network.routes import outgoing_interface
@@ -36,6 +37,4 @@ def _simulated_addresses(root: Path) -> list[tuple[str, str]]:
 
 
 def _real_addresses() -> list[tuple[str, str]]:
-    from agent.base.settings.own_addresses import interface_addresses  # imported lazily, because it loads ctypes
-
     return [(str(local.ip), local.interface) for local in interface_addresses(include_down=True)]

@@ -7,6 +7,7 @@ multipathd never rejects a value. It accepts the value, replaces it with a valid
 stops checking paths, or loses maps). Sources: multipath.conf(5), and the keyword tables of releases 0.7.9 to 0.14.3.
 """
 
+import difflib
 import enum
 import re
 from collections.abc import Collection, Mapping
@@ -354,7 +355,5 @@ def first_release(keyword: str, value: str, spec: Keyword) -> ToolsVersion:
 @lru_cache(maxsize=256)
 def closest_keyword(keyword: str, candidates: tuple[str, ...]) -> str | None:
     """Return the candidate that is most similar to the misspelled `keyword`, if any."""
-    import difflib  # only needed for a misspelled keyword
-
     matches = difflib.get_close_matches(keyword.lower()[:64].replace("-", "_"), candidates, n=1, cutoff=0.7)
     return matches[0] if matches else None

@@ -5,6 +5,7 @@ have changed, so each callback must drain its socket until it would block.
 """
 
 import asyncio
+import encodings.idna  # noqa: F401  (Python would import it at the first lookup of a host name)
 import errno
 import itertools
 import os

@@ -1,4 +1,4 @@
-"""API operations for monitoring systems. Their code is imported on first use, because many agents never need it."""
+"""API operations for monitoring systems. The code of the metrics is imported on first use, because many agents never need it."""
 
 from importlib import import_module
 
@@ -10,6 +10,9 @@ from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.documents import problem_json
 from agent.node import Node
+from agent.reports.check import check_document, services_document
+from agent.reports.headlines import headlines_json
+from agent.reports.problem_lookup import look_up_problem
 from agent.responses.check_services import ServicesCheckJson
 from agent.responses.headlines import HeadlinesJson
 from agent.responses.problems import ProblemDetailsJson, ProblemsJson
@@ -19,8 +22,6 @@ from store.threads import run_in_thread
 
 
 async def get_check(node: Node, request: Request) -> JsonResponse[CheckJson]:
-    from agent.reports.check import check_document
-
     param = request.query_params.get
     return json_response(
         await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), per_lun=query_flag(request, "luns"))
@@ -28,14 +29,10 @@ async def get_check(node: Node, request: Request) -> JsonResponse[CheckJson]:
 
 
 async def get_check_services(node: Node, request: Request) -> JsonResponse[ServicesCheckJson]:
-    from agent.reports.check import services_document
-
     return json_response(await services_document(node, on=request.query_params.get("node")))
 
 
 async def get_headlines(node: Node, _: Request) -> JsonResponse[HeadlinesJson]:
-    from agent.reports.headlines import headlines_json
-
     return json_response(await headlines_json(node))
 
 
@@ -50,8 +47,6 @@ async def get_problems(node: Node, request: Request) -> JsonResponse[ProblemsJso
 
 async def get_problem(node: Node, request: Request) -> JsonResponse[ProblemDetailsJson]:
     """An ID of the audit, of an acceptance or of a problem that has changed is answered with `requested`. One that has ended gets a 404."""
-    from agent.reports.problem_lookup import look_up_problem
-
     return json_response(await look_up_problem(node, request.path_params["id"]))
 
 

@@ -21,6 +21,7 @@ from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
 from apply.health.reasons.suspects import Examined, Suspect, path_reasons, suspects_of
 from apply.host.network.state import KernelNetwork, SimulatedNetwork
 from apply.reconcile.maps.disabled_queueing import array_setting
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.iscsi_settings import read_iscsi_settings
 from apply.volumes.usage import can_run_guests
 from store.errors import PathmeshError
@@ -126,8 +127,6 @@ class ReasonReader:
         return {key: result for key, result in {**results, **completed}.items() if result is not None}
 
     async def _records(self, suspects: Sequence[Suspect]) -> HostRecords:
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         host, root = self._host, root_of(self._host)
         try:
             iscsi = await read_iscsi_settings(root, self._programs)

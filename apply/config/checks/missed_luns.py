@@ -6,6 +6,7 @@ resembles a LUN that has no section.
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from difflib import SequenceMatcher
 from typing import NamedTuple
 
 from apply.options.posix_regex import try_compile_regex
@@ -76,6 +77,4 @@ def _resembles(pattern: str, text: str) -> bool:
     written, reported = _letters(pattern)[:_MAX_COMPARED_CHARS], _letters(text)[:_MAX_COMPARED_CHARS]
     if not written or not reported:
         return False
-    from difflib import SequenceMatcher  # only needed for a section that matches nothing
-
     return written in reported or reported in written or SequenceMatcher(None, written, reported).ratio() >= _MIN_SIMILARITY

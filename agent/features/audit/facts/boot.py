@@ -31,6 +31,7 @@ from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
 from apply.syntax.storage_cfg import read_storage_cfg
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.entries import FSTAB, read_entries
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
 from apply.volumes.boot.iscsi_settings import (
@@ -86,8 +87,6 @@ class BootReader:
     async def _hypervisor_users(self) -> _HypervisorUsers:
         if not await run_in_thread(can_run_guests, self._root):
             return _HypervisorUsers()
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         hypervisors = Hypervisors(self._root, self._programs, None, self._host.settings.storage_cfg)
         facts, is_proxmox_host = await hypervisors.read(), self._host.access.is_proxmox_host
         if is_proxmox_host and not facts.storage_cfg:
@@ -241,8 +240,6 @@ class BootLunReader:
     async def _configured_disks(self) -> tuple[Collection[str], str]:
         if not await run_in_thread(can_run_guests, self._root):
             return (), ""
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         # Without storage.cfg, all references are those of guests.
         hypervisors = await Hypervisors(self._root, self._programs, self._host.settings.proxmox_dir).read()
         return [reference.device for reference in hypervisors.references], hypervisors.unknown

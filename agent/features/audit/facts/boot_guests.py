@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from agent.host.readers.source import AuditHost, root_of
 from apply.host.run_command import ProgramRunner
 from apply.tasks.inspection.boot_files import Reference
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.usage import can_run_guests
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -15,8 +16,6 @@ async def read_boot_guests(host: AuditHost, programs: ProgramRunner) -> tuple[Se
     root = root_of(host)
     if not await run_in_thread(can_run_guests, root):
         return (), ""
-    from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
     hypervisors = Hypervisors(root, programs, follow_links=False)
     facts = await hypervisors.read()
     try:

@@ -47,6 +47,7 @@ from apply.reconcile.maps.persistence import map_obstacles
 from apply.reconcile.maps.unread_settings import unread_settings
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.inspection.boot_guests import running_guests
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
 from apply.volumes.boot.generators import generate_units
@@ -193,8 +194,6 @@ class LayerReader:
         return MapState({wwid: obstacles.get(wwid, "") for wwid in snapshot.maps}, platform=platform, unread=unread)
 
     async def _read_hypervisor(self, programs: ProgramRunner) -> Hypervisor:
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         settings, names = self._host.settings, host_names(self._host.node)
         hypervisors = Hypervisors(self._root, programs, None, settings.storage_cfg, follow_links=False)
         facts = await hypervisors.read()

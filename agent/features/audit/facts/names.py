@@ -15,6 +15,7 @@ from apply.files.root_device import boots_with_other_root
 from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.entries import present_device
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
@@ -58,8 +59,6 @@ class NameReader:
     async def _read_guests(self) -> tuple[Sequence[Reference], str]:
         if not await run_in_thread(can_run_guests, self._root):
             return (), ""
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         proxmox_dir = self._host.settings.proxmox_dir
         facts = await Hypervisors(self._root, self._programs, proxmox_dir, own_guests_only=True, follow_links=False).read()
         if facts.unknown:

@@ -23,6 +23,7 @@ from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import read_files
 from apply.reconcile.maps.unmapped import MapRules, PathDevice
 from apply.tasks.inspection.boot_files import LunNames, Reference, read_references, references_to, system_mounts
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.volumes.boot.logins import volume_platform
 from apply.volumes.direct.disks import Disk, HostDisks
@@ -82,8 +83,6 @@ class UnmappedReader:
     async def _guests(self) -> tuple[Sequence[Reference], str]:
         if not await run_in_thread(can_run_guests, self._root):
             return (), ""
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
         proxmox_dir = self._host.settings.proxmox_dir
         facts = await Hypervisors(self._root, self._programs, proxmox_dir, own_guests_only=True, follow_links=False).read()
         if proxmox_dir is None and self._host.access.is_proxmox_host:

@@ -3,8 +3,6 @@
 import asyncio
 import dataclasses
 import json
-import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -128,7 +126,6 @@ def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_b
 
 
 @pytest.mark.slow
-def test_without_a_destination_a_test_is_refused_and_nothing_is_loaded(lone: Any) -> None:
+def test_without_a_destination_a_test_is_refused(lone: Any) -> None:
     answer = lone.ask("POST", "/v1/alerts/test")
     assert answer.status == 422 and b"alerts.mail_to" in answer.body
-    subprocess.run([sys.executable, "-c", "import sys, agent.main; assert 'agent.features.alerts' not in sys.modules"], check=True)

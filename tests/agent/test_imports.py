@@ -1,0 +1,116 @@
+"""The modules that the agent loads at its start, and those that it loads later.
+
+An import hangs while the root file system is on the failed SAN, and finds other files after an upgrade. Health, problems, gossip and
+alerts must therefore import nothing after the start. On the other hand, a loaded module uses memory on every host.
+"""
+
+import ast
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from scripts.revisions import CHECKOUT, PACKAGES
+
+pytestmark = pytest.mark.slow
+
+NEVER_AT_THE_START = (
+    "agent.cli",
+    "agent.demo",
+    "agent.features.alerts",
+    "agent.web.app",
+    "alembic",
+    "apply.simulated",
+    "apprise",
+    "cryptography",
+    "prometheus_client",
+    "smtplib",
+    "sqlalchemy.orm",
+    "starlette.applications",
+)
+IMPORTED_DURING_THE_START = {
+    "agent.base.statedir.backup_format",
+    "agent.web.app",
+    "agent.web.page",
+    "alembic",
+    "alembic.config",
+    "alembic.script",
+    "gossip.wire.clone_probe",
+    "pyudev",
+}
+"""Functions import these modules while the agent starts, if the host, the settings or the state directory need them."""
+IMPORTED_ON_REQUEST = {
+    "agent.edits.diff",
+    "agent.features.accept.plan",
+    "agent.features.incidents.event_filter",
+    "agent.features.incidents.query",
+    "agent.features.trials.scope",
+    "agent.features.trials.watch",
+    "agent.reports.guests.report",
+    "agent.reports.metrics",
+    "apply.config.importing.read_file",
+    "apply.config.importing.table_columns",
+    "apply.files.line_diff",
+    "apply.tasks.operations",
+    "apply.tasks.writes.guard",
+}
+"""Only a client's request or a task needs these modules."""
+IMPORTED_FOR_A_REJECTED_SIGNATURE = {"cryptography.exceptions", "cryptography.hazmat.primitives.asymmetric.ed25519"}
+"""OpenSSL takes 6 MB, and no sound member sends a signature that libsodium rejects."""
+
+_PROGRAM = """
+import json, sys
+def loaded():
+    return {name: getattr(module, "__file__", None) for name, module in sys.modules.items()}
+import agent.main
+plain = loaded()
+import agent.features.alerts.loop
+print(json.dumps([plain, loaded()]))
+"""
+Loaded = dict[str, str | None]
+"""The files of the loaded modules by name."""
+
+
+@pytest.fixture(scope="module")
+def loaded() -> tuple[Loaded, Loaded]:
+    """Return the modules of an agent without alerts, and those of an agent with alerts."""
+    plain, with_alerts = json.loads(subprocess.check_output([sys.executable, "-c", _PROGRAM], cwd=CHECKOUT, timeout=60))
+    return plain, with_alerts
+
+
+def _imports_in_functions(file: Path) -> set[str]:
+    source = file.read_text()
+    if not re.search(r"^ +(import|from \S+ import) ", source, re.MULTILINE):
+        return set()  # parsing all modules would take seconds
+    names = set()
+    functions = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+    for function in functions:
+        for node in ast.walk(function):
+            if isinstance(node, ast.Import):
+                names.update(alias.name for alias in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                names.add(node.module)
+    return names
+
+
+def test_the_agent_starts_without_the_modules_that_it_may_never_use(loaded: tuple[Loaded, Loaded]) -> None:
+    plain, _ = loaded
+    assert [name for name in NEVER_AT_THE_START if name in plain] == []
+
+
+def test_only_the_listed_modules_are_imported_by_functions(loaded: tuple[Loaded, Loaded]) -> None:
+    _, modules = loaded
+    in_functions = set()
+    for name, file in modules.items():
+        if file is not None and name.partition(".")[0] in PACKAGES:
+            in_functions |= _imports_in_functions(Path(file))
+    listed = IMPORTED_DURING_THE_START | IMPORTED_ON_REQUEST | IMPORTED_FOR_A_REJECTED_SIGNATURE
+    assert in_functions - modules.keys() - listed == set()
+
+
+def test_the_codec_for_host_names_is_loaded_before_the_first_lookup(loaded: tuple[Loaded, Loaded]) -> None:
+    plain, _ = loaded
+    assert "encodings.idna" in plain
