@@ -3,6 +3,7 @@
 import contextlib
 import json
 import time
+from collections import Counter
 
 import pytest
 
@@ -136,8 +137,9 @@ def restart_controller(bench, name, port, *, is_given_up):
 def test_the_firmware_upgrade_sends_no_alert_and_is_one_incident_for_each_controller(bench, name):
     host, guest, is_given_up = bench.host, bench.host.guest, name == "pasted"
 
-    def incidents():
-        return {incident["id"]: incident for incident in host.get("/v1/incidents")["incidents"]}
+    def failures():
+        """Return the number of failures in each incident. A port that an earlier test has stopped continues its incident."""
+        return Counter({(item["id"], item["planned"]): item["failures"] for item in host.get("/v1/incidents")["incidents"]})
 
     def alerts():
         return [json.loads(line) for line in guest.run(f"cat {ALERTS}", check=False).out.splitlines()]
@@ -149,11 +151,12 @@ def test_the_firmware_upgrade_sends_no_alert_and_is_one_incident_for_each_contro
     for port, address in zip(PORTS, ADDRESSES, strict=True):
         host.run("san", "label", f"{address}:{subsystem.service}", "--controller", f"{name}-{port}")
     wait_for("earlier alerts are resolved", lambda: all(alert["kind"] == "resolved" for alert in alerts()[-1:]), SECONDS, 1)
-    earlier_alerts, earlier = alerts(), incidents().keys()
+    earlier_alerts, earlier = alerts(), failures()
     for restarts, port in enumerate(PORTS, 1):
         restart_controller(bench, name, port, is_given_up=is_given_up)
-        new = [incident for key, incident in incidents().items() if key not in earlier]
-        assert [(incident["planned"], incident["failures"]) for incident in new] == [(True, 1)] * restarts, new
+        new = failures() - earlier
+        assert [(is_planned, count) for (_, is_planned), count in new.items()] == [(True, 1)] * restarts, new
+    print(host.run("events", "--since", "10m").out, *alerts(), sep="\n")
     assert alerts() == earlier_alerts
 
 
