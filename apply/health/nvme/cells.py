@@ -227,7 +227,10 @@ def _subsystem_cell(
     io_waits = bool(awaited)
     namespaces = []
     for namespace in subsystem.namespaces:
-        paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
+        paths, missing = [], lost.paths.get(_wwid(namespace), [])
+        for controller, ana in _paths(subsystem, namespace):
+            earlier = before.get((subsystem.nqn, ids[controller.name], namespace.nsid))
+            paths.append((controller, _effective_ana(ana, controller, of_controllers[controller.name][0], earlier)))
         path_classes = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
         path_classes = _without_standby(paths, path_classes, may_stand_by)
         path_classes += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
@@ -251,6 +254,16 @@ def _subsystem_cell(
     if io_waits:
         detail = msgspec.structs.replace(detail, queueing="on", flags=[IO_HANGS, *detail.flags])
     return Cell(NVME_SUBSYSTEM, subsystem.nqn, worst.state.value, reasons, detail.to_plain(), _measures(subsystem, ids).to_plain(), wall)
+
+
+def _effective_ana(ana: str, controller: Controller, controller_class: PathClass, earlier: PathMemory | None) -> str:
+    """Return a path's ANA state, but keep a refused path refused until its controller is live again.
+
+    The kernel reads the new states shortly before that. The cell would then be degraded without showing which path is down.
+    """
+    is_reconnecting = controller_class in USABLE and not controller_works(controller.state)
+    was_refused = earlier is not None and earlier.last_class is PathClass.FAILED
+    return "inaccessible" if is_reconnecting and was_refused and ana not in ANA_LOST else ana
 
 
 def _without_standby(

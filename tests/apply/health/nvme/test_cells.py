@@ -12,6 +12,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.classify import PathClass, PathMemory
 from apply.health.nvme.cells import NvmeKey, classify_nvme_path, live_controllers, observe_nvme
+from apply.health.nvme.luns import namespace_cells
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from store.health.cells import Cell, content_hash
@@ -271,6 +272,16 @@ def test_a_namespace_without_a_working_path_always_fails_its_subsystem(polls: li
         works = any(state == "live" and ana != "inaccessible" for state, ana in ((first, a), (second, b)))
         assert works or cell.state == "failed"
         assert not works or "io-hangs" not in cell.detail["flags"]
+
+
+@pytest.mark.parametrize("ana", ["optimized", "non-optimized", "change"])
+def test_a_refused_path_stays_down_until_its_controller_is_live_again(ana: str) -> None:
+    """Otherwise the subsystem is degraded without a down path, and no maintenance or cause explains that."""
+    refused, returned = ("inaccessible", "optimized"), (ana, "optimized")
+    polls = [subsystem("live", "live", refused), subsystem("connecting", "live", refused), subsystem("connecting", "live", returned)]
+    *_, reconnecting, live = diagnose(*polls, subsystem("live", "live", BOTH), learned=(ONE, TWO), step=1.0)
+    assert (reconnecting.state, live.state) == ("degraded", "healthy")
+    assert [path.cls for path in namespace_cells(reconnecting)["eui.1"].read(MapDetail).path_list] == ["failed", "active"]
 
 
 def test_a_reconnecting_controller_that_was_not_seen_working_is_lost_at_once_unless_it_is_new() -> None:
