@@ -1,7 +1,6 @@
 """A namespace on two NVMe/TCP controllers, for a host made of files. It starts sound: discovery.conf has both addresses."""
 
 import json
-import time
 from pathlib import Path
 
 from agent.features.audit.facts import layers as layer_readers
@@ -10,6 +9,7 @@ from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.last_boot import LastBoot
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from tests.agent.features.audit.boot_host import UNITS
+from tests.agent.features.audit.layers.file_times import moment_after_changes
 
 NQN, HOST_NQN, HOST_ID = "nqn.2001-05.com.example:array", "nqn.2001-05.com.example:n1", "11111111-aaaa-4111-8111-111111111111"
 NAMESPACE = "uuid.22222222-2222-4222-8222-222222222222"
@@ -62,11 +62,7 @@ def add_nvme_cli(host):
 def boot(host, monkeypatch, connected_at=10, runs=None):
     """Pretend that the host has booted with its present files, within 30 seconds."""
     host.change({f"run/udev/data/c240:{number}": f"I:{connected_at}000000" for number in (0, 1)})
-    newest = max(file.lstat().st_ctime_ns for file in host.root.rglob("*"))
-    clock = host.root / "clock"
-    while clock.touch() or clock.stat().st_ctime_ns < newest + 1_000_000:  # the kernel's time stamps are coarse
-        time.sleep(0.001)
-    started = (newest + 500_000) / 1e9
+    started = moment_after_changes(host.root)
 
     async def read_last_boot(root, tools):
         return LastBoot(root, started, 30.0, has_systemd=True, runs=runs or {})

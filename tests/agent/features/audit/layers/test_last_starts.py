@@ -1,7 +1,6 @@
 """Only a success of systemd is evidence. The runs are those of systemd 257 on a host whose boot ended after 30 seconds."""
 
 import os
-import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ from apply.volumes.boot.last_boot import LastBoot, with_runs
 from apply.volumes.boot.tools import Tools
 from apply.volumes.boot.unit_runs import Run, read_runs
 from apply.volumes.boot.units import GeneratedUnits, Units
+from tests.agent.features.audit.layers.file_times import moment_after_changes
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, LOGIN_UNIT, UNITS
 from tests.agent.features.audit.layers.network_host import NetworkHost
 
@@ -30,11 +30,7 @@ CAME_LATE = Run("active", tried=17, began=67, activated=67)
 
 def boot(host, monkeypatch, runs, seconds=30, **more):
     """Pretend that the host has booted with its present files. Those that `host.change` writes afterwards are newer."""
-    newest = max(file.lstat().st_ctime_ns for file in host.root.rglob("*"))
-    clock = host.root / "clock"
-    while clock.touch() or clock.stat().st_ctime_ns < newest + 1_000_000:  # the kernel's time stamps are coarse
-        time.sleep(0.001)
-    last = LastBoot(host.root, (newest + 500_000) / 1e9, seconds, True, runs, **more)
+    last = LastBoot(host.root, moment_after_changes(host.root), seconds, True, runs, **more)
 
     async def read_last_boot(root, tools):
         return last

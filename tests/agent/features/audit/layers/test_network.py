@@ -12,6 +12,7 @@ from apply.host.network.routes import Route
 from apply.volumes.boot.network.interfaces_files import auto_cure
 from apply.volumes.boot.network.netplan import SKIPPING_ERRORS
 from store.errors import UnavailableError
+from tests.agent.features.audit.layers.file_times import moment_after_changes
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, SERVICES, UNITS, WANTS, NetworkHost
 
 pytestmark = pytest.mark.anyio
@@ -285,10 +286,8 @@ async def test_the_last_boot_vouches_for_a_command_until_a_file_changes(tmp_path
 
     # The address appears just before the script changes, and after all other files were written.
     host.set_address("10.0.1.11", created=1.0)
-    script, newest = tmp_path / "usr/local/sbin/tune", max(file.lstat().st_ctime for file in tmp_path.rglob("*"))
-    while script.stat().st_ctime < newest + 0.002:
-        script.chmod(0o755)
-    host.booted = newest + 0.001 - 1.0
+    host.booted = moment_after_changes(tmp_path) - 1.0
+    (tmp_path / "usr/local/sbin/tune").chmod(0o755)
     assert await host.verdict() == "10.9.0.10? eth1?"
 
 

@@ -1,11 +1,11 @@
 """What a boot does to the network besides starting its manager: cloud-init writes files again, and the kernel forgets its settings."""
 
-import time
 from ipaddress import ip_interface
 
 import pytest
 
 from apply.volumes.boot.network.cloud_init import _is_written_by_cloud_init
+from tests.agent.features.audit.layers.file_times import moment_after_changes
 from tests.agent.features.audit.layers.network_host import UNITS, NetworkHost
 
 pytestmark = pytest.mark.anyio
@@ -20,10 +20,8 @@ KNOWN_INSTANCE = {"run/cloud-init/status.json": "{}", "var/lib/cloud/instance/da
 
 def boot_now(host):
     """Let a boot begin and end between the last change of a file and the next."""
-    time.sleep(0.02)  # the kernel's time stamps are coarse
-    host.booted = time.time() - 0.01
+    host.booted = moment_after_changes(host.root)
     host.boot_seconds = 1e-6
-    time.sleep(0.01)
 
 
 @pytest.mark.parametrize(
