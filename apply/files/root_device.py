@@ -1,12 +1,12 @@
 """The devices that a host boots with, and the names by which its kernel command lines ask for the root device. All calls block."""
 
-import os
 import re
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
 from apply.host.kernel import disks, system
+from apply.volumes.inventory.model import whole_disk
 
 LAST_BOOT = ("proc/cmdline",)
 NEXT_BOOT = ("boot/grub/grub.cfg", "boot/grub2/grub.cfg", "boot/grub2/grubenv", "boot/loader/entries/*.conf", "etc/kernel/cmdline")
@@ -55,18 +55,11 @@ def boots_from_map(root: Path) -> bool:
     for _ in range(_MAX_STACK_DEPTH):
         if any(disks.dm_uuid(root / "sys", name).startswith(disks.MAP_PREFIX) for name in devices):
             return True
-        devices = {below for name in devices for below in disks.below(root / "sys", name)}
+        devices = {whole_disk(below) for name in devices for below in disks.below(root / "sys", name)}
     return False
 
 
 def _mounted_devices(root: Path, mount_points: Collection[str]) -> set[str]:
-    """Return the kernel's names of the devices. A mount's source is outdated after a map was renamed, but Btrfs has no device's number."""
-    devices = set()
-    for where, mount in system.topmost_mounts(root).items():
-        if where not in mount_points:
-            continue
-        if device := disks.with_number(root / "sys", mount.number):
-            devices.add(device.name)
-        elif mount.source.startswith("/dev/"):
-            devices.add(Path(os.path.realpath(root / mount.source.lstrip("/"))).name)
-    return devices
+    """Return the kernel's names of the devices. A disk or an md array stands for its partitions."""
+    sources = (system.source_of(root, mount) for where, mount in system.topmost_mounts(root).items() if where in mount_points)
+    return {whole_disk(source) for source in sources if source}

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
+from apply.host.kernel.files import kernel_name, read_bytes_or_empty, read_or_empty
 from apply.host.kernel.mounts import Mount, parse_mounts
 
 MOUNT_TABLE = "proc/self/mountinfo"
@@ -28,6 +28,13 @@ def lacks_module(root: Path, name: str) -> bool:
 def topmost_mounts(root: Path) -> dict[str, Mount]:
     """Return the visible mount at each mount point."""
     return {mount.where: mount for mount in parse_mounts(read_or_empty(root / MOUNT_TABLE))}
+
+
+def source_of(root: Path, mount: Mount) -> str:
+    """Return the kernel name of a mount's block device, or an empty string."""
+    # The source's name is outdated after a rename, but Btrfs has no device's number.
+    link = root / "sys/dev/block" / mount.number
+    return link.resolve().name if link.exists() else kernel_name(mount.source, root)
 
 
 def device_mounts(root: Path) -> frozenset[Mount]:

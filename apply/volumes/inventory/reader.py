@@ -17,6 +17,7 @@ from typing import NamedTuple
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.host.kernel.mounts import Mount, parse_mounts, unescaped
 from apply.host.kernel.nvme import NativeSubsystems
+from apply.host.kernel.system import source_of
 from apply.host.udev_database import record_properties
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
@@ -217,17 +218,11 @@ class Inventory:
         sources = {}
         for mount in self._mounts:
             if mount.source.startswith("/dev/"):
-                sources[mount.where] = self.source_of(mount)
+                sources[mount.where] = source_of(self.root, mount)
         for device in self.mapper_devices() if self._pools else ():
             if self.pool(device):
                 sources |= dict.fromkeys(self.mount_points(device), device.kernel)
         return sources
-
-    def source_of(self, mount: Mount) -> str:
-        """Return the kernel name of a mount's block device, or an empty string."""
-        # The source's name is outdated after a rename, but Btrfs has no device's number.
-        link = self.root / "sys/dev/block" / mount.number
-        return link.resolve().name if link.exists() else kernel_name(mount.source, self.root)
 
     def mount_instance(self, kernel: str, kind: str) -> int | None:
         """Return a number that changes when a device is mounted again: the inode of its file system's entry in sysfs, if it has one."""

@@ -48,13 +48,18 @@ def test_only_an_image_with_the_module_is_checked(tmp_path: Path, settings: str,
     assert bool(stale_host(tmp_path, settings).note()) == warns
 
 
-@pytest.mark.parametrize(("mount_point", "warns"), [("/", True), ("/srv", False)])
-def test_a_host_that_boots_from_a_map_has_the_module(tmp_path: Path, mount_point: str, warns: bool) -> None:
+@pytest.mark.parametrize(
+    ("mount_point", "mounted", "lower", "warns"),
+    [("/", "dm-2", "dm-0", True), ("/srv", "dm-2", "dm-0", False), ("/", "md0p1", "", True), ("/", "dm-2", "md0p1", True)],
+)
+def test_a_host_that_boots_from_a_map_has_the_module(tmp_path: Path, mount_point: str, mounted: str, lower: str, warns: bool) -> None:
     host = stale_host(tmp_path, "")
     host.write(tmp_path / "proc/self/mountinfo", f"30 1 0:35 / {mount_point} rw - btrfs /dev/mapper/vg-lv rw\n")
     (tmp_path / "dev/mapper").mkdir(parents=True)
-    (tmp_path / "dev/mapper/vg-lv").symlink_to("../dm-2")
-    host.write(tmp_path / "sys/block/dm-2/slaves/dm-0")
+    (tmp_path / "dev/mapper/vg-lv").symlink_to(f"../{mounted}")
+    host.write(tmp_path / "dev" / mounted)
+    host.write(tmp_path / "sys/block/dm-2/slaves" / (lower or "sda"))
+    host.write(tmp_path / "sys/block/md0/slaves/dm-0")
     host.write(tmp_path / "sys/block/dm-0/dm/uuid", "mpath-36001\n")
     assert bool(host.note()) == warns
 

@@ -11,6 +11,7 @@ from apply.health.identify_paths import identify_path
 from apply.health.unconfigured_luns import is_local
 from apply.host.kernel.attachment import attachment_of
 from apply.host.kernel.mounts import Mount
+from apply.host.kernel.system import source_of
 from apply.host.path_facts import Bus
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
@@ -65,7 +66,7 @@ def current_mounts(root: Path, boot_id: str) -> list[CurrentMount]:
     backings = Backings(inventory, identify_path)
     by_device: dict[str, Mount] = {}
     for mount in sorted(inventory.mounts, key=lambda mount: mount.inside != "/"):  # a bind mount of a part does not name it well
-        if mount.kind in _FOR_ONE_HOST and (kernel := inventory.source_of(mount)):
+        if mount.kind in _FOR_ONE_HOST and (kernel := source_of(inventory.root, mount)):
             by_device.setdefault(kernel, mount)
     mounts = []
     for kernel, mount in by_device.items():
