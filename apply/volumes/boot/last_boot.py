@@ -37,6 +37,11 @@ class LastBoot(NamedTuple):
     systemd_started: float = 0.0
     """The uptime at which systemd started, or 0 if that is unknown. It then loaded the units that the initramfs had written too."""
 
+    @property
+    def loaded(self) -> float:
+        """The wall-clock time before which a unit, a udev rule or a program must have been written to be used by this boot."""
+        return self.started + self.systemd_started
+
     def includes(self, uptime: float | None) -> bool:
         """Return whether something that appeared at this uptime came up during the boot. 0 and None stand for an unknown time."""
         return bool(uptime and uptime <= self.seconds)
@@ -45,6 +50,7 @@ class LastBoot(NamedTuple):
         """Return the first of these files of the host that has changed since the uptime `after`, or an empty string.
 
         A directory includes everything below it. An absent path may have been removed, so its nearest directory counts instead.
+        The default is the start of the kernel, because the initramfs sets devices up before systemd starts.
         """
         since = (self.started + after) * 1e9
         for path in paths:
@@ -60,14 +66,14 @@ class LastBoot(NamedTuple):
         return ""
 
     def was_edited(self, file: Path) -> bool:
-        """Return whether a file was written after the boot had started, other than by a package manager."""
+        """Return whether a file was written after systemd had started, other than by a package manager."""
         status = file.stat()
         is_admins_setting = file.suffix in (".conf", ".rules") and host_path(self.root, file).startswith(ADMINS_PLACES)
-        if is_admins_setting and file.lstat().st_ctime >= self.started:  # it can be a new link to an old file
+        if is_admins_setting and file.lstat().st_ctime >= self.loaded:  # it can be a new link to an old file
             return True
         if host_path(self.root.resolve(), file.resolve()).startswith(ADMINS_PLACES):
-            return status.st_ctime >= self.started
-        return status.st_ctime >= self.started and status.st_mtime >= max(self.started, status.st_ctime - _INSTALLED_SECONDS)
+            return status.st_ctime >= self.loaded
+        return status.st_ctime >= self.loaded and status.st_mtime >= max(self.loaded, status.st_ctime - _INSTALLED_SECONDS)
 
 
 async def read_last_boot(root: Path, tools: Tools) -> LastBoot:

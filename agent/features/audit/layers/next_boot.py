@@ -247,7 +247,7 @@ class NextBoot:
         try:
             changed = max(file.stat().st_ctime, file.lstat().st_ctime)  # it can be a new link to an old file
             started = self._started_at(unit)
-            if not needs_reload or changed < self.last.started + self.last.systemd_started:
+            if not needs_reload or changed < self.last.loaded:
                 return changed < started
             return changed < (self.root / "run/systemd/generator").lstat().st_mtime <= started
         except OSError:

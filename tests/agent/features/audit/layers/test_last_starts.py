@@ -261,6 +261,14 @@ async def test_a_unit_that_was_written_before_systemd_started_needs_no_reload(ho
     assert await host.faults() == expected
 
 
+@pytest.mark.parametrize("name", ["etc/udev/rules.d/60-multipath.rules", "usr/lib/udev/rules.d/60-multipath.rules"])
+@pytest.mark.parametrize(("systemd_started", "expected"), [(3600, ""), (0, "software?")])
+async def test_a_file_that_the_initramfs_has_written_is_no_edit(host, monkeypatch, name, systemd_started, expected):
+    boot(host, monkeypatch, {}, systemd_started=systemd_started)
+    host.change({name: "# other rules"})
+    assert await host.faults() == expected
+
+
 async def test_an_unusual_option_is_proven_by_a_mount_of_the_same_entry(host, monkeypatch):
     line = FSTAB_LINE.replace("_netdev", "_netdev,max_batch_time=15000")
     host.change({"etc/fstab": line})
