@@ -32,6 +32,8 @@ _UDEV_SECONDS = 5
 """The time that udev may need to see a disk after its login has ended."""
 _REFUSAL_SECONDS = 2
 """A mount that has ended so soon after a start that followed the boot has failed. One that has ended later was unmounted."""
+_BEGIN_SECONDS = 2
+"""A unit leaves the inactive state as soon as systemd starts it. If it has done so later, somebody has mounted it by hand."""
 _SAFE_TIMEOUT = 30
 """A timeout of fewer seconds needs evidence."""
 _START_TIMEOUTS = (
@@ -106,6 +108,11 @@ class LastStarts:
         run = self._run(unit) or Run()
         return self._last.includes(run.tried) and run.tried <= run.began and self._last.includes(run.began) and not self.has_failed(unit)
 
+    def has_succeeded(self, unit: str) -> bool:
+        """Return whether systemd has started a unit with success, at the boot or later, and nobody has mounted it by hand since."""
+        run = self._run(unit) or Run()
+        return bool(run.tried) and 0 <= run.began - run.tried <= _BEGIN_SECONDS and not self.has_failed(unit)
+
     def brought_up(self, unit: str, times: Iterable[float | None], *, or_earlier: bool = False) -> bool:
         """Return whether one of these uptimes is in the last start of a service, or in the boot if that start came later.
 
@@ -143,7 +150,7 @@ class LastStarts:
         """Return the verdict on a wait for a device that was too short for the last boot, or is brief and was not met by it."""
         device = device_of(self._units, unit)
         seconds = _seconds(self._units.value(device, "Unit.JobRunningTimeoutSec")) if device else 0
-        if not seconds or self._has_automount(unit):
+        if not seconds or self.has_automount(unit):
             return None
         wait = self._run(device) or Run()
         needed = wait.activated - wait.tried
@@ -187,7 +194,7 @@ class LastStarts:
     def _was_due(self, unit: str) -> bool:
         """Return whether the last boot should have started a unit."""
         last, units = self._last, self._units
-        if not last.seconds or not units.starts(unit) or self._has_automount(unit):
+        if not last.seconds or not units.starts(unit) or self.has_automount(unit):
             return False
         if self._has_waited_in_vain(unit):
             return True  # this holds even if another line of the table has changed
@@ -205,7 +212,8 @@ class LastStarts:
             return True
         return bool(wait.tried) and wait.activated - wait.tried > _SAFE_TIMEOUT
 
-    def _has_automount(self, unit: str) -> bool:
+    def has_automount(self, unit: str) -> bool:
+        """Return whether the first access starts a mount, rather than the boot."""
         return unit.endswith(".mount") and self._units.starts(f"{unit.removesuffix('.mount')}.automount")
 
 

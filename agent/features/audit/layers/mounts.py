@@ -231,7 +231,10 @@ class Mounts:
             f"its entry has the option {' and the option '.join(names)}, which the running mount does not show, "
             "and systemd is not known to have mounted it since the entry's file last changed"
         )
-        return not_checked(faults, reason, f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}")
+        settle = f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}"
+        if self._boot.starts.has_automount(unit):
+            settle += ". After a reboot, open its directory once, because only an access mounts it"
+        return not_checked(faults, reason, settle)
 
     def _content(self, source: str) -> str:
         """Return the type of the file system on a device, if udev knows it."""

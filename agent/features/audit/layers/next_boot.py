@@ -107,7 +107,7 @@ class NextBoot:
         files = self.starts.files(unit)
         if path_of(unit) in INITRAMFS_MOUNTS:
             return self._runs_with("systemd-remount-fs.service", self.root / FSTAB.lstrip("/"), needs_reload=False)
-        if self.starts.succeeded_at_boot(unit) and not self.last.changed(files):
+        if self.starts.has_succeeded(unit) and not self.last.changed(files):
             return True
         return bool(files) and all(self._runs_with(unit, self.root / file.lstrip("/")) for file in files)
 

@@ -280,6 +280,23 @@ async def test_an_unusual_option_is_proven_by_a_mount_of_the_same_entry(host, mo
     assert await host.faults() == "mount?"
 
 
+@pytest.mark.parametrize(
+    ("run", "is_proven"),
+    [
+        (Run(), False),
+        (Run("inactive", tried=500, began=500.1, activated=501, ended=800), True),  # it has been idle since
+        (Run("failed", tried=500, began=500.1, ended=501), False),
+        (Run("inactive", tried=500, began=600, activated=600, ended=800), False),  # by hand
+    ],
+)
+async def test_an_access_after_the_reboot_proves_the_option_of_an_automount(host, monkeypatch, run, is_proven):
+    host.use("", FSTAB_LINE.replace("_netdev", "_netdev,x-systemd.automount,x-systemd.idle-timeout=300,max_batch_time=15000"))
+    boot(host, monkeypatch, {MOUNT: run})
+    facts = await layer_readers.LayerReader(host.audit_host()).read(True)
+    steps = [verdict.cure for verdict in facts.verdicts if "option-max_batch_time" in verdict.faults]
+    assert ["open its directory" in step for step in steps] == ([] if is_proven else [True])
+
+
 async def test_only_a_login_service_gets_a_command_that_starts_it(host, monkeypatch):
     log_in_at(host, boot(host, monkeypatch, {LOGIN: FAILED, "multipathd.service": FAILED, MOUNT: FAILED}), 90, 90)
     facts = await layer_readers.LayerReader(host.audit_host()).read(True)
