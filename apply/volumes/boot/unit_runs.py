@@ -19,6 +19,8 @@ MARKS = "run/systemd/units"
 """A unit has the link `invocation:UNIT` here from the first program that systemd runs for it, until it stops or fails."""
 _TIMES = ("Condition", "InactiveExit", "ActiveEnter", "InactiveEnter", "ExecMainStart")
 _PROPERTIES = ("Id", "ActiveState", "ExecMainStatus", *(f"{name}TimestampMonotonic" for name in _TIMES))
+MOUNT_TARGETS = ("local-fs.target", "remote-fs.target")
+"""One of these requires each entry of fstab that lacks `nofail`."""
 _ALWAYS = ("iscsi.service", "iscsid.service", "multipathd.service")
 """A socket or another unit may start these. Some distributions' iscsi.service also stays active after a login has failed."""
 
@@ -74,7 +76,7 @@ def device_of(units: Units, unit: str) -> str:
 def _select(root: Path, units: Units) -> tuple[list[str], set[str]]:
     """Return the units to ask about, and those of them that systemd is running. This call blocks."""
     running = {name.removeprefix("invocation:") for name in list_names(root / MARKS)}
-    names = set(_ALWAYS)
+    names = {*_ALWAYS, *MOUNT_TARGETS}
     for unit in units.started:
         if not unit.endswith((".service", ".mount", ".swap")) or "@." in unit:
             continue

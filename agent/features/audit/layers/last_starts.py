@@ -8,8 +8,10 @@
 | it never started the unit, which is newer than the boot | no doubt, because the files are the evidence |
 
 The times come from `systemctl show`, and survive `reset-failed` and a reload. A failure of a required unit, such as fsck, counts too.
-After a failed start, a session or an address whose files are newer than the boot passes if the service brought up any other. A mount that
-failed, and was then mounted by hand twice, looks like one that the boot had mounted.
+After a failed start, a session or an address whose files are newer than the boot passes if the service brought up any other.
+
+systemd keeps only the latest time of each kind. After an unmount and a mount by hand, a mount that had failed therefore has the same
+record as one that had worked. The target that requires it then tells them apart. With `nofail`, no target does, which is a blind spot.
 """
 
 import re
@@ -22,11 +24,12 @@ from apply.volumes.boot.entries import CRYPTTAB, FSTAB
 from apply.volumes.boot.last_boot import LastBoot
 from apply.volumes.boot.logins import logs_in
 from apply.volumes.boot.tools import host_path
-from apply.volumes.boot.unit_runs import Run, device_of
+from apply.volumes.boot.unit_runs import MOUNT_TARGETS, Run, device_of
 from apply.volumes.boot.units import Units
 from store.shell import shell_command
 
 REBOOT_OR_ACCEPT = "reboot once while the host is empty, or accept this result"
+_SETTLE_BOOT = f"Correct the cause that `journalctl --boot --priority warning` shows. Then {REBOOT_OR_ACCEPT}"
 _FAILED = "failed-at-last-boot"
 _UDEV_SECONDS = 5
 """The time that udev may need to see a disk after its login has ended."""
@@ -62,16 +65,32 @@ class LastStarts:
         if self.has_failed(unit):
             return None if may_fail_in_part else self.failure(unit, "nothing shows that the next one succeeds", code)
         run = self._run(unit)
-        if run is None or run.tried:
+        if run is None:
             return None
+        if run.tried:
+            return self._overwritten_start_doubt(unit, run, code)
         if self._last.includes(run.activated) and not self._has_waited_in_vain(unit):  # the initramfs may have set it up
             return None
         if required := next(filter(self.has_failed, self._units.required_by(unit)), ""):
             return self.failure(required, f"{sanitize(unit)} requires it", code)
         if self._was_due(unit):
             reason = f"the last boot did not start {sanitize(unit)}, and systemd has not done so since"
-            settle = f"Correct the cause that `journalctl --boot --priority warning` shows. Then {REBOOT_OR_ACCEPT}"
-            return not_checked(_FAILED, reason, settle, code)
+            return not_checked(_FAILED, reason, _SETTLE_BOOT, code)
+        return None
+
+    def _overwritten_start_doubt(self, unit: str, run: Run, code: str) -> Verdict | None:
+        """Return the verdict on a mount whose start at the boot has left no record, if the boot did not reach a target that requires it."""
+        last, units = self._last, self._units
+        is_overwritten = last.includes(run.tried) and run.began > run.tried + _BEGIN_SECONDS
+        if not is_overwritten or "nofail" in units.value(unit, "Mount.Options").split(","):
+            return None
+        for name in units.generated_parents(unit):
+            target = self._run(name) if name in MOUNT_TARGETS else None
+            if target is None or target.ended > run.tried:  # a restart has overwritten its record too
+                continue
+            if target.activated < run.tried or not last.includes(target.activated):  # the initramfs has such targets too
+                reason = f"the last boot did not reach {name}, which requires {sanitize(unit)}, and systemd has not mounted that since"
+                return not_checked(_FAILED, reason, _SETTLE_BOOT, code)
         return None
 
     def failure(self, unit: str, consequence: str, code: str = "") -> Verdict:

@@ -59,8 +59,11 @@ BLIND_SPOTS = (
     BlindSpot(
         "mounts",
         [_MOUNTS],
-        "Whether the file systems pass their check at boot, and the key files of encrypted volumes.",
-        "Ob die Dateisysteme die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes.",
+        "Whether the file systems pass their check at boot, and the key files of encrypted volumes. "
+        "Also a failure at the last boot of an optional mount or a mount unit, if it was then mounted by hand and unmounted again.",
+        "Ob die Dateisysteme die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes. "
+        "Außerdem, ob ein optionaler Mount oder eine Mount-Unit beim letzten Start fehlschlug, wenn danach von Hand ein- und "
+        "wieder ausgehängt wurde.",
     ),
     BlindSpot(
         "luks",

@@ -127,6 +127,29 @@ async def test_a_mount_by_hand_proves_nothing(host, monkeypatch, runs, is_edited
     assert await host.faults() == expected
 
 
+REMOUNTED = MOUNTED._replace(began=95, activated=95, ended=90)
+
+
+@pytest.mark.parametrize(
+    ("option", "mount", "target", "expected"),
+    [
+        ("", REMOUNTED, Run(), "mount?"),
+        ("", REMOUNTED._replace(state="inactive", ended=99), Run(), "mount?"),
+        ("", REMOUNTED, Run("active", activated=100), "mount?"),  # after the emergency shell
+        ("", REMOUNTED, Run(activated=2, ended=3), "mount?"),  # only in the initramfs
+        ("", REMOUNTED, Run("active", activated=26), ""),
+        ("", REMOUNTED, Run("active", activated=100, ended=100), ""),  # an admin has restarted the target
+        ("", MOUNTED, Run(), ""),  # another mount has failed
+        ("", REMOUNTED._replace(tried=60), Run("active", activated=26), ""),  # a newer entry
+        (",nofail", REMOUNTED, Run(), ""),
+    ],
+)
+async def test_the_target_shows_whether_the_boot_had_made_a_mount(host, monkeypatch, option, mount, target, expected):
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", f"_netdev{option}")})
+    boot(host, monkeypatch, {MOUNT: mount, "remote-fs.target": target})
+    assert await host.faults() == expected
+
+
 async def test_a_unit_that_the_boot_did_not_have_to_start_passes(host, monkeypatch):
     host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", "_netdev,x-systemd.automount,x-systemd.device-timeout=5")})
     boot(host, monkeypatch, {MOUNT: BY_HAND, LOGIN: Run()})
@@ -348,6 +371,7 @@ async def test_systemd_is_asked_again_only_after_a_start_or_stop(host):
         tools.begin(requested=False)
         assert await read_runs(host.root, tools, units, 30) == {LOGIN: FAILED, "a": Run()}
     assert [(LOGIN in names, MOUNT in names, DEVICE in names) for names in systemctl.asked] == [(True,) * 3] * 2 + [(False, True, True)]
+    assert "remote-fs.target" in systemctl.asked[0]
 
 
 @pytest.mark.parametrize(("status", "answer"), [(1, "Id=a\nActiveState=inactive"), (0, ""), (0, "nonsense")])
