@@ -3,12 +3,13 @@
 A node with more than 150 layers folds those that return.
 """
 
+import dataclasses
 from collections.abc import Callable, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
-from agent.features.audit.layers.model import Layer
+from agent.features.audit.layers.model import Layer, separated
 from agent.features.audit.model.cell_size import room_in_cell
 from apply.cells.audit.layers import RETURNS, LayerFacts, LayerGroup, Verdict
 
@@ -58,7 +59,9 @@ class _Table:
         return self._visited[layer]
 
     def _insert(self, layer: Layer, verdict: Verdict) -> int:
-        below = tuple(dict.fromkeys(position for position in map(self._add, layer.below) if position is not None))
+        verdict, *doubts = separated(verdict)
+        lower = [*(dataclasses.replace(layer, verdict=doubt) for doubt in doubts), *layer.below]
+        below = tuple(dict.fromkeys(position for position in map(self._add, lower) if position is not None))
         is_folded = self._folds and verdict.result == RETURNS
         key = (layer.kind, verdict, frozenset(below), "" if is_folded else layer.name)
         if key not in self._positions:

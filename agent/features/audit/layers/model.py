@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, astuple, replace
 
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, Kind, Verdict
 
@@ -34,6 +34,22 @@ class Layer:
         return self.kind in (Kind.SESSION, Kind.CONTROLLER) or any(layer.is_on_network for layer in self.below)
 
 
+class FaultWithDoubt(Verdict, frozen=True):
+    """The verdict on a layer that does not return, and that would not be checked without that fault.
+
+    The facts list the doubt as a layer of its own with the same name. It has its own ID, so accepting the fault does not hide it.
+    """
+
+    doubt: Verdict = Verdict()
+
+
+def separated(verdict: Verdict) -> tuple[Verdict, ...]:
+    """Return a verdict without its doubt, and then that doubt if it has one."""
+    if not isinstance(verdict, FaultWithDoubt):
+        return (verdict,)
+    return Verdict(*astuple(verdict)[:-1]), verdict.doubt
+
+
 def returns(evidence: str, code: str = "") -> Verdict:
     """Return the verdict on a layer that the boot restores. The evidence must not name the layer."""
     return Verdict(RETURNS, evidence, code=code)
@@ -58,19 +74,35 @@ def unreadable(reason: str, settle: str = "Remove that cause, and repeat the aud
 
 
 def combined(objections: Sequence[Verdict]) -> Verdict:
-    """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
-    worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
-    if unread := next((verdict for verdict in worst if verdict.is_unreadable), None):
+    """Return one verdict that has all of the objections, so that accepting one of them hides no other."""
+    parts = [part for verdict in objections for part in separated(verdict)]
+    faults = [verdict for verdict in parts if verdict.result == DOES_NOT_RETURN]
+    doubts = [verdict for verdict in parts if verdict.result != DOES_NOT_RETURN]
+    if faults and doubts:
+        return FaultWithDoubt(**asdict(_joined(faults)), doubt=_joined(doubts))
+    return _joined(parts)
+
+
+def _joined(verdicts: Sequence[Verdict]) -> Verdict:
+    """Return one verdict in place of several with the same result."""
+    if unread := next((verdict for verdict in verdicts if verdict.is_unreadable), None):
         return unread
-    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
-    faults = " ".join(dict.fromkeys(token for verdict in worst for token in verdict.faults.split()))
-    cure = ". ".join(dict.fromkeys(verdict.cure for verdict in worst if verdict.cure))
+    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in verdicts))
+    faults = " ".join(dict.fromkeys(token for verdict in verdicts for token in verdict.faults.split()))
+    cure = ". ".join(dict.fromkeys(verdict.cure for verdict in verdicts if verdict.cure))
     # A rule of the check `code` replaces the verdict, and knows only that check's faults.
-    code = worst[0].code if all(verdict.code == worst[0].code for verdict in worst) else ""
-    return replace(worst[0], evidence=evidence, cure=cure, code=code, faults=faults)
+    code = verdicts[0].code if all(verdict.code == verdicts[0].code for verdict in verdicts) else ""
+    return replace(verdicts[0], evidence=evidence, cure=cure, code=code, faults=faults)
 
 
 def any_objection(*objections: Verdict | None) -> Verdict | None:
     """Return the `combined` verdict of those rules that object, or None if none does."""
     present = [verdict for verdict in objections if verdict is not None]
     return combined(present) if present else None
+
+
+def with_objection(verdict: Verdict, objection: Verdict | None) -> Verdict:
+    """Return a verdict with any result, after one more rule has had the chance to object."""
+    if objection is None:
+        return verdict
+    return objection if verdict.result == RETURNS else combined([verdict, objection])

@@ -18,7 +18,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable
+from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable, with_objection
 from agent.features.audit.layers.network_verdicts import OTHER_PREFIX, NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.older_network import InterfaceLayer
@@ -146,20 +146,23 @@ class _Reading:
     def _address_verdict(self, flow: Flow) -> Verdict:
         """Return the verdict on the source of a flow. Its manager may have failed over another interface."""
         boot, verdict, service = self._boot, self._verdicts.address(flow), self._verdicts.service(flow.source.interface)
-        if verdict.result != RETURNS or service is None:
+        would_be_set = verdict.result == RETURNS or verdict.faults == OTHER_PREFIX
+        if not would_be_set or service is None:
             return verdict
         unit = service.unit
         if not boot.starts.has_failed(unit) or boot.starts.brought_up(unit, [flow.source.created], or_earlier=True):
             return verdict
         has_worked = boot.starts.brought_up(unit, (address.created for address in self._netlink.addresses()))
         may_be_new = boot.last.changed(host_path(boot.root, file) for file in self._verdicts.files())
-        return verdict if has_worked and may_be_new else boot.starts.failure(unit, "the address did not come up during it")
+        if has_worked and may_be_new:
+            return verdict
+        return with_objection(verdict, boot.starts.failure(unit, "the address did not come up during it"))
 
     def _interface(self, name: str) -> Layer:
         if (Kind.INTERFACE, name) not in self._layers:
             link, verdict = self._verdicts.links[name], self._verdicts.interface(name)
-            if verdict.result == RETURNS and link.kind in _MODULES:
-                verdict = self._boot.module_obstacle([_MODULES[link.kind]]) or verdict
+            if link.kind in _MODULES:
+                verdict = with_objection(verdict, self._boot.module_obstacle([_MODULES[link.kind]]))
             is_absent = verdict.result == DOES_NOT_RETURN and verdict.code == INTERFACE_NOT_STARTED
             below = [] if is_absent else [self._interface(lower) for lower in link.lowers if self._verdicts.is_attached(lower, name)]
             if service := self._verdicts.service(name):

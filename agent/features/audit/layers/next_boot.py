@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 
 from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT, LastStarts
-from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns
+from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns, with_objection
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.host.kernel.files import list_names, read_or_empty
@@ -59,8 +59,8 @@ class NextBoot:
         key = (unit, *activators)
         if key not in self._services:
             verdict = self._service_verdict(state or self.units.service(unit, *activators), activators, code)
-            if verdict.result == RETURNS:
-                verdict = self.starts.doubt(unit, code, may_fail_in_part=may_fail_in_part) or verdict
+            if verdict.result == RETURNS or self.units.starts(unit) or any(map(self.units.starts, activators)):
+                verdict = with_objection(verdict, self.starts.doubt(unit, code, may_fail_in_part=may_fail_in_part))
             self._services[key] = Layer(Kind.SERVICE, unit, verdict)
         return self._services[key]
 
@@ -100,7 +100,7 @@ class NextBoot:
         for file in self.units.files(unit):
             if not self._runs_with(unit, file):
                 yield self._file_doubt(unit, file, code)
-        yield self._program_obstacle(self.units.programs(unit), code, unit)
+        yield from self._program_obstacles(self.units.programs(unit), code, unit)
 
     def has_mounted_as_written(self, unit: str) -> bool:
         """Return whether systemd has mounted an entry since the last change of its files."""
@@ -158,9 +158,13 @@ class NextBoot:
         if not self.has_udev:
             return []
         if name not in self._software:
-            obstacle = any_objection(self._program_obstacle(programs, ""), self._rule_obstacle(rules), self.module_obstacle(modules))
-            if absent := [file for file in files if not (self.root / file.lstrip("/")).exists()]:
-                obstacle = fails("file-missing", f"its file {absent[0]} does not exist", "Restore that file")
+            absent = [file for file in files if not (self.root / file.lstrip("/")).exists()]
+            obstacle = any_objection(
+                *(fails("file-missing", f"its file {file} does not exist", "Restore that file") for file in absent),
+                *self._program_obstacles(programs, ""),
+                *self._rule_obstacles(rules),
+                self.module_obstacle(modules),
+            )
             parts = [noun for noun, items in (("programs", programs), ("udev rules", rules)) if items]
             self._software[name] = Layer(Kind.SOFTWARE, name, obstacle or returns(f"its {' and '.join(parts) or 'files'} are installed"))
         return [self._software[name]]
@@ -178,16 +182,13 @@ class NextBoot:
         places = [name] if name.startswith("/") else [f"{directory}/{name}" for directory in PROGRAM_SEARCH_PATH.split(":")]
         return next((file for place in places if (file := self.root / place.lstrip("/")).is_file()), None)
 
-    def _program_obstacle(self, names: Iterable[str], code: str, unit: str = "") -> Verdict | None:
+    def _program_obstacles(self, names: Iterable[str], code: str, unit: str = "") -> Iterator[Verdict]:
         for name in names:
             file = self.program(name)
             if file is None or (self.last.has_systemd and not file.stat().st_mode & 0o111):
-                return fails(
-                    "program-missing", f"the program {name} is not installed, or not executable", "Install its package again", code
-                )
-            if self._is_untested(file) and not (unit and self._runs_with(unit, file, needs_reload=False)):
-                return not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
-        return None
+                yield fails("program-missing", f"the program {name} is not installed, or not executable", "Install its package again", code)
+            elif self._is_untested(file) and not (unit and self._runs_with(unit, file, needs_reload=False)):
+                yield not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
 
     @cached_property
     def has_udev(self) -> bool:
@@ -199,21 +200,20 @@ class NextBoot:
         names = [name for name in sorted(self._rules) if any(fnmatch(name, f"{part}.rules") for part in pattern.split("|"))]
         return [self._rules[name] for name in names]
 
-    def _rule_obstacle(self, patterns: Sequence[str]) -> Verdict | None:
+    def _rule_obstacles(self, patterns: Sequence[str]) -> Iterator[Verdict]:
         for pattern in patterns:
             files = self.rule_files(pattern)
             if not files:
-                return fails("rule-missing", f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
+                yield fails("rule-missing", f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
             for file in files:
                 if not file.exists() or is_nulled(file):
-                    return fails(
+                    yield fails(
                         "rule-missing",
                         f"{host_path(self.root, file)} is empty or masked",
                         "Remove a file in /etc, or install the package again",
                     )
-                if self._is_untested(file):
-                    return not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT)
-        return None
+                elif self._is_untested(file):
+                    yield not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT)
 
     def module_obstacle(self, modules: Sequence[str]) -> Verdict | None:
         """Return the verdict on kernel modules of which the boot may not load one, or None."""

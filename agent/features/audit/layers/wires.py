@@ -13,11 +13,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.features.audit.layers.controllers import Controllers
-from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns, unreadable, with_objection
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
-from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
+from apply.cells.audit.layers import Kind, Verdict, session_name
 from apply.host.iscsi.records import ISCSI_RECORD_DIRS
 from apply.host.kernel import disks, scsi_hosts
 from apply.host.kernel.attachment import attachment_of
@@ -129,7 +129,7 @@ class Wires:
             # Only the cluster's configuration shows whether that is true. Otherwise `session-not-persistent` has one of these keys.
             evidence = "the Pathmesh agent logs in"
             keys += [logins.interface, facts.login_service.unit, "pathmesh.service"]
-        verdict = _record_verdict(logins, key[0]) or doubt or returns(evidence)
+        verdict = any_objection(_record_verdict(logins, key[0]), doubt) or returns(evidence)
         ends_early = bool(unit) and not waits_for_logins(self._boot.units, unit)
         return Layer(Kind.SESSION, name, verdict, below, keys=keys, unit=unit, ends_early=ends_early)
 
@@ -160,11 +160,11 @@ class Wires:
     def _login_service(self) -> Layer:
         boot, unit = self._boot, self._facts.login_service.unit
         layer = boot.service(unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED, may_fail_in_part=self._has_logged_in_partly)
-        if layer.verdict.result == RETURNS and boot.last.has_systemd and not logs_in(boot.units, unit, "automatic"):
+        if boot.last.has_systemd and not logs_in(boot.units, unit, "automatic"):
             verdict = not_checked(
                 "unknown-commands", "none of its commands is known to log in to the automatic records", "Check that its commands do that"
             )
-            return Layer(Kind.SERVICE, unit, verdict)
+            return Layer(Kind.SERVICE, unit, with_objection(layer.verdict, verdict))
         return layer
 
     def _portal_name(self, session: SessionDetail) -> Iterator[Layer]:

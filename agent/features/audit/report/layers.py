@@ -125,6 +125,8 @@ def _judge(node: str, layers: NodeLayers, position: int, objections: _Objections
     verdict, candidates = layers.verdict(group), []
     for code in dict.fromkeys((*_RULES.get(group.kind, ()), code_of(verdict))):
         for result, is_accepted in objections.get((node, code), ()):
+            if verdict.result != RETURNS and result.verdict is not None and result.verdict.result != verdict.result:
+                continue  # a layer with a fault and a doubt is listed once for each
             if is_about(result, group, code):
                 judged = _from_result(group.kind, code, result, is_accepted)
                 is_verdict = result.verdict == verdict  # without the name, equal layers can be folded
