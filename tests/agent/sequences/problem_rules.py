@@ -59,10 +59,10 @@ def _lists_only_its_own_harm(truth: Truth, problem: Json, symptoms: set[Entry]) 
             is_dead_alone = not lun.having(PathState.UP) and any(truth.luns[node, other].usable for other in LUNS)
             if node in truth.stopped or (is_unwell and not is_dead_alone):
                 harmed.add((node, wwid))
-    last_reported = {(node, wwid) for error in problem.get("last_reported", ()) for node in error["nodes"] for wwid in error["ids"]}
+    silent_nodes = set(problem["nodes"] if problem["code"].startswith("reporter-") else ())
     guests = {GUESTS[guest["id"]] for guest in problem["guests"] if guest["harm"] != "unknown"}
     former_guests = {GUESTS[guest["id"]] for guest in problem["guests"]} - guests
-    assert former_guests <= last_reported, f"a problem has the harm of another: a guest without a last error in {problem}"
+    assert {node for node, _ in former_guests} <= silent_nodes, f"a problem has the harm of another: a guest of another node in {problem}"
     assert guests <= harmed, f"a problem has the harm of another: the guests on {guests - harmed} in {problem}"
     assert set(problem["ids"]) <= {wwid for _, wwid in harmed}, f"a problem has the harm of another: a LUN in {problem}"
     without_disk = {(each.node, each.wwid) for each in symptoms if each.code in _NO_ACCESS and truth.luns[each.node, each.wwid].map_size}
