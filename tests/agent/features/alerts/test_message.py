@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.features.alerts.message import AlertMessage, Origin, compose
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
@@ -33,6 +34,14 @@ def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> No
     other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
     subject = alert(other, failed(PathSummary(1, 2)))["subject"]
     assert subject == "[pathmesh demo] WARNING: One path left. vm-01 on n3: a path has failed (and 1 more problem)"
+
+
+@pytest.mark.parametrize(("node", "harm"), [("n3", "2 guests have no disk"), ("n2", "One path left")])
+def test_the_subject_has_the_lost_disks_only_if_its_own_problem_has_some(monkeypatch, node: str, harm: str) -> None:
+    impact = Problem.impact
+    monkeypatch.setattr(Problem, "impact", lambda problem: impact(problem) | {"guests_without_disk": 2 if node in problem.nodes else 0})
+    other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
+    assert alert(other, failed(PathSummary(1, 2)))["subject"].startswith(f"[pathmesh demo] WARNING: {harm}. vm-01 on n3")
 
 
 def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both() -> None:

@@ -178,6 +178,11 @@ def test_each_doubt_about_a_reboot_has_its_reason(code, result):
         assert "doubt on n1: x." in form and "doubt on n2: late." in form
 
 
+def test_the_reasons_that_do_not_fit_are_announced():
+    text = screen(report_of(skipped={f"n{number}": f"reason {number}" for number in range(2, 6)}))
+    assert "on n4: reason 4. The reasons of the other nodes are listed below." in text
+
+
 def test_paths_that_are_down_do_not_hide_the_reason_of_another_node():
     report = report_of(giving("slow-failover", NotChecked("n2", "x")), n1=host(lun(*FC, classes="active marginal")), n2=SOUND)
     assert "unreliable on n1. Reason for the doubt on n2: x." in screen(report)

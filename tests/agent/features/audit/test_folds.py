@@ -29,6 +29,18 @@ def fails(name, evidence="a rule hides it", cure="Narrow the rule", node="n1", *
     return Warn(node, f"map {name}: {evidence}", cure, key=f"map {name}", verdict=Verdict(evidence=evidence), **fields)
 
 
+def unfolded(*results, cluster="san"):
+    """Return the arguments of `fold_report`."""
+    evidence = evidence_of(n1=SOUND, n2=SOUND)
+    outcomes = [run_check(giving(CODE, *results), evidence, Acceptances({}))]
+    return report_json(outcomes, evidence, cluster=cluster, refreshed=True), outcomes, evidence
+
+
+def doubt(name):
+    verdict = Verdict(evidence="a rule may hide it")
+    return NotChecked("n1", f"map {name}: {verdict.evidence}", layer=f"map {name}", can_accept=True, verdict=verdict)
+
+
 def folds_of(report):
     return [entry["fold"] for check in report["checks"] for entry in (*check["warnings"], *check["not_checked"]) if "fold" in entry]
 
@@ -50,17 +62,52 @@ def test_other_verdicts_stay_apart(other):
     assert folds_of(report_of(giving(CODE, fails("a"), other))) == []
 
 
-@pytest.mark.parametrize("fields", [{"problems": ["p"]}, {"accept_command": ""}, {"accepted": {"reason": "why"}, "accept_command": ""}])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"problems": ["p"]},
+        {"accept_command": ""},
+        {"accepted": {"reason": "why"}, "accept_command": ""},
+        {"title": "Other"},
+        {"severity": "error"},
+    ],
+)
 def test_a_warning_that_is_judged_differently_is_not_folded(fields):
-    evidence = evidence_of(n1=SOUND)
-    outcomes = [run_check(giving(CODE, fails("a"), fails("b")), evidence, Acceptances({}))]
-    report = report_json(outcomes, evidence, cluster="san", refreshed=True)
+    report, outcomes, evidence = unfolded(fails("a"), fails("b"))
     first, second = report["checks"][0]["warnings"]
     first.update(fields)
     if "accepted" in fields:
         second["accept_command"] = ""
     folds.fold_report(report, outcomes, evidence)
     assert folds_of(report) == []
+
+
+def test_objects_of_different_kinds_stay_apart():
+    group = fails("b")._replace(evidence="volume group b: a rule hides it", key="volume group b")
+    assert folds_of(report_of(giving(CODE, fails("a"), group))) == []
+
+
+def test_a_fold_has_the_nodes_and_the_luns_of_all_its_members():
+    [fold] = folds_of(report_of(giving(CODE, fails("a", luns=["36a"]), fails("b", node="n2", luns=["36b"])), n1=SOUND, n2=SOUND))
+    assert (fold["nodes"], fold["luns"]) == (["n1", "n2"], ["36a", "36b"])
+
+
+def test_a_host_without_a_cluster_is_offered_no_acceptance():
+    report, *rest = unfolded(fails("a"), fails("b"), cluster=None)
+    folds.fold_report(report, *rest)
+    assert [fold["accept_command"] for fold in folds_of(report)] == [""]
+
+
+def test_a_doubt_is_neither_folded_into_an_explained_one_nor_hidden_by_a_problem_that_is_not_shown():
+    report, *rest = unfolded(doubt("a"), doubt("b"))
+    report["checks"][0]["not_checked"][0]["problems"] = ["p"]
+    folds.fold_report(report, *rest)
+    assert folds_of(report) == [] and len(outline.gaps(report, with_explained=False)) == 2
+
+
+def test_verbose_lists_each_doubt_of_a_fold():
+    report = report_of(giving(CODE, doubt("a"), doubt("b")))
+    assert [len(outline.gaps(report, folded=folded)) for folded in (True, False)] == [1, 2]
 
 
 def test_each_object_keeps_its_own_step():
@@ -77,13 +124,11 @@ def test_the_warnings_of_a_rule_are_folded_by_their_key():
 
 @pytest.mark.parametrize("accept", [False, True])
 def test_equal_doubts_are_folded_also_when_they_are_accepted(accept):
-    verdict = Verdict(evidence="a rule may hide it")
-    doubts = (NotChecked("n1", f"map {name}: {verdict.evidence}", layer=f"map {name}", can_accept=True, verdict=verdict) for name in "ab")
-    report = report_of(giving(CODE, *doubts), accept=accept)
+    report = report_of(giving(CODE, doubt("a"), doubt("b")), accept=accept)
     [fold] = folds_of(report)
     assert len(fold["ids"]) == 2 and bool(fold["accept_command"]) != accept
     findings = screen(report).partition("Examined")[2]
-    assert findings.count(verdict.evidence) == 1 and " ".join(fold["ids"]) in findings
+    assert findings.count("a rule may hide it") == 1 and " ".join(fold["ids"]) in findings
 
 
 def test_no_command_has_more_ids_than_the_agent_accepts(monkeypatch):
