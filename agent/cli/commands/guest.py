@@ -12,6 +12,7 @@ from agent.cli.commands.incidents.options import selection_query
 from agent.cli.commands.incidents.text import print_incidents
 from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.status_problems import brief_problem_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import MISSING, ColouredCell, FormattedValue, TableCell, format_value, printable_line, state_cell
 from agent.cluster.diagnosis.impact.text import guest_label
@@ -59,6 +60,8 @@ def show(console: Console, guest: str, node: str | None) -> None:
     """Show a guest's LUNs, paths, problems and incidents of the last week.
 
     Specify the guest by its ID or name. Before a migration, check on which other nodes its LUNs are healthy.
+
+    Each problem is shown once, with its next step. Add -v for the symptoms and the further steps.
 
     \b
     Example:
@@ -134,9 +137,10 @@ def _guest_lines(console: Console, body: "GuestDetailsJson") -> Iterator[str]:
     yield from console.table_lines(("LUN", "STATE", "PATHS", "DISK ON", "STORAGE"), rows)
     if body["volumes"]:
         yield from wrap_lines(console, ["", printable_line(f"volumes: {', '.join(body['volumes'])}")])
-    if body["findings"]:
-        yield ""
-        yield from wrap_lines(console, console.finding_lines(body["findings"]))
+    if body.get("problems") and not console.verbose:
+        yield from ("", *brief_problem_lines(console, body["problems"]))
+    elif body["findings"]:  # an older agent lists no problems, and neither does the status for a node in maintenance
+        yield from ("", *wrap_lines(console, console.finding_lines(body["findings"])))
     if body["targets"]:
         rows = [
             [item["node"], _ANSWERS.get(item["answer"], _CANNOT_TELL), "; ".join(item["reasons"]) or MISSING] for item in body["targets"]

@@ -14,8 +14,9 @@ from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.lun import show_lun
 from agent.cli.screens.missing_disks import no_map_lines, port_gap_lines
-from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
+from agent.cli.screens.nvme import nvme_list_lines
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
+from agent.cli.screens.subsystem import show_subsystem
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
@@ -214,7 +215,7 @@ def show(console: Console, wwid: str) -> None:
     section: LunConfigJson | None
     found, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     if found is not None and "nqn" in found:
-        show_subsystem(console, found)
+        show_subsystem(console, found, wwid)
         return
     # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias.
     health = found if found is not None and "wwid" in found else None

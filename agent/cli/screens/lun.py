@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from agent.cli.errors import ApiError
+from agent.cli.screens.disk_problems import fitted_path_lines, problems_of, unlisted_findings
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
@@ -60,7 +60,7 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
     state = health["state"] if health is not None else "unknown"
     alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
     console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
-    if health is not None and not console.verbose and (problems := _problems_of(console, health)):
+    if health is not None and not console.verbose and (problems := problems_of(console, wwid, health.get("findings") or ())):
         console.lines(_problem_screen(console, options, health, problems))
         return
     if health is not None:
@@ -82,21 +82,6 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
     console.lines([*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())])
 
 
-def _problems_of(console: Console, health: "LunDetailsJson") -> "list[ProblemDetailsJson]":
-    """Return the problems of the status that concern a LUN. There are none if the agent is older, or if one has just ended."""
-    if not health.get("findings"):
-        return []
-    try:
-        listed = console.get("/v1/problems")["problems"]
-        own = [problem for problem in listed if health["wwid"] in problem["ids"]]
-        # The listed form takes precedence, because only its step points to `pathmesh status ID`.
-        return [console.get(f"/v1/problems/{problem['id']}") | problem for problem in own]
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        return []
-
-
 def _problem_screen(
     console: Console, options: Mapping[str, str], health: "LunDetailsJson", problems: "Sequence[ProblemDetailsJson]"
 ) -> list[str]:
@@ -114,34 +99,23 @@ def _problem_screen(
         facts["options"] = " ".join(settings)
     cells, findings = health.get("nodes") or {}, health["findings"]
     above = [*wrap_lines(console, _fact_lines(facts)), *(["", *_node_table(console, cells)] if cells else [])]
-    symptoms = {symptom["code"] for problem in problems for symptom in problem["symptoms"]}
-    others = [*console.finding_lines(finding for finding in findings if finding["code"] not in symptoms)]
+    others = [*console.finding_lines(unlisted_findings(findings, problems))]
     others += filter(None, _flag_lines(cells, {finding["code"] for finding in findings}))
     if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
         others.append(printable_line(impact))
     below = ["", *brief_problem_lines(console, problems), *wrap_lines(console, others)]
     below += [*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())]
     room = SCREEN_LINES - 1 - len(above) - len(below)
-    return [*above, *_fitted_path_lines(console, cells, labeller_of(health), room), *below]
+    return [*above, *fitted_path_lines(console, _paths_by_title(cells, labeller_of(health)), room), *below]
 
 
-def _fitted_path_lines(console: Console, cells: "Mapping[str, CellJson]", label: Labeller, room: int) -> list[str]:
-    """Return a line for the paths of each node that have the same problem, worst node first. Those beyond `room` rows are counted."""
+def _paths_by_title(cells: "Mapping[str, CellJson]", label: Labeller) -> dict[str, list[str]]:
+    """Return the paths of each node that have the same problem, worst node first."""
     alike: dict[tuple[str, str], list[str]] = {}
     for node, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         for kind, path in _bad_paths(cell):
             alike.setdefault((node, "lost" if kind == "missing" else kind), []).append(label(path))
-    lines: list[str] = []
-    unlisted = sum(map(len, alike.values()))
-    for (node, kind), paths in alike.items():
-        text = f"{kind} {'path' if len(paths) == 1 else 'paths'} on {node}: {', '.join(paths)}"
-        rows = list(wrap_lines(console, [printable_line(text)]))
-        rows_for_the_count = 1 if unlisted > len(paths) else 0
-        if len(lines) + len(rows) + rows_for_the_count > max(room, 1):
-            return [*lines, f"{amount(unlisted, 'more path' if lines else 'path')} with problems: add -v to list all"]
-        lines += rows
-        unlisted -= len(paths)
-    return lines
+    return {f"{kind} {'path' if len(paths) == 1 else 'paths'} on {node}": paths for (node, kind), paths in alike.items()}
 
 
 def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") -> Iterator[tuple[str, str, str, str]]:

@@ -9,6 +9,7 @@ from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.commands.incidents.options import selection_options, selection_query
 from agent.cli.commands.incidents.text import detail_lines, print_incidents, print_summary
 from agent.cli.errors import ApiError
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
@@ -78,4 +79,4 @@ def show(console: Console, incident_id: str) -> None:
     elif console.output == "tsv":
         console.records(("at", "kind", "message"), [*body["before"], *body["course"]])
     else:
-        console.lines(detail_lines(body, verbose=console.verbose))
+        console.lines(wrap_lines(console, detail_lines(body, verbose=console.verbose)))

@@ -2,10 +2,11 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from agent.cli.screens.layout import wrap_lines, wrapped_table
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
 from store.errors import abbreviate_list, amount
@@ -33,10 +34,10 @@ _ESTIMATED = (
 
 
 def print_incidents(console: Console, body: "IncidentsJson", max_periods: int = _MAX_PERIODS) -> None:
-    """Print one line for each incident, and the latest unobserved periods."""
-    console.table(_HEADER, [_row(incident) for incident in body["incidents"]], empty=_none_recorded(body))
+    """Print one row for each incident, and the latest unobserved periods."""
+    _print_table(console, _HEADER, [_row(incident) for incident in body["incidents"]], body)
     if console.output == "table" and any(incident.get("estimated") for incident in body["incidents"]):
-        console.info(_ESTIMATED)
+        _explain_estimates(console)
     _print_caveats(console, body, max_periods)
 
 
@@ -51,12 +52,24 @@ def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
         counts = [str(total["incidents"]), str(total["planned"]), str(total["failures"])]
         rows.append([name, *counts, *([_duration(total["seconds"])] if shows_open_time else times)])
     time_columns = ("TOTAL TIME",) if shows_open_time else ("PATHS DOWN", "I/O STOPPED")
-    console.table(("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", *time_columns), rows, empty=_none_recorded(body))
+    _print_table(console, ("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", *time_columns), rows, body)
     if not shows_open_time and any(total.get("estimated") for total in totals):
-        console.info(_ESTIMATED)
+        _explain_estimates(console)
     if body["incomplete_guests"]:
         console.info(f"{amount(body['incomplete_guests'], 'incident')} may have affected further guests")
     _print_caveats(console, body)
+
+
+def _print_table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]], body: "IncidentRangeJson") -> None:
+    if rows and console.output == "table":
+        console.lines(wrapped_table(console, header, rows))
+    else:
+        console.table(header, rows, empty=_none_recorded(body))
+
+
+def _explain_estimates(console: Console) -> None:
+    for line in wrap_lines(console, [_ESTIMATED], indent=0):
+        console.info(line)
 
 
 def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[str]:
@@ -154,9 +167,8 @@ def _print_caveats(console: Console, body: "IncidentRangeJson", max_periods: int
         for line in lines:
             console.warn(f"incidents may be missing {line}")
     elif lines:
-        console.lines(
-            ["", console.paint("Incidents may be missing for these unobserved times:", "unknown"), *(f"  {line}" for line in lines)]
-        )
+        title = console.paint("Incidents may be missing for these unobserved times:", "unknown")
+        console.lines(wrap_lines(console, ["", title, *(f"  {line}" for line in lines)]))
     if earlier := len(body["unobserved"]) - len(periods):
         console.warn(f"incidents may also be missing in {amount(earlier, 'earlier period')}: add --verbose to list them")
 

@@ -88,7 +88,8 @@ def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, settings_in: Any, liv
 
 
 def test_every_screen_shows_subsystems_and_namespaces(shelf: Shelf) -> None:
-    assert re.search(rf"healthy +{NQN} +Example Shelf\n +healthy +namespace 3 +{FIRST} +1", shelf.pathmesh("status"))
+    assert re.search(rf"healthy +{NQN} +Example Shelf\n +healthy +namespace 3 +{FIRST} +1", shelf.pathmesh("status -v"))
+    assert "    healthy  namespaces 3, 8  on n1\n" in shelf.pathmesh("status")
     assert f"subsystem\t{NQN}\thealthy\t\nnamespace\t{FIRST}\thealthy\t\n" in shelf.pathmesh("-o tsv status")
     assert re.search(rf"{NQN} .*\n +{FIRST} +3 +healthy .*\n +{SECOND} +8 +healthy", shelf.pathmesh("lun ls"))
     assert NQN not in shelf.pathmesh("-o tsv lun ls") + shelf.pathmesh("lun ls --state failed") + shelf.pathmesh("status --state failed")
@@ -125,7 +126,7 @@ def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(she
     assert "I/O is waiting" in shelf.pathmesh("status")
     [problem] = shelf.json("status")["problems"]
     assert "I/O is queued because no controller is live" in shelf.pathmesh(f"status {problem['id']}")
-    shown = shelf.pathmesh(f"lun show {NQN}")
+    shown = shelf.pathmesh(f"lun show {FIRST}")
     assert "2 connecting" in shown and "optimized" not in shown and "multipathd" not in shown and "lun accept" not in shown
     shelf.remove(".")
     wait_for("both controllers are lost", lambda: len(shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"]) == 2, 30)

@@ -22,9 +22,9 @@ PAIRS = [
 
 
 @contextlib.contextmanager
-def demo_with(faults, monkeypatch, *, vanish):
+def demo_with(faults, monkeypatch, *, vanish, setup=""):
     """Yield the nodes, LUNs and labels of the demo with these faults. The screens have the demo's longer commands."""
-    with running_night(nodes=3, luns=12) as night:
+    with running_night(setup, nodes=3, luns=12) as night:
         client = AgentClient(str(night.cluster._settings["n1"].api.socket), 60)
         for port in (*night.hosts.array_ports, *night.hosts.wiring.host_ports):
             client.request("POST", "/v1/san/labels", body={"ports": [port.address], "name": port.name, "fabric": port.fabric})
@@ -33,6 +33,15 @@ def demo_with(faults, monkeypatch, *, vanish):
         monkeypatch.setenv("COLUMNS", "100")
         monkeypatch.setattr(Console, "pastable", lambda _, text: with_demo_commands(text, None))
         yield night
+
+
+def check_guest_and_incidents(night):
+    steps = [with_demo_commands(problem["hint"], None) for problem in night.json("guest", "show", "101")["problems"]]
+    text = " ".join(night.cluster.run("guest", "show", "101").stdout.split())
+    assert all(text.count(step) == steps.count(step) for step in steps) and "step: " not in text, text
+    for command in ("guest show 101", "incidents", "incidents --summary", f"incidents show {night.incidents()[0]['id']}"):
+        text = night.cluster.run(*command.split()).stdout
+        assert max(map(len, text.splitlines())) <= 100, text
 
 
 def check_screens(night):
@@ -63,6 +72,20 @@ def check_screens(night):
 def test_two_faults_fit_25_rows(monkeypatch, first, second, vanish):
     with demo_with((first, second), monkeypatch, vanish=vanish) as night:
         check_screens(night)
+        check_guest_and_incidents(night)
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+def test_two_faults_of_nvme_fit_25_rows(monkeypatch):
+    with demo_with(("vm-01", "A"), monkeypatch, vanish=False, setup="nvme-tcp") as night:
+        problems = night.cluster.get("/v1/status")["problems"]
+        assert len(problems) == 2
+        for command in ("status", f"lun show {night.hosts.wwids['vm-01']}", f"lun show {problems[0]['ids'][0]}"):
+            text = night.cluster.run(*command.split()).stdout
+            assert all(" ".join(text.split()).count(problem["hint"]) == 1 for problem in problems), text
+            assert len(text.splitlines()) <= 25 and max(map(len, text.splitlines())) <= 100, text
+        check_guest_and_incidents(night)
 
 
 @pytest.mark.slow
@@ -94,3 +117,9 @@ def impact(*ids, omitted=0):
 )
 def test_a_guest_without_two_disks_counts_once(problems, expected):
     assert describe_lost_disks(problems) == expected
+
+
+def test_a_guest_with_fewer_paths_has_a_disk():
+    problem = impact(1, 2) | {"guests_without_disk": 1}
+    problem["guests"][1]["harm"] = "fewer-paths"
+    assert describe_lost_disks([problem]) == "1 guest has no disk"
