@@ -107,6 +107,16 @@ def test_without_times_a_fabric_needs_evidence_and_a_maintenance_explains_its_li
         assert named(failed("a0", "B", has_times=False), planned) == {"B": [], "a0": ["C0"]}
 
 
+@pytest.mark.parametrize("older", [("n3",), ("n1", "n2"), NODES])
+@pytest.mark.parametrize("steps", [("C0", "b1"), ("b1", "C0")])
+def test_a_port_beside_a_maintenance_keeps_its_id_while_older_nodes_report_no_times(steps, older) -> None:
+    world = failed(*steps)
+    for node in older:
+        world.node(node, link_times=LinkTimes())
+    assert named(world, "C0").keys() == {"C0", "b1"}
+    assert [cause.id for cause in causes(world, "C0")] == [cause.id for cause in causes(failed(*steps))]
+
+
 def test_a_node_with_a_wrong_clock_is_not_blamed_as_a_whole_while_one_port_has_a_link() -> None:
     world = failed("n2/h1 ~B")
     world.node("n2", link_times=world.node_fields["n2"]["link_times"]._replace(latest=0))
