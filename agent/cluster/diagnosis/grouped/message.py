@@ -58,11 +58,23 @@ def _dead_lun_sentence(problem: ProblemExtent, outage: Outage) -> str:
     names = sorted({evidence.name_of(name) for listed in places.values() for name in listed})
     nodes = list_nodes(sorted(places), evidence.node_count, _MAX_LISTED)
     if outage.subsystems:  # the findings are about a subsystem whose other namespaces work, and name the dead ones
-        return f"{problem.grouped(problem.without_access)[0].message}."
+        return _dead_namespaces_sentence(problem)
     if len(names) == 1:
         return f"LUN {names[0]} has no path on {nodes}."
     is_everywhere = all(len(listed) == len(names) for listed in places.values())
     return f"LUNs {abbreviate_list(names, _MAX_LISTED)} have no path on {'' if is_everywhere else 'one or more of '}{nodes}."
+
+
+def _dead_namespaces_sentence(problem: ProblemExtent) -> str:
+    """Return the worst finding of each subsystem on each node, because the nodes may have lost different namespaces."""
+    messages, named = [], set[tuple[str, str]]()
+    for item in problem.grouped(problem.without_access):
+        places = {(name, node) for name in item.ids for node in item.nodes}
+        if not messages or not places <= named:
+            messages.append(item.message)
+            named |= places
+    omitted = len(messages) - _MAX_LISTED
+    return "; ".join(messages[:_MAX_LISTED]) + (f" (and {omitted} similar)." if omitted > 0 else ".")
 
 
 def _paths_sentence(problem: ProblemExtent) -> str:

@@ -25,6 +25,8 @@ class NvmeSite:
         self.cluster, self.n1, self.alerts = cluster, cluster.nodes[0], []
         self.nsids = list(range(1, namespaces + 1))
         self._states = {(node.name, name): "optimized" for node in cluster.nodes for name in ADDRESSES}
+        self.hidden = set()
+        """The nodes and NSIDs to which the array does not present a namespace."""
         self._ana = {}
         for number, node in enumerate(cluster.nodes, 1):
             ports = (
@@ -70,7 +72,8 @@ class NvmeSite:
             return {}
         is_live = state != CONNECTING
         if is_live:  # otherwise the kernel keeps the last ANA states
-            self._ana[node, name] = {nsid: state if isinstance(state, str) else state[nsid - 1] for nsid in self.nsids}
+            nsids = [nsid for nsid in self.nsids if (node, nsid) not in self.hidden]
+            self._ana[node, name] = {nsid: state if isinstance(state, str) else state[nsid - 1] for nsid in nsids}
         address = f"traddr={ADDRESSES[name]},trsvcid=4420" + (f",src_addr=10.0.{index + 1}.{number}" if is_live else "")
         files = {"transport": "tcp", "address": address, "state": "live" if is_live else state, "subsysnqn": NQN}
         files |= {"hostnqn": f"nqn.2001-05.com.example:{node}", "ctrl_loss_tmo": 600, "reconnect_delay": 10}

@@ -35,3 +35,11 @@ def test_a_subsystem_that_has_lost_its_only_namespace_is_no_lun(monkeypatch):
         site.n1.run("san", "maintenance", "CT0", "on", "--reason", "firmware")
         site.set(10)
         assert [problem["severity"] for problem in site.problems()] == ["error", "info"]
+
+
+def test_a_problem_names_the_namespaces_that_each_node_has_lost():
+    with running_nvme_site(5) as site:
+        site.hidden = {("n1", 1), ("n1", 2), ("n1", 3), ("n2", 4)}
+        site.set(20)
+        messages = " ".join(problem["message"] for problem in site.problems())
+        assert [messages.count(name) for name in (" on n1", wwid(1), " on n2", wwid(4), wwid(5))] == [1, 1, 1, 1, 0]
