@@ -93,7 +93,7 @@ def _why_peer_may_mount(evidence: AuditEvidence, peer: str, mount: MissingMount)
         cell = evidence.cells.maps(peer).cells.get(wwid)
         if cell is not None and cell.state != "missing" and cell.situation.fields.in_use is not False:
             return "uses the LUN" if cell.situation.fields.in_use else "does not report the users of the LUN"
-    if any(map(evidence.namespaces[peer].may_have, mount.luns)):
+    if any(map(evidence.namespaces[peer].may_use, mount.luns)):
         return "may use the namespace"
     is_complete = direct.complete and (peer not in evidence.map_gaps or evidence.lacks_tools(peer))
     if not is_complete or error or facts is None or facts.returned is None or facts.returned.unknown:

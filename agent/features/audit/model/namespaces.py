@@ -1,6 +1,9 @@
 """The native NVMe namespaces that a node reports, for the rules that ask a LUN's cell about its paths."""
 
+from msgspec import UNSET
+
 from agent.cluster.view.reported_cells import ReportedCells
+from apply.cells.multipath_map import MapDetail
 from store.health.cells import NVME_SUBSYSTEM
 
 _WITHOUT_PATH = frozenset({"failed", "unknown"})
@@ -21,6 +24,12 @@ class NodeNamespaces:
     def may_have(self, wwid: str) -> bool:
         """Return whether the node has a namespace, or may have omitted it."""
         return wwid in self.working or wwid in self.dead or bool(self._of_omitted)
+
+    def may_use(self, wwid: str) -> bool:
+        """Return whether the node may have a namespace, and does not report that it has no users."""
+        cell = self.cells.get(wwid)
+        users = cell.read(MapDetail).used_by if cell is not None else UNSET
+        return self.may_have(wwid) and (users is UNSET or bool(users))
 
     def works(self, wwid: str) -> bool:
         """Return whether a namespace that the node has is known to have a working path."""

@@ -31,7 +31,7 @@ from apply.files.host_paths import HostPaths
 from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, subsystem_cell
+from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace
 from tests.agent.features.audit.test_names import OWN_VM, reader_of
 from tests.agent.features.audit.test_one_path import host as one_path_host
 from tests.agent.features.audit.test_one_path import verdict_on
@@ -173,15 +173,25 @@ async def test_a_needed_namespace_that_stays_away_is_one_problem(host, is_in_sta
     assert all("host NQN" in item.cure.text for _, item in host.last if isinstance(item, Warn))
 
 
-@pytest.mark.parametrize("peer_has_it", [False, True])
-async def test_a_missing_mount_gets_no_command_if_a_peer_may_use_the_namespace(host, peer_has_it):
+@pytest.mark.parametrize(
+    ("cells", "has_command"),
+    [
+        ([], True),
+        ([subsystem(BOTH, namespace_users={NAMESPACE: {"used_by": []}})], True),
+        ([subsystem(BOTH, namespace_users={NAMESPACE: {"used_by": ["mount:/srv"]}})], False),
+        ([subsystem(BOTH)], False),
+        ([subsystem({}, namespace_count=1)], False),
+    ],
+    ids=["absent", "unused", "used", "users-unknown", "unlisted"],
+)
+async def test_a_missing_mount_gets_no_command_if_a_peer_may_use_the_namespace(host, cells, has_command):
     use_namespace(host)
     await host.problems()
     await host.reboot()
     peer = facts_cell(NeededLunFacts.SUBJECT, NeededLunFacts(returned=ReturnFacts()))
-    host.cells["n2"] = [RUNNING, peer, *direct_disk_cells([], 0), *([subsystem_cell()] if peer_has_it else [])]
+    host.cells["n2"] = [RUNNING, peer, *direct_disk_cells([], 0), *cells]
     [(code, warning)] = (await host.problems()).items()
-    assert (code, "`mount /srv`" in warning.cure) == (MOUNT_MISSING_AFTER_BOOT, not peer_has_it)
+    assert (code, "`mount /srv`" in warning.cure) == (MOUNT_MISSING_AFTER_BOOT, has_command)
 
 
 @pytest.mark.parametrize(("uuid", "expected"), [("u2", [FILE_SYSTEM_COPIED]), ("u3", [])])
