@@ -13,8 +13,6 @@ from agent.features.accept.status_ids import open_weaknesses, weaknesses_by_prob
 from agent.features.accept.stored import acceptance_json, stored_acceptances
 from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.checks.san_report import all_weaknesses
-from agent.features.audit.report.cluster import ClusterAudit, run_audit
-from agent.features.audit.report.document import warning_json
 from agent.node import Node
 from agent.responses.problems import ProblemDetailsJson
 from store.codes.entry import Code, Severity
@@ -48,7 +46,7 @@ async def look_up_problem(node: Node, name: str) -> ProblemDetailsJson:
         continued = [problem for problem in listed.problems if problem.id in fate.successors]
         return _instead(node, name, f"Problem {name} has changed. It was: {fate.message} It continues as", continued)
     evidence = await problems.copy()
-    if found := _of_audit(node, name, await run_audit(node.view, evidence), evidence):
+    if found := await _of_audit(node, name, evidence):
         return found
     for other in sorted(node.view.maintenance(), key=lambda other: other != node.identity.name)[:_MAX_NODES_IN_MAINTENANCE]:
         if found := await _in_maintenance(node, name, other):
@@ -79,10 +77,15 @@ async def _in_maintenance(node: Node, name: str, in_maintenance: str) -> Problem
     for problem in problems_including(evidence, in_maintenance):
         if problem.id == name:
             return _unlisted(node, f"The status omits this problem, because {in_maintenance} is in maintenance.", problem)
-    return _of_audit(node, name, await run_audit(node.view, evidence, including=in_maintenance), evidence)
+    return await _of_audit(node, name, evidence, including=in_maintenance)
 
 
-def _of_audit(node: Node, name: str, audit: ClusterAudit, evidence: Evidence) -> ProblemDetailsJson | None:
+async def _of_audit(node: Node, name: str, evidence: Evidence, including: str = "") -> ProblemDetailsJson | None:
+    # The audit's report is loaded on request. The problems of the status do not need it.
+    from agent.features.audit.report.cluster import run_audit
+    from agent.features.audit.report.document import warning_json
+
+    audit = await run_audit(node.view, evidence, including=including)
     for check, item in ((outcome.check, item) for outcome in audit.outcomes for item in outcome.warnings if item.id == name):
         if repeated := audit.links.problems_of(check, item):
             return _instead(node, name, f"{name} is the audit's ID for", repeated)

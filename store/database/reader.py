@@ -3,7 +3,7 @@
 In WAL mode, a reader sees everything that was committed when its statement began. The reader and the writer do not block each
 other. Queries are rare, so each opens its own connection, and no thread or page cache remains between them.
 
-SQLAlchemy only compiles the statements. Its asyncio engine would import the whole ORM, which takes 12 MB.
+SQLAlchemy only compiles the statements. Its asyncio engine would import the whole ORM, which takes 7 MB.
 """
 
 import asyncio

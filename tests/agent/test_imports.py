@@ -45,6 +45,8 @@ IMPORTED_DURING_THE_START = {
 IMPORTED_ON_REQUEST = {
     "agent.edits.diff",
     "agent.features.accept.plan",
+    "agent.features.audit.report.cluster",
+    "agent.features.audit.report.document",
     "agent.features.incidents.event_filter",
     "agent.features.incidents.query",
     "agent.features.trials.scope",
@@ -57,7 +59,7 @@ IMPORTED_ON_REQUEST = {
     "apply.tasks.operations",
     "apply.tasks.writes.guard",
 }
-"""Only a client's request or a task needs these modules."""
+"""Only a client's request, an acceptance or a task needs these modules."""
 IMPORTED_FOR_A_REJECTED_SIGNATURE = {"cryptography.exceptions", "cryptography.hazmat.primitives.asymmetric.ed25519"}
 """OpenSSL takes 6 MB, and no sound member sends a signature that libsodium rejects."""
 
