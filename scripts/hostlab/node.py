@@ -30,6 +30,7 @@ class Node:
     """A guest that acts as a cluster node."""
 
     polling: Mapping[str, int] = {"poll_interval_ms": 1000, "debounce_ms": 200}
+    first_apply_seconds = 90.0
     """The `[multipath]` settings that make the agent faster than the defaults do."""
 
     def __init__(self, guest: Guest) -> None:
@@ -215,7 +216,7 @@ def begin(nodes: "list[Node]", *commands: tuple[str, ...], **multipath: Any) -> 
     make_cluster(nodes, **multipath)
     for words in (("defaults", "set", *QUICK), *commands):
         nodes[0].run(*words)
-    wait_in_sync(nodes)
+    wait_in_sync(nodes, nodes[0].first_apply_seconds)
 
 
 def wait_online(viewer: Node, count: int, seconds: float = 60.0) -> None:

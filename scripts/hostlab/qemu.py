@@ -144,6 +144,7 @@ class QemuNode(Node):
     """A node whose commands run outside its guest if they only need the agent."""
 
     polling = {}  # noqa: RUF012 (a Mapping). Faster polling would keep the emulated processor busy.
+    first_apply_seconds = 300.0
 
     def run(self, *words: str, check: bool = True, stdin: str = "", seconds: float = 300.0) -> Done:
         if words[0] in _LOCAL_COMMANDS:
