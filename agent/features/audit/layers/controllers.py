@@ -136,7 +136,7 @@ class Controllers:
 
     def _origin(self, controller: FabricController) -> _Origin:
         own = self._by_units(controller) if controller.needs_network else self._by_udev(controller)
-        if own.verdict.result == RETURNS and (not own.unit or self._boot.units.starts(own.unit)):
+        if own.verdict.result == RETURNS and self._boot.units.starts(own.unit):
             return own
         return self._by_proxmox(controller, own) or self._by_platform(controller) or own
 
