@@ -1,6 +1,7 @@
 """The rows of namespaces, if one WWID is in several subsystems or also has a map."""
 
 import pytest
+from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import NO_ROWS
 from agent.cluster.diagnosis.direct_use import direct_use_findings
@@ -61,3 +62,27 @@ def test_a_node_may_have_lost_any_namespace_if_it_lists_only_some_losses(count, 
     rows = namespace_rows(Row(NVME_SUBSYSTEM, OLD.id, RollUp.PARTIAL, cells, ()))
     assert rows.keys() == {WWID, "eui.2", *unlisted}, "the row of the subsystem has the unknown guests"
     assert (rows[WWID].state, rows["eui.2"].nodes["n2"].state) == (state, "missing")
+
+
+def test_a_failed_namespace_is_not_hidden_by_another_cell_with_its_wwid():
+    failed = replace(NEW, state="failed", detail={"namespaces": [{"wwid": WWID, "state": "failed"}]})
+    assert lun_rows([MAP, failed]).by_wwid[WWID].nodes["n1"].state == "failed"
+
+
+def test_a_row_has_the_nodes_with_a_map_and_those_with_native_multipath():
+    def row(cell, node):
+        silent = EffectiveCell(CellState.UNKNOWN, ("not-reported",), None)
+        return {cell.id: Row(cell.kind, cell.id, RollUp.HEALTHY, {node: EffectiveCell(CellState.HEALTHY, (), cell), "n3": silent}, ())}
+
+    rows = LunRows({MULTIPATH_MAP: row(MAP, "n1"), NVME_SUBSYSTEM: row(NEW, "n2")})
+    assert {node: cell.state for node, cell in rows.by_wwid[WWID].nodes.items()} == {"n1": "healthy", "n2": "healthy", "n3": "unknown"}
+    assert [found.id for found in rows.on_node("n1", [WWID])] == [WWID]
+
+
+def test_a_lost_namespace_does_not_remain():
+    rows = lun_rows([OLD, NEW])
+    assert [len(rows.remaining_cells("n1", cell.id)) for cell in (OLD, NEW)] == [0, 1]
+
+
+def test_a_subsystem_stands_only_for_its_affected_namespaces():
+    assert not lun_rows([OLD]).on_node("n1", [OLD.id], lambda codes: "namespace-lost" not in codes)

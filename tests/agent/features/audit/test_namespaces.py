@@ -5,15 +5,20 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances.covers import Acceptances
-from agent.features.audit.checks import boot_disks
+from agent.features.audit.checks import boot_disks, mounts
 from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.failover.groups import checkable_groups
 from agent.features.audit.checks.failover.one_path import one_path_luns
+from agent.features.audit.checks.paths import _check_probes
 from agent.features.audit.checks.peers.namespaces import UNMASK
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
+from agent.features.audit.facts.names import _absent_links
 from agent.features.audit.facts.unmapped import UnmappedReader
+from agent.features.audit.facts.usable import NATIVE_NVME, UsableReader
 from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.model import Layer, returns
 from agent.features.audit.model import steps
@@ -22,16 +27,23 @@ from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.features.audit.report import local
 from agent.features.audit.report.layers import layers_json
 from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.failover import FailoverFacts
 from apply.cells.audit.layers import Kind
 from apply.cells.audit.mounts import MountEntry, MountFacts, NeededLunFacts, ReturnFacts
 from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.audit.paths import PathFacts
 from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.multipath_map import no_paths
+from apply.cells.ports import ArrayPort, PortFacts
 from apply.files.host_paths import HostPaths
+from apply.health.identify_paths import identify_path
+from apply.tasks.inspection.boot_files import Reference
+from apply.volumes.boot.backing import Backings
+from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace
+from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, controllers, subsystem_cell
 from tests.agent.features.audit.test_names import OWN_VM, reader_of
 from tests.agent.features.audit.test_one_path import host as one_path_host
 from tests.agent.features.audit.test_one_path import verdict_on
@@ -145,6 +157,7 @@ def test_a_lost_path_of_a_namespace_is_left_to_the_status():
         ({OWN_VM: f"scsi0: fabric:nvme-{NAMESPACE}0"}, [f"{LINK}0"]),
         ({"etc/fstab": "UUID=u3 /srv ext4 _netdev"}, ["/dev/disk/by-uuid/u3"]),
         ({"etc/fstab": "UUID=u3 /srv ext4 noauto"}, []),
+        ({"etc/fstab": "/dev/mapper/absent /srv ext4 _netdev"}, []),
         ({OWN_VM: f"scsi0: {LINK}", "etc/fstab": "UUID=u2 /srv ext4"}, []),
     ],
 )
@@ -264,3 +277,63 @@ def test_a_disk_needs_no_answer_from_a_multipathd_that_is_not_installed(daemon, 
     evidence = evidence_of(n1=[disk, Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon})])
     outcomes = [run_check(check, evidence, Acceptances({})) for check in boot_disks.CHECKS]
     assert [stack["result"] for stack in layers_json(outcomes, evidence)] == [expected]
+
+
+def test_a_namespace_that_a_peer_is_removing_is_not_missing():
+    evidence = evidence_of(n1=[subsystem({"": "ab"})], n2=[subsystem({})])
+    assert not [result for result in missing_luns(evidence) if isinstance(result, Warn | Note)]
+
+
+@pytest.mark.parametrize("cell", [replace(subsystem({NAMESPACE: "a"}), state="unknown"), subsystem({}, "", state="deleted")])
+def test_a_subsystem_that_is_unknown_or_gone_is_not_compared(cell):
+    assert results(fewer_paths, cell) == [(NotChecked, "n2", NQN)]
+
+
+@pytest.mark.parametrize(("with_native", "unread"), [(True, [[NQN]]), (False, [])])
+def test_a_subsystem_whose_timeouts_were_not_read_is_not_checked(with_native, unread):
+    _, gaps = checkable_groups(evidence_of(n1=[subsystem(BOTH), FailoverFacts()]), with_native=with_native)
+    assert [list(gap.luns) for gap in gaps] == unread
+
+
+@pytest.mark.parametrize("has_namespace", [True, False])
+async def test_the_checks_of_failing_io_say_that_they_do_not_cover_namespaces(host, has_namespace):
+    if has_namespace:
+        add_namespace(host)
+    audit_host = host.audit_host()
+    audit_host.trial = str
+    audit_host.access = SimpleNamespace(is_real=True, has_tools=True, polled_root=host.root, scsi_devices=None, report_other_disk=None)
+    facts = await UsableReader(audit_host).read(False)
+    assert (NATIVE_NVME in facts.unchecked_io, NATIVE_NVME in facts.unchecked_file_systems) == (has_namespace, has_namespace)
+
+
+@pytest.mark.parametrize(("transport", "expected"), [("tcp", True), ("pcie", False)])
+def test_a_local_namespace_is_no_lun(host, transport, expected):
+    add_namespace(host)
+    host.change(controllers(transport=transport))
+    assert ("nvme0n1" in {device.kernel for device in Backings(Inventory(host.root), identify_path).carriers}) is expected
+
+
+@pytest.mark.parametrize(("state", "gaps"), [("healthy", 0), ("failed", 1)])
+def test_an_entry_on_a_namespace_without_a_path_is_not_checked(state, gaps):
+    evidence = evidence_of(n1=[subsystem_cell(state), MountFacts([MountEntry(target="/srv", source="UUID=u2", luns=[NAMESPACE])])])
+    found = [result for check in mounts.CHECKS for result in check.run(evidence) if isinstance(result, NotChecked)]
+    assert len({gap.settle for gap in found} & {steps.RESTORE_PATHS}) == gaps
+
+
+@pytest.mark.parametrize(
+    ("port", "simulated", "expected"), [("nvme:10.0.0.10:4420", False, True), ("nvme:10.0.0.10:4420", True, False), ("fc:1", False, False)]
+)
+def test_the_probes_say_that_they_leave_out_the_nvme_paths_of_a_real_host(port, simulated, expected):
+    evidence = evidence_of(n1=[PathFacts(simulated=simulated)])
+    evidence.cells.port_facts = lambda _node: PortFacts(array_ports=[ArrayPort(port)])
+    assert any(isinstance(result, NotChecked) for result in _check_probes(evidence)) is expected
+
+
+@pytest.mark.parametrize(("guest_name", "expected"), [("VM 150", [LINK]), ("", [])])
+def test_a_guest_needs_its_namespace_even_if_it_does_not_start_at_boot(tmp_path, guest_name, expected):
+    assert [link.name for link in _absent_links([Reference(LINK, "an entry", guest=guest_name, on_demand=True)], tmp_path)] == expected
+
+
+def test_a_namespace_with_one_path_is_a_warning_if_a_running_guest_uses_it():
+    users = {"used_by": ["pv:vg"], "guests": {"running": [{"kind": "vm", "id": 150}], "complete": True}}
+    assert verdict_on(subsystem({NAMESPACE: [ONE_PATH]}, [ONE_PATH], namespace_users={NAMESPACE: users})) == "warning"

@@ -92,3 +92,12 @@ def test_the_released_format_is_readable() -> None:
 def test_the_golden_request_of_a_trial_is_read() -> None:
     file = Path(__file__).parents[3] / "data/golden/trial_requests-1/ages.cell"
     assert msgspec.msgpack.decode(file.read_bytes(), type=Cell).read(LinkAges) == LinkAges([], request=42, full_request=40)
+
+
+@pytest.mark.parametrize(("has_standby", "changed"), [(True, {}), (False, {"fc:b": 0})])
+def test_a_path_that_goes_on_standby_is_no_change(has_standby: bool, changed: dict[str, float]) -> None:
+    def subsystem(state: str) -> Cell:
+        detail = {"has_standby_paths": has_standby, "namespaces": [{"nsid": 1, "paths": {SECOND: state}}]}
+        return Cell(NVME_SUBSYSTEM, "nqn", "healthy", (), {**lun().detail, **detail})
+
+    assert ages([subsystem("optimized")], [subsystem("inaccessible")])[1] == changed

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.san.ports import path_ends
 from agent.host.health.reconnection import HostRecords, Reconnection
+from apply.cells.connections import ConnectionSettings
 from apply.cells.ports import HostPort, PortFacts
 from apply.health.reasons.connections import HostConnections, session_path
 from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
@@ -139,9 +140,49 @@ def test_the_entry_of_another_path_is_not_used(nvme, files):
     assert nvme.commands(LOST, remembers=False) == [CONNECT]
 
 
+def test_an_entry_without_a_key_adds_its_digests_but_not_the_file(nvme):
+    nvme.write(stored(data_digest=True))
+    assert nvme.commands(LOST) == [f"{CONNECT} --ctrl-loss-tmo=60 --data-digest"]
+
+
+def test_an_unknown_host_id_is_not_another_one(nvme):
+    [(name, text)] = stored(dhchap_key=SECRET).items()
+    nvme.write({name: json.dumps([json.loads(text)[0] | {"hostid": "7"}])})
+    assert [settings.key for settings in nvme.examine(LOST).connections] == ["stored"]
+
+
+def test_the_settings_of_another_subsystem_are_not_copied(nvme):
+    [settings] = nvme.examine(LOST._replace(map=SuspectMap("nqn.other", is_subsystem=True)), remembers=False).connections
+    assert (settings.nqn, settings.key) == ("nqn.other", "unknown")
+
+
+@pytest.mark.parametrize("path", ["nvme:0000:01:00.0>subsystem", "fc:0x10000000c9000001>0x5001438000000001"])
+def test_a_path_without_an_nvme_address_gets_no_command(path):
+    assert connect_commands(ConnectionSettings(path, nqn=NQN)) == []
+
+
+def test_a_local_controller_is_not_connected_by_a_command(nvme):
+    assert not HostConnections(nvme.root / "sys", path_ends).is_absent(LOST._replace(path="nvme:pcie:->0000:01:00.0"))
+
+
+@pytest.mark.parametrize(("device", "nqn"), [("dm-7", NQN), ("dm-8", ""), ("", "")])
+def test_the_controller_of_a_map_is_absent_only_if_another_path_shows_its_subsystem(nvme, device, nqn):
+    nvme.write({"sys/block/dm-7/slaves/nvme7n1": "", "sys/block/nvme7n1/device/subsysnqn": NQN})
+    connections, lost = HostConnections(nvme.root / "sys", path_ends), LOST._replace(map=SuspectMap("eui.1", sysfs=device))
+    assert (connections.nqn_of(lost), connections.is_absent(lost)) == (nqn, bool(nqn))
+
+
 def test_without_a_memory_the_interface_is_not_guessed(nvme):
     nvme.write({f"{CONTROLLERS}/nvme1/address": "traddr=127.0.2.1,trsvcid=4420,host_iface=eth2"})
     assert nvme.commands(LOST, remembers=False) == []
+    assert nvme.examine(LOST, remembers=False).verdict.remedy != "connect"
+
+
+def test_of_two_controllers_to_one_portal_the_lost_one_is_remembered(nvme):
+    for root, names in ((nvme.before, ("nvme0", "nvme1")), (nvme.root, ("nvme1",))):
+        nvme.write({f"{CONTROLLERS}/{name}/address": f"traddr=127.0.1.1,trsvcid=4420,host_iface=eth{name[-1]}" for name in names}, root)
+    for known in (nvme.known(), nvme.known()[::-1]):
+        assert [settings.interface for settings in HostConnections(nvme.root / "sys", path_ends, known).to_remember()] == ["eth1", "eth0"]
 
 
 def test_of_two_controllers_to_one_portal_the_lost_one_is_connected(nvme):
@@ -171,10 +212,13 @@ def test_a_lost_connection_is_remembered_until_another_one_replaces_it(nvme):
     [
         (stored("nvme-stas"), {}, "nvme-stas"),
         ({"var/lib/kubelet/x": ""}, {}, "Kubernetes"),
+        ({"var/lib/kubelet/x": "", **stored()}, {}, "Kubernetes"),
         ({"var/lib/kubelet/x": ""}, {"configured": [NQN]}, ""),
         ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}\n"}, "the Proxmox VE storage nas"),
         ({}, {"storage_cfg": f"nvmeof: fabric\n\tsubsysnqn {NQN}\n"}, "the Proxmox VE storage fabric"),
         ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}2\n\niscsi: san\n\ttarget {NQN}\n"}, ""),
+        ({}, {"storage_cfg": f"nasplugin: nas\n\tprefix {NQN.removesuffix('lab')}\n"}, "the Proxmox VE storage nas"),
+        ({}, {"storage_cfg": f"nasplugin: nas\n\t# subsystem_nqn {NQN}\n"}, ""),
         ({"proc/self/mountinfo": "1 0 0:0 / /var/lib/docker/plugins/v rw - ext4 /dev/nvme0n1 rw"}, {}, "a storage plugin"),
         ({"proc/self/mountinfo": "1 0 0:0 / /srv rw - ext4 /dev/nvme0n1 rw", "var/lib/kubelet/x": ""}, {}, ""),
     ],
@@ -244,3 +288,14 @@ def test_a_fault_of_the_host_comes_before_the_login(iscsi):
         assert iscsi.examine(iscsi.lost).verdict.reason == reason
     iscsi.addresses = [("10.91.1.99", "eth1")]
     assert iscsi.examine(iscsi.lost) is None, "the host was renumbered"
+
+
+def test_the_target_of_a_plugin_gets_no_login(iscsi):
+    result = iscsi.examine(iscsi.lost, storage_cfg=f"nasplugin: nas\n\ttarget {iscsi.target}\n")
+    assert (result.verdict.remedy, result.connections) == ("plugin", ())
+
+
+def test_a_map_that_a_plugin_has_mounted_gets_no_command(nvme):
+    nvme.write({"sys/block/dm-7/slaves/nvme7n1": "", "sys/block/nvme7n1/device/subsysnqn": NQN, "sys/block/dm-7/dev": "253:7"})
+    nvme.write({"proc/self/mountinfo": "1 0 253:7 / /var/lib/docker/plugins/v rw - ext4 /dev/dm-7 rw", "dev/dm-7": ""})
+    assert nvme.examine(LOST._replace(map=SuspectMap("eui.1", sysfs="dm-7"))).verdict.remedy == "plugin"

@@ -208,3 +208,13 @@ def test_the_golden_cells_are_readable():
     guests = {name: lun.detail["guests"]["running"][0]["id"] for name, lun in disk_cells(cell).items()}
     assert guests == {"eui.01": 101, "eui.01" + FORMER_SUFFIX: 102, "eui.02": 103}
     assert read_facts(connections, ConnectionFacts).facts.ports[0].loss_seconds == 600
+
+
+def test_a_device_that_a_scan_has_missed_is_not_released():
+    [cell] = diagnose(subsystem("live", "live", UP))
+    assert namespace_users((), {}, {}, {WWID: NamespaceUsers(["pv:vg"])}, [cell]) == {}
+
+
+def test_a_current_scan_reports_that_a_namespace_is_unused():
+    [cell] = diagnose(subsystem("live", "live", UP))
+    assert with_namespace_users(cell, {WWID: NamespaceUsers([])}, is_current=True).detail["namespace_users"] == {WWID: {"used_by": []}}

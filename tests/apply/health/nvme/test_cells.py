@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
-from apply.health.classify import PathClass, PathMemory
+from apply.health.classify import TRANSIENT_SECONDS, PathClass, PathMemory
 from apply.health.nvme.cells import NvmeKey, classify_nvme_path, live_controllers, observe_nvme
 from apply.health.nvme.luns import namespace_cells
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
@@ -146,6 +146,7 @@ def diagnose(*states: Subsystem, learned: tuple[str, ...] = (), step: float = 10
         (subsystem("live", "live", ("optimized", "inaccessible")), (ONE, TWO), "degraded", ("ana-inaccessible",)),
         (subsystem("live", "live", ("non-optimized", "non-optimized")), (ONE, TWO), "degraded", ("no-optimized",)),
         (subsystem("live", "live", ("inaccessible", "persistent-loss")), (ONE, TWO), "failed", ("ana-inaccessible", "all-paths-failed")),
+        (subsystem("live", "live", ("optimized", "invalid state")), (ONE, TWO), "degraded", ("path-suspect",)),
         (subsystem("live", "dead", ("optimized", "optimized")), (ONE, TWO), "degraded", ("controller-lost",)),
         (subsystem("dead", "deleting", ("optimized", "optimized")), (ONE, TWO), "failed", ("controller-lost", "all-paths-failed")),
         (subsystem("live", None), (ONE, TWO), "degraded", ("controller-lost",)),
@@ -162,6 +163,14 @@ def test_the_state_of_a_subsystem(found: Subsystem, learned: tuple[str, ...], st
 def test_a_subsystem_reports_that_its_connections_are_being_learned() -> None:
     [cell] = observe_nvme([subsystem()], {NQN: Baseline(candidates={ONE: 1e9})}, {}, 0.0, 1e9).cells
     assert (cell.state, cell.reasons) == ("healthy", ("paths-not-learned",))
+
+
+@pytest.mark.parametrize(("learned", "second", "reasons"), [((), "dead", ("controller-lost",)), ((TWO,), "live", ())])
+def test_learning_is_not_reported_instead_of_a_problem_or_once_a_controller_is_known(
+    learned: tuple[str, ...], second: str, reasons: tuple[str, ...]
+) -> None:
+    [cell] = observe_nvme([subsystem("live", second)], {NQN: Baseline(learned, candidates={ONE: 1e9})}, {}, 0.0, 1e9).cells
+    assert cell.reasons == reasons
 
 
 def test_io_waits_for_a_namespace_that_outlasts_its_controllers(host: Host) -> None:
@@ -242,8 +251,17 @@ def test_an_agent_that_starts_during_the_outage_reports_it_immediately() -> None
 
 
 def test_the_first_connection_to_a_subsystem_is_no_outage() -> None:
-    [cell] = diagnose(subsystem("connecting", None))
-    assert cell.state == "pending" and "io-hangs" not in cell.detail["flags"]
+    for cell in diagnose(subsystem("connecting", None), subsystem("connecting", None), step=1.0):
+        assert cell.state == "pending" and "io-hangs" not in cell.detail["flags"]
+
+
+def test_a_subsystem_without_namespaces_fails_at_once_if_it_was_connected() -> None:
+    assert diagnose(subsystem("live", None), subsystem("connecting", None), step=1.0)[-1].state == "failed"
+
+
+def test_a_namespace_without_paths_waits_for_a_controller_that_was_never_seen_working() -> None:
+    [cell] = diagnose(replace(subsystem("connecting", None), namespaces=(Namespace(1, "eui.1", 512, {}),)))
+    assert [path["class"] for path in cell.detail["path_list"]] == ["failed"]
 
 
 def test_the_stale_ana_state_of_a_reconnecting_controller_is_ignored() -> None:
@@ -329,3 +347,20 @@ def test_subsystems_that_are_left_out_are_counted(host: Host, monkeypatch: pytes
 def test_an_unreadable_list_of_subsystems_is_not_an_empty_one(host: Host) -> None:
     host.write("class/nvme-subsystem", "not a directory")
     assert host.sysfs.scan().omitted
+
+
+def test_a_long_change_of_the_ana_state_is_a_problem_of_the_array_and_not_of_the_controller() -> None:
+    changing = subsystem("live", "live", ("optimized", "change"))
+    cells = diagnose(subsystem("live", "live", BOTH), *[changing] * (int(TRANSIENT_SECONDS) + 1), step=1.0)
+    assert [(cell.state, cell.reasons) for cell in cells[-2:]] == [("healthy", ()), ("degraded", ("ana-inaccessible",))]
+
+
+def test_controllers_that_share_a_host_port_are_one_failure_domain() -> None:
+    controllers = (Controller("nvme0", ONE, "tcp", "live"), Controller("nvme1", TWO.replace("10.0.1.5", "10.0.0.5"), "tcp", "live"))
+    [cell] = diagnose(replace(subsystem(), controllers=controllers))
+    assert cell.detail["flags"] == ["single-failure-domain"]
+
+
+def test_an_acceptance_without_controllers_is_no_expectation() -> None:
+    [cell] = observe_nvme([subsystem()], {NQN: apply_acceptance(Baseline(), Acceptance("a:1", ()), 1e9)}, {}, 0.0, 1e9).cells
+    assert (cell.detail["paths"]["expected"], cell.detail["paths"]["expected_source"]) == (None, "none")

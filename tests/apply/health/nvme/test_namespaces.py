@@ -6,15 +6,18 @@ from typing import Any
 
 import pytest
 
+from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model, PathmeshDefaults
-from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
+from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance, Baseline
 from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.health.nvme.cells import MAX_LOST
+from apply.health.nvme.namespaces import PresentNamespace, expected_paths, find_losses, learn_namespaces
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
-from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.errors import UnavailableError
+from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 
 pytestmark = pytest.mark.anyio
 
@@ -37,6 +40,7 @@ class Host:
         self.model = Model(settings=PathmeshDefaults(learn_window_seconds=learn_window, forget_after_days=1), empty=False)
         self.acceptances: dict[str, Acceptance] = {}
         self.subsystems: tuple[Subsystem, ...] = ()
+        self.not_native: frozenset[str] = frozenset()
         self.restart()
 
     def restart(self) -> None:
@@ -44,7 +48,7 @@ class Host:
             NoDaemon(),
             self.records,
             lambda: PollContext("n1", self.model, acceptances=self.acceptances),
-            nvme=lambda: NvmeScan(self.subsystems),
+            nvme=lambda: NvmeScan(self.subsystems, not_native=self.not_native),
             notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: self.now,
@@ -59,6 +63,10 @@ class Host:
             self.now += 1
             cells = await self.collector.poll()
         return next((cell for cell in cells if cell.kind == NVME_SUBSYSTEM), None)
+
+    async def omits_maps(self) -> bool:
+        [facts] = [cell.read(NodeFacts) for cell in await self.collector.poll() if cell.key == (NODE_FACTS, "node")]
+        return facts.omits_maps
 
     def accept(self, *entries: str, seconds: int = 0) -> None:
         self.acceptances[f"lost-namespaces/{self.nqn}"] = Acceptance(f"n1/{self.now}", entries, self.now + seconds if seconds else 0.0)
@@ -169,3 +177,60 @@ async def test_a_path_that_was_given_up_is_expected_again_after_a_minute(seconds
     host.now += 60
     await host.sees({1: "eui.a"})
     assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "degraded"
+
+
+async def test_an_acceptance_for_an_unknown_subsystem_changes_nothing() -> None:
+    host = Host()
+    host.acceptances["lost-namespaces/nqn.other"] = Acceptance("n1/1", ("eui.a",))
+    await host.sees({1: "eui.a"})
+    assert lost(await host.sees({})) == {1: "eui.a"}
+
+
+async def test_a_subsystem_is_not_lost_after_a_boot_without_native_multipath() -> None:
+    host = Host()
+    await host.sees({1: "eui.a"})
+    host.not_native = frozenset({NQN})
+    assert await host.sees(None) is None
+    host.not_native = frozenset()
+    assert (await host.sees(None)).state == "failed"
+
+
+async def test_a_subsystem_counts_as_omitted_while_its_baselines_are_unreadable(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def load(kind: str) -> dict[str, bytes]:
+        raise UnavailableError("the disk has failed", code="internal")
+
+    host = Host()
+    monkeypatch.setattr(host.records, "load", load)
+    assert await host.sees({1: "eui.a"}) is None
+    assert await host.omits_maps()
+
+
+def test_only_an_entry_with_an_nsid_makes_a_lost_namespace() -> None:
+    assert find_losses(Baseline(("eui.a #1", "eui.b #damaged", "eui.c c1")), {}, ()).namespaces == {"eui.a": 1}
+
+
+def test_the_paths_through_a_controller_that_is_no_longer_expected_are_given_up() -> None:
+    before = Baseline(("eui.a #1", "eui.a c1", "eui.a c2", "eui.gone #2", "eui.gone c2"))
+    after = learn_namespaces(before, {"eui.a": PresentNamespace(3, frozenset({"c1", "c2"}))}, ["c1"], 0.0, 0.0)
+    assert (after.identities, after.given_up) == (("eui.a #3", "eui.a c1", "eui.gone #2"), ("eui.a c2",))
+
+
+async def test_accepting_the_controllers_does_not_renew_the_acceptance_of_a_namespace() -> None:
+    host = Host()
+    await host.sees({1: "eui.a"})
+    host.accept("eui.a")
+    host.acceptances[NQN] = Acceptance("n1/controllers", (ONE.id, TWO.id))
+    await host.sees({})
+    await host.sees({1: "eui.a"})
+    assert lost(await host.sees({})) == {1: "eui.a"}
+    assert set(await host.records.load(BASELINES)) == {NQN, f"namespaces/{NQN}"}
+
+
+async def test_a_reported_subsystem_does_not_count_as_omitted() -> None:
+    host = Host()
+    await host.sees({1: "eui.a"})
+    assert not await host.omits_maps()
+
+
+def test_the_expected_paths_of_a_namespace_are_its_controllers() -> None:
+    assert expected_paths(Baseline(("eui.a #1", "eui.a c1", "eui.b #2"))) == {"eui.a": ("c1",), "eui.b": ()}

@@ -2,7 +2,8 @@
 
 import pytest
 
-from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem
+from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem, lacking_namespaces
+from apply.cells.nvme_subsystem import SubsystemDetail
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation
 
@@ -34,3 +35,9 @@ def node(*wwids, state="healthy", **detail):
 def test_a_node_lacks_a_namespace_only_if_both_lists_prove_it(peer, own, state, reasons):
     diagnosis = diagnose_subsystem("nqn.a", {"n1": peer, "n2": own}, Expectation(), ())
     assert (diagnosis.nodes["n2"].state, diagnosis.nodes["n2"].reasons, diagnosis.findings) == (state, reasons, ())
+
+
+@pytest.mark.parametrize(("state", "expected"), [("healthy", {"n2": {"a"}}), ("pending", {})])
+def test_a_node_that_is_starting_lacks_nothing_yet(state, expected):
+    cells = {"n1": node("a"), "n2": node(state=state)}
+    assert lacking_namespaces(cells, {name: cell.cell.read(SubsystemDetail) for name, cell in cells.items()}) == expected

@@ -2,11 +2,15 @@
 
 from typing import Any
 
+import pytest
+
+from agent.cluster.diagnosis.rows.nvme import affected_namespaces, diagnose_subsystem
 from apply.cells.multipath_map import no_paths
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedController, ListedNamespace, NamespaceUsers, SubsystemDetail
+from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NAMESPACE_REPLACED
 from store.codes.table import hint_for
 from store.health.cells import NVME_SUBSYSTEM, Cell
-from store.health.matrix import RollUp
+from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp
 
 NQN = "nqn.2014-08.org.example:a"
 
@@ -46,3 +50,28 @@ def test_a_namespace_that_live_controllers_refuse_is_not_blamed_on_a_lost_one(di
     assert {each.code for each in row.findings} == {ALL_PATHS_FAILED, IO_HANGS}
     [hint] = {each.hint for each in row.findings}
     assert hint.startswith("Check on the array that the namespace is online") and "lost connections" in hint
+
+
+@pytest.mark.parametrize(("missing", "usable"), [(["nvme:a"], 0), (["nvme:a"], 1), ([], 1)])
+def test_accepting_is_offered_only_for_a_removed_controller_while_another_works(diagnose_row: Any, missing: list[str], usable: int) -> None:
+    detail = {"missing_paths": missing, "path_list": [{"id": "nvme:b"}], "paths": no_paths() | {"usable": usable}}
+    [found] = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (CONTROLLER_LOST,), detail)}).findings
+    assert ("accept" in found.hint) == bool(missing and usable)
+
+
+def test_a_node_without_a_cell_makes_the_subsystem_not_healthy() -> None:
+    cells = {"n1": EffectiveCell(CellState.UNKNOWN, ("not-reported",), None)}
+    assert diagnose_subsystem(NQN, cells, Expectation(frozenset(cells), wanted=True), ()).min_state is RollUp.UNKNOWN
+
+
+@pytest.mark.parametrize(("state", "expected"), [("live", {"eui.1"}), ("connecting", set())])
+def test_only_the_ana_state_on_a_live_controller_makes_a_namespace_inaccessible(state: str, expected: set[str]) -> None:
+    namespaces = [ListedNamespace(1, "eui.1", paths={"a": "inaccessible"})]
+    detail = SubsystemDetail(path_list=[ListedController("a", state=state)], namespaces=namespaces)
+    assert affected_namespaces(ANA_INACCESSIBLE, detail) == expected
+
+
+def test_a_former_device_that_is_in_use_affects_its_namespace() -> None:
+    users = {f"eui.1{FORMER_SUFFIX}": NamespaceUsers(["mount:/srv"])}
+    detail = SubsystemDetail(namespaces=[ListedNamespace(1, "eui.1"), ListedNamespace(2, "eui.2")], namespace_users=users)
+    assert affected_namespaces(NAMESPACE_REPLACED, detail) == {"eui.1"}

@@ -59,12 +59,12 @@ def add_nvme_cli(host):
     host.enable(AUTOCONNECT, "[Unit]\nAfter=network-online.target\n[Service]\nExecStart=/usr/sbin/nvme connect-all --context=autoconnect")
 
 
-def boot(host, monkeypatch, connected_at=10, runs=None):
-    """Pretend that the host has booted with its present files, within 30 seconds."""
+def boot(host, monkeypatch, connected_at=10, runs=None, seconds=30.0):
+    """Pretend that the host has booted with its present files, within `seconds`."""
     host.change({f"run/udev/data/c240:{number}": f"I:{connected_at}000000" for number in (0, 1)})
     started = moment_after_changes(host.root)
 
     async def read_last_boot(root, tools):
-        return LastBoot(root, started, 30.0, has_systemd=True, runs=runs or {})
+        return LastBoot(root, started, seconds, has_systemd=True, runs=runs or {})
 
     monkeypatch.setattr(layer_readers, "read_last_boot", read_last_boot)

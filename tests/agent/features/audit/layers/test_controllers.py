@@ -8,7 +8,12 @@ from pathlib import Path
 import pytest
 
 from agent.features.audit.facts import layers as layer_readers
+from agent.features.audit.layers.controllers import Owners
+from agent.features.audit.layers.host_nqn import cure_for_own_host
+from apply.host.kernel.nvme_connections import fabric_controllers
 from apply.host.run_command import ProgramOutput
+from apply.tasks.inspection.boot_files import Reference
+from apply.volumes.boot.nvme_connectors import NvmeCli
 from apply.volumes.boot.unit_runs import Run
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import RULES
@@ -40,6 +45,7 @@ MOUNT = "UUID=u2 /srv/data ext4 _netdev 0 0"
 NO_ENTRY = {CONF: "# -t tcp -a 10.0.1.10 -s 4420"}
 ELSEWHERE = {CONF: "--transport=tcp --traddr=10.0.9.9"}
 WITH_KEY = controllers(dhchap_secret=KEY)
+ON_IPV6 = controllers(address="traddr=fd00::10,trsvcid=4420")
 DISABLED = {f"{WANTS}/{AUTOCONNECT}": None}
 STORAGE = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 10.0.1.10,10.0.2.10:4420\n\nlvm: san\n\tvgname vg\n"
 GROUP = {"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0", "vg_exported": "", "vg_lock_type": "", "vg_systemid": ""}
@@ -47,6 +53,7 @@ OTHER_NQN, OTHER_ID = f"{HOST_NQN}-db", HOST_ID.replace("1", "4")
 SECOND_NAME = {f"{SUBSYSTEM}/nvme1/hostnqn": OTHER_NQN, f"{SUBSYSTEM}/nvme1/hostid": OTHER_ID}
 SECOND_KEY = {f"{SUBSYSTEM}/nvme1/dhchap_secret": KEY}
 CONNECT = f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}"
+FC_UNIT = "nvmefc-boot-connections.service"
 VM = "etc/pve/nodes/n1/qemu-server/150.conf"
 
 
@@ -149,6 +156,12 @@ def add_group(host):
     host.volumes = [{"vg_name": "vg", "lv_name": "lv", "vg_tags": "", "lv_tags": "", **flags}]
 
 
+def use_fibre_channel(host):
+    host.enable(FC_UNIT)
+    host.install({f"{RULES}/70-nvmf-autoconnect.rules": "# rules"})
+    host.change({**NO_ENTRY, **controllers(transport="fc", address="traddr=nn-0x1:pn-0x2"), "etc/fstab": "UUID=u2 /srv/data ext4"})
+
+
 async def warnings(host):
     return {check["code"]: check["warnings"] for check in (await host.report())["checks"] if check["warnings"]}
 
@@ -187,8 +200,16 @@ SETUPS = {
     "another source": ({CONF: lines("-t tcp -a {} -s 4420 -w 10.0.1.11")}, UNKNOWN),
     "both sources": ({CONF: "\n".join(f"-t tcp -a 10.0.{net}.10 -s 4420 -w 10.0.{net}.11" for net in (1, 2))}, ""),
     "unreadable": ({CONF: None, "etc/nvme/config.json/x": ""}, UNKNOWN),
+    "an unreadable discovery.conf": ({CONF: None, f"{CONF}/x": ""}, UNKNOWN),
     "config.json": (NO_ENTRY | config_json(), ""),
     "config.json of an application": (NO_ENTRY | config_json(subsystem={"application": "other"}), FAILS),
+    "config.json of the unit": (NO_ENTRY | config_json(subsystem={"application": "autoconnect"}), ""),
+    "own unit without an address": (own_unit(f"/usr/sbin/nvme connect -n {NQN}") | {CONF: lines()} | DISABLED, "service!"),
+    "own unit with only a transport": (own_unit("/usr/sbin/nvme connect-all -t rdma") | {CONF: lines()} | DISABLED, "service!"),
+    "own unit with only an address": (own_unit("/usr/sbin/nvme connect-all -a {}") | {CONF: lines()} | DISABLED, "service!"),
+    "own unit with a host name": (own_unit(CONNECT.format("array.example.com")), UNKNOWN),
+    "own unit without the network's target": (own_unit(CONNECT, "") | {f"{UNITS}/network-online.target": None}, UNKNOWN),
+    "IPv6 in another spelling": (ON_IPV6 | {CONF: "-t tcp -a FD00:0::10 -s 4420"}, ""),
     "the files of nvme-cli 3": ({CONF: None, "etc/nvme/nvme-fabrics.conf": "[Subsystem]\ncontroller = transport=tcp"}, UNKNOWN),
     "disabled": (DISABLED, "service!"),
     "masked": ({f"etc/systemd/system/{AUTOCONNECT}": Path("/dev/null")}, "service!"),
@@ -211,6 +232,7 @@ SETUPS = {
     "own unit with another file": (own_unit("/usr/sbin/nvme connect-all -J /etc/other.json"), UNKNOWN),
     "own unit for the firmware's table": (own_unit("/usr/sbin/nvme connect-all --nbft"), FAILS),
     "own unit that discovers": (own_unit("/usr/sbin/nvme connect-all -t tcp -a {} -s 4420"), ""),
+    "own unit that keeps its discovery controller": (own_unit("/usr/sbin/nvme connect-all -t tcp -a {} -s 4420 --persistent"), ""),
     "an entry without an address": ({CONF: "-t tcp"}, FAILS),
     "a second name in discovery.conf": (SECOND_NAME | further_host(subsystems=[]), "host-nqn!"),
     "a second name in config.json": (SECOND_NAME | NO_ENTRY | further_host(), ""),
@@ -220,6 +242,14 @@ SETUPS = {
         {f"{UNITS}/{AUTOCONNECT}": "[Unit]\n[Service]\nExecStart=/usr/sbin/nvme connect-all -q nqn.x"},
         "host-nqn!",
     ),
+    "an ID from the unit that reads the files": (
+        {f"{UNITS}/{AUTOCONNECT}": f"[Unit]\n[Service]\nExecStart=/usr/sbin/nvme connect-all -I {OTHER_ID}"},
+        "host-nqn!",
+    ),
+    "an ID from the firmware": ({"etc/nvme/hostid": None}, ""),
+    "no name to compare an unreadable one with": (controllers(hostnqn="") | {"etc/nvme/hostid": None, "etc/nvme/hostid/x": ""}, ""),
+    "the port of RDMA": (controllers(transport="rdma") | {CONF: lines("-t rdma -a {}")}, ""),
+    "no program": ({"usr/sbin/nvme": None}, "service! software!"),
     "a kernel without host IDs": (controllers(hostid=""), ""),
     "tls": (controllers(tls_key="0badc0de"), UNKNOWN),
     "another host NQN": ({"etc/nvme/hostnqn": f"{HOST_NQN}x"}, "host-nqn!"),
@@ -242,7 +272,7 @@ SETUPS = {
 async def test_the_verdict_from_the_files(host, name):
     files, expected = SETUPS[name]
     host.change(files)
-    host.install({file: text for file, text in files.items() if file.startswith(UNITS)})
+    host.install({file: text for file, text in files.items() if file.startswith(UNITS) and text is not None})
     report = await host.report()
     assert await host.faults(report) == expected
     assert "a-secret-key" not in json.dumps(report)
@@ -307,12 +337,13 @@ async def test_an_empty_record_shows_the_last_event(host, monkeypatch, entries, 
     assert await host.faults() == expected
 
 
-async def test_a_mount_does_not_depend_on_the_controllers_of_another_subsystem(host):
+async def test_a_mount_or_storage_does_not_depend_on_the_controllers_of_another_subsystem(host):
+    host.change({"etc/pve/storage.cfg": STORAGE.partition("lvm:")[0]})
     top = "sys/class/nvme-subsystem/nvme-subsys5"
     host.change({f"{top}/subsysnqn": "nqn.other"})
     host.write(f"{top}/nvme5", transport="tcp", state="live", address="traddr=10.0.7.10,trsvcid=4420")
     stacks = (await host.report())["layers"]
-    assert [stack["result"] for stack in stacks if stack["kind"] == "mount"] == ["returns"]
+    assert [stack["result"] for stack in stacks if stack["kind"] in ("mount", "storage")] == ["returns"] * 2
     assert "not-checked" in [stack["result"] for stack in stacks]
 
 
@@ -382,7 +413,7 @@ async def test_the_firmware_connects_the_addresses_in_its_table(host, nets, expe
     ("files", "expected"),
     [
         ({}, ""),
-        ({f"{WANTS}/nvmefc-boot-connections.service": None}, "service!"),
+        ({f"{WANTS}/{FC_UNIT}": None}, "service!"),
         ({f"{RULES}/70-nvmf-autoconnect.rules": None}, "software!"),
         ({"etc/systemd/system/nvmf-connect@.service": Path("/dev/null")}, FAILS),
         (WITH_KEY, FAILS),
@@ -390,9 +421,8 @@ async def test_the_firmware_connects_the_addresses_in_its_table(host, nets, expe
     ],
 )
 async def test_fibre_channel_needs_neither_an_entry_nor_netdev(host, files, expected):
-    host.enable("nvmefc-boot-connections.service")
-    host.install({f"{RULES}/70-nvmf-autoconnect.rules": "# rules"})
-    host.change({**NO_ENTRY, **controllers(transport="fc", address="traddr=nn-0x1:pn-0x2"), "etc/fstab": "UUID=u2 /srv/data ext4", **files})
+    use_fibre_channel(host)
+    host.change(files)
     assert await host.faults() == expected
 
 
@@ -418,6 +448,12 @@ async def test_a_platform_does_not_connect_an_entry_of_the_boot(host, options, e
         ({CONF: lines(), **DISABLED, f"{WANTS}/network-online.target": ""}, ""),
         ({"etc/pve/storage.cfg": STORAGE.replace("\tportals", "\tdisable\n\tportals")}, FAILS),
         ({"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10,", "")}, UNKNOWN),
+        (
+            {"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10,", ""), CONF: lines(), **DISABLED, f"{WANTS}/network-online.target": ""},
+            "service!",
+        ),
+        (controllers(transport="rdma"), FAILS),
+        (ON_IPV6 | {"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10", "[fd00::10]:4420")}, ""),
         (WITH_KEY, UNKNOWN),
         (controllers(tls_key="0badc0de"), UNKNOWN),
         ({"etc/fstab": "tmpfs /srv/other tmpfs defaults"}, ""),
@@ -517,8 +553,9 @@ async def test_cures_name_the_files_and_units_of_nvme_cli_3(host, monkeypatch, v
     assert await host.faults() == ""
 
 
-async def test_nvme_cli_3_does_not_convert_the_older_files_at_boot(host):
-    host.change(VERSION_3_0)
+@pytest.mark.parametrize("files", [{}, NO_ENTRY | config_json()])
+async def test_nvme_cli_3_does_not_convert_the_older_files_at_boot(host, files):
+    host.change(VERSION_3_0 | files)
     assert await host.faults() == UNKNOWN
     assert "`nvme config convert`" in json.dumps(await host.report())
 
@@ -539,3 +576,111 @@ async def test_a_guest_can_overtake_a_daemon_that_connects(host, monkeypatch):
     host.enable("libvirtd.service", f"[Unit]\nAfter={DISCOVERD}")
     boot(host, monkeypatch)
     assert await host.faults() == "guest?"
+
+
+async def test_nvme_cli_3_takes_no_key_from_config_json(host):
+    host.change({**VERSION_3_0, **WITH_KEY, **own_unit(CONNECT), **config_json(port={"dhchap_key": KEY})})
+    assert FAILS in await host.faults()
+
+
+@pytest.mark.parametrize("key", [{}, SECOND_KEY])
+async def test_nvme_cli_3_stores_a_second_name_in_a_drop_in(host, key):
+    host.change({**VERSION_3_0, **STORED, **SECOND_NAME, **key})
+    [renamed] = (await warnings(host))["initiator-name-changed"]
+    assert f"{FABRICS}.d" in renamed["cure"] and ("kxchap-secret" in renamed["cure"]) == bool(key)
+
+
+async def test_no_name_is_called_a_second_one_if_the_firmware_decides_the_default(host):
+    host.change({**NO_ENTRY, **SECOND_NAME, "etc/nvme/hostnqn": None, "etc/nvme/hostid": None})
+    assert all("discovery.conf" in item["cure"] for item in (await warnings(host))["layer-not-persistent"])
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (VERSION_3_2, ""),
+        (VERSION_3_2 | {f"{UNITS}/{FC_UNIT}": None, f"{WANTS}/{FC_UNIT}": None}, f"{UNKNOWN} service!"),
+        ({f"{UNITS}/{FC_UNIT}": None, f"{WANTS}/{FC_UNIT}": None}, "service!"),
+    ],
+)
+async def test_fibre_channel_needs_the_daemon_only_if_it_has_replaced_the_unit(host, files, expected):
+    use_fibre_channel(host)
+    host.change(files)
+    assert await host.faults() == expected
+
+
+async def test_the_last_boot_shows_that_fibre_channel_gets_its_key(host, monkeypatch):
+    use_fibre_channel(host)
+    host.change(WITH_KEY)
+    boot(host, monkeypatch)
+    assert await host.faults() == ""
+
+
+async def test_a_mount_beside_the_root_file_system_need_not_wait_for_the_network(host):
+    host.change({"etc/fstab": "UUID=u2 /srv/data ext4 defaults"})
+    assert "mount!" in await host.faults()
+    host.mount({"/": "nvme0n1", "/srv/data": "nvme0n1p1"})
+    assert "mount!" not in await host.faults()
+
+
+@pytest.mark.parametrize(
+    ("files", "is_second"),
+    [
+        ({}, False),
+        ({"etc/nvme/hostid": None}, False),
+        ({"etc/nvme/hostid": OTHER_ID}, True),
+        ({"etc/nvme/hostnqn": "nqn.x"}, True),
+    ],
+)
+async def test_a_controller_with_the_default_names_needs_no_host_of_its_own(host, files, is_second):
+    host.change(SECOND_NAME | files)
+    first, second = fabric_controllers(host.root / "sys")
+    assert bool(cure_for_own_host(host.root, first, [first, second], NvmeCli())) == is_second
+
+
+@pytest.mark.parametrize(("on_demand", "expected"), [(True, "returns"), (False, "does-not-return")])
+async def test_proxmox_is_early_enough_for_a_guest_that_does_not_start_at_boot(host, monkeypatch, on_demand, expected):
+    host.use("", "")
+    host.change({**NO_ENTRY, "etc/pve/storage.cfg": STORAGE})
+    disk = Reference(LINK, "VM 150", guest="VM 150", on_demand=on_demand)
+    monkeypatch.setattr(layer_readers, "Owners", lambda storages, _disks, platform: Owners(storages, [disk], platform))
+    layers = [layer for stack in (await host.report())["layers"] for layer in stack["layers"]]
+    assert {layer["result"] for layer in layers if layer["kind"] == "nvme-controller"} == {expected}
+
+
+async def test_a_guest_on_fibre_channel_has_no_unit_to_wait_for(host):
+    use_fibre_channel(host)
+    host.change({VM: f"onboot: 1\nscsi0: {LINK}", "etc/pve/local": Path("etc/pve/nodes/n1")})
+    assert await host.faults() == ""
+
+
+async def test_a_daemon_connects_without_the_nvme_program(host, monkeypatch):
+    host.change({**VERSION_3_2, **STORED, f"{WANTS}/{DISCOVERD}": "", "usr/sbin/nvme": None})
+    boot(host, monkeypatch)
+    assert await host.faults() == ""
+
+
+async def test_a_boot_of_unknown_length_does_not_show_that_an_entry_has_failed(host, monkeypatch):
+    boot(host, monkeypatch, connected_at=40, seconds=0.0)
+    assert await host.faults() == ""
+
+
+async def test_a_guest_is_not_blamed_for_overtaking_a_unit_that_does_not_start(host):
+    host.enable("pve-guests.service", "[Unit]")
+    host.change({VM: f"onboot: 1\nscsi0: {LINK}", "etc/pve/local": Path("etc/pve/nodes/n1"), **DISABLED})
+    assert await host.faults() == "service!"
+
+
+async def test_the_last_boot_is_no_evidence_after_a_change_of_the_admins_unit(host, monkeypatch):
+    unit = "etc/systemd/system/san.service"
+    host.change({**NO_ENTRY, unit: "[Service]\nExecStart=/usr/sbin/nvme connect $OPTIONS", f"{WANTS}/san.service": Path(unit)})
+    boot(host, monkeypatch)
+    assert await host.faults() == ""
+    host.change({unit: "[Service]\nExecStart=/usr/sbin/nvme connect $OTHER_OPTIONS"})
+    assert UNKNOWN in await host.faults()
+
+
+async def test_a_platform_connects_its_volumes_although_an_entry_may_also_lead_to_them(host):
+    host.change({**ELSEWHERE, "var/lib/kubelet/x": ""})
+    host.use("nvme0n1p1", "", "/var/lib/kubelet/plugins/x")
+    assert await host.faults() == ""
