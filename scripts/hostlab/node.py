@@ -30,8 +30,8 @@ class Node:
     """A guest that acts as a cluster node."""
 
     polling: Mapping[str, int] = {"poll_interval_ms": 1000, "debounce_ms": 200}
-    first_apply_seconds = 90.0
     """The `[multipath]` settings that make the agent faster than the defaults do."""
+    first_apply_seconds = 90.0
 
     def __init__(self, guest: Guest) -> None:
         self.guest = guest
