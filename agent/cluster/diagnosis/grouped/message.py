@@ -67,7 +67,8 @@ def _dead_lun_sentence(problem: ProblemExtent, outage: Outage) -> str:
 
 def _dead_namespaces_sentence(problem: ProblemExtent) -> str:
     """Return the worst finding of each subsystem on each node, because the nodes may have lost different namespaces."""
-    messages, named = [], set[tuple[str, str]]()
+    messages: list[str] = []
+    named: set[tuple[str, str]] = set()
     for item in problem.grouped(problem.without_access):
         places = {(name, node) for name in item.ids for node in item.nodes}
         if not messages or not places <= named:
