@@ -49,6 +49,8 @@ class LostNamespace(Detail, frozen=True):
 
     nsid: int = 0
     wwid: str = ""
+    is_withdrawn: bool | UnsetType = UNSET
+    """True if a controller is live, unless the namespace is known to have had paths only through the other controllers."""
 
 
 class NamespaceUsers(Detail, frozen=True):

@@ -94,6 +94,8 @@ class Pattern(NamedTuple):
     """Whether only one path is listed, although the node expects more, or has more to a disk that it uses without a map."""
     is_unmapped: bool = False
     """Whether the LUN is known to be missing behind a connection that works, so that no failed part explains its loss."""
+    is_withdrawn: bool = False
+    """Whether the node also reports that this connection should present the LUN. One such path is then enough evidence."""
     is_stand_in: bool = False
     """Whether these are the connections of a subsystem that has lost all its namespaces. They show which links work, but are no LUN."""
 

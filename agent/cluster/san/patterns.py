@@ -182,10 +182,10 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     for entry in listed:
         # A removed namespace keeps its device as long as a reconnecting controller has a path to it.
         if entry.missing_paths and live.isdisjoint(entry.paths) and entry.wwid:
-            patterns[entry.wwid] = patterns[entry.wwid]._replace(is_unmapped=True)
+            patterns[entry.wwid] = patterns[entry.wwid]._replace(is_unmapped=True, is_withdrawn=True)
     for gone in (detail.lost_namespaces or ())[: limit("nvme_namespaces")]:
         all_lost = pattern(SanPath(*path_ends(controller.id), PathState.LOST) for controller in controllers)
-        patterns.setdefault(gone.wwid, all_lost._replace(is_unmapped=bool(live)))
+        patterns.setdefault(gone.wwid, all_lost._replace(is_unmapped=bool(live), is_withdrawn=gone.is_withdrawn is True))
     if all(item.is_unmapped for item in patterns.values()):
         paths = (SanPath(*path_ends(controller.id), _controller_state(controller)) for controller in controllers)
         connections = pattern(paths, InUse.NO if detail.namespace_count == 0 else InUse.UNKNOWN)

@@ -107,7 +107,7 @@ def observe_nvme(
             if not controllers.identities and not lost.namespaces:
                 continue
             cell = _missing_subsystem_cell(nqn, controllers, wall)
-        cells.append(_with_lost_namespaces(cell, lost.namespaces))
+        cells.append(_with_lost_namespaces(cell, lost))
     return NvmeObserved(cells, memory)
 
 
@@ -159,11 +159,13 @@ def _missing_subsystem_cell(nqn: str, baseline: Baseline, wall: float) -> Cell:
     return Cell(NVME_SUBSYSTEM, nqn, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), detail.to_plain(), {}, wall)
 
 
-def _with_lost_namespaces(cell: Cell, lost: Mapping[str, int]) -> Cell:
+def _with_lost_namespaces(cell: Cell, losses: SubsystemLosses) -> Cell:
     """Mark the subsystem as failed if a namespace is lost, because all I/O to that namespace fails."""
+    lost = losses.namespaces
     if not lost:
         return cell
-    listed = [LostNamespace(lost[wwid], wwid).to_plain() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MAX_LOST]]
+    wwids = sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MAX_LOST]
+    listed = [LostNamespace(lost[wwid], wwid, wwid in losses.withdrawn or msgspec.UNSET).to_plain() for wwid in wwids]
     detail = {**cell.detail, "lost_namespaces": listed, "lost_namespace_count": len(lost)}
     return msgspec.structs.replace(cell, state=MapHealth.FAILED.value, reasons=(*cell.reasons, NAMESPACE_LOST), detail=detail)
 

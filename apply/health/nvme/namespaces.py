@@ -34,6 +34,8 @@ class SubsystemLosses(NamedTuple):
 
     namespaces: dict[str, int]
     paths: dict[str, list[str]]
+    withdrawn: set[str]
+    """The lost namespaces that a live controller should present, so that restoring another controller would not bring them back."""
 
 
 def path_entry(wwid: str, controller: str) -> str:
@@ -102,7 +104,7 @@ def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Bas
 
 def find_losses(baseline: Baseline, present: Mapping[str, PresentNamespace], live: Collection[str]) -> SubsystemLosses:
     """Compare a baseline with the present namespaces. A path through a controller that is not `live` is that controller's problem."""
-    lost = SubsystemLosses({}, {})
+    lost = SubsystemLosses({}, {}, set())
     for entry in baseline.identities:
         wwid, _, rest = entry.partition(" ")
         if wwid not in present:
@@ -110,4 +112,10 @@ def find_losses(baseline: Baseline, present: Mapping[str, PresentNamespace], liv
                 lost.namespaces[wwid] = int(rest[1:])
         elif rest in live and rest not in present[wwid].controllers:
             lost.paths.setdefault(wwid, []).append(rest)
+    if lost.namespaces and live:
+        expected = expected_paths(baseline)
+        for wwid in lost.namespaces:
+            # Until its paths have been learned, a namespace is presumed to be on all controllers.
+            if not expected[wwid] or any(controller in live for controller in expected[wwid]):
+                lost.withdrawn.add(wwid)
     return lost

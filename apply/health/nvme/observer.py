@@ -12,8 +12,9 @@ from apply.health.maps.inputs import PollInputs
 from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
 from apply.health.nvme.detaches import Detaches
 from apply.health.nvme.learning import learn_nvme
+from apply.health.nvme.namespaces import BASELINE_PREFIX
 from apply.host.kernel.nvme_records import NvmeScan
-from store.codes.maps import DETACHING
+from store.codes.maps import DETACHING, NAMESPACE_LOST
 from store.document import keys_not_in
 from store.health.cells import Cell
 
@@ -50,11 +51,19 @@ class SubsystemObserver:
         ]
         self._holddown = {
             cell.id: update_holddown(
-                self._holddown.get(cell.id), cell, view.now, flap_failures=view.flap_failures, planned=view.planned_paths
+                self._held(cell, before, baselines), cell, view.now, flap_failures=view.flap_failures, planned=view.planned_paths
             )
             for cell in cells
         }
         return [with_holddown(cell, self._holddown[cell.id], view.wall) for cell in cells]
+
+    def _held(self, cell: Cell, before: Mapping[str, Baseline], after: Mapping[str, Baseline]) -> HoldDownState | None:
+        """Return the hold-down state of the last poll. An accepted loss needs no second poll, during which an alert could list it."""
+        held, key = self._holddown.get(cell.id), BASELINE_PREFIX + cell.id
+        is_just_accepted = key in before and key in after and before[key].applied != after[key].applied
+        if held is None or NAMESPACE_LOST not in held.reasons or not is_just_accepted:
+            return held
+        return replace(held, state=cell.state, reasons=cell.reasons, better_polls=0)
 
     def _as_detaching(self, cell: Cell) -> Cell:
         """Return the cell without the problem of the removed paths. A detach must not end a problem that is already reported."""

@@ -155,8 +155,17 @@ def _controller_hint(detail: SubsystemDetail) -> Hint:
 
 def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
     names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
-    hint = advice_for(NAMESPACE_LOST) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
+    hint = _namespace_hint(detail) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
     return _with_names(message, names, detail.lost_namespace_count or 0), hint
+
+
+def _namespace_hint(detail: SubsystemDetail) -> Hint:
+    """Offer to accept one namespace. With the NQN, the command would also give up the lost controllers."""
+    if not detail.lost_namespaces:  # they have just returned, and the next poll has yet to confirm that
+        return _CHECK_ARRAY
+    # The name of the link in /dev/disk/by-id means the namespace even if its WWID is also configured or has a map.
+    advice = advice_for(NAMESPACE_LOST, LUN=f"nvme-{detail.lost_namespaces[0].wwid}")
+    return advice.rewritten(lambda step: f"{step}. Repeat that for each lost namespace") if len(detail.lost_namespaces) > 1 else advice
 
 
 def _replaced(detail: SubsystemDetail, message: str) -> _Text:

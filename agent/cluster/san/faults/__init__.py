@@ -23,6 +23,8 @@ These cases have special rules:
 - Only one LUN uses the down links. The cause names the part and the mapping of that LUN, because they look alike. If the LUN has no path
   left and it takes several parts to explain that, there is no cause.
 - One path is down, or one LUN has lost some of its paths on links that are up. There is no cause. The problem of the LUN describes it.
+- The only live controller of a node no longer presents a namespace, and its other paths lead through a failed part. The cause is the
+  namespace, unless only the failed controllers have presented it.
 - A path is lost, but its device is running and only not in the map. There is no cause. The LUN has the problem `path-left-out`.
 - A disk is in use without or beside a map, over a link that is down. The cause counts the disk and its guests, has no path left, and is
   never planned. The disk gets the error `direct-path-down`.

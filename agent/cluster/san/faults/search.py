@@ -34,8 +34,8 @@ _SICK_WORDING = {
 def find_causes(san: San, lun_name: Callable[[str], str] = str, in_maintenance: Sequence[Part] = ()) -> list[Cause]:
     """Return the causes, the most serious first. `lun_name` returns the name to show for a WWID.
 
-    A single path gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says it all.
-    The down paths of a node in maintenance are ignored, but its working links still clear a part.
+    A single path usually gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says
+    it all. The down paths of a node in maintenance are ignored, but its working links still clear a part.
     """
     down, observed = _down_causes(san, lun_name, in_maintenance), observed_groups(san)
     explained = {link for cause in down for link in cause.links | cause.failing_links}
@@ -67,8 +67,17 @@ def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Seque
     if len(explanations) > 1 and not all(cause.paths_left for cause in causes):
         charges = Charges(causes, planned)
         causes = [cause if cause.paths_left else builder.build(explanation_of[cause.id], charges) for cause in causes]
-    causes += _lun_causes(san, unmapped, good, lun_name)
-    return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+    of_luns = [cause for cause in _lun_causes(san, unmapped, good, lun_name) if cause.paths > 1 or _clears_part(cause, causes, unmapped)]
+    return sorted([*causes, *of_luns], key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+
+
+def _clears_part(of_lun: Cause, of_parts: Sequence[Cause], unmapped: Sequence[Loss]) -> bool:
+    """Return whether a cause with a single path is needed, because a failed part would otherwise get the error of a withdrawn namespace."""
+    withdrawn = luns_by_node(loss for loss in unmapped if loss.group.pattern.is_withdrawn)
+    for node, luns in of_lun.affected.items():
+        if luns <= withdrawn.get(node, frozenset()) and any(luns <= part.affected.get(node, frozenset()) for part in of_parts):
+            return True
+    return False
 
 
 def _partly_down_links(san: San, losses: Sequence[Loss], down: Set[Link]) -> dict[Link, int]:
@@ -166,5 +175,5 @@ def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int
     verb = "has" if len(paths) == 1 else "have"
     others_work = paths.keys() <= beside_others
     evidence = "Other LUNs still work through the same ports" if others_work else "The connections through the same ports still work"
-    message = f"{subject} {verb} no path left on {where} ({total} paths down). {evidence}."
+    message = f"{subject} {verb} no path left on {where} ({amount(total, 'path')} down). {evidence}."
     return Cause(cause_id, CauseKind.LUN, affected, total, len(paths), len(nodes), paths_left=0, message=message, others_work=others_work)

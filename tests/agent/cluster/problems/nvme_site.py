@@ -26,7 +26,7 @@ class NvmeSite:
         self.nsids = list(range(1, namespaces + 1))
         self._states = {(node.name, name): "optimized" for node in cluster.nodes for name in ADDRESSES}
         self.hidden = set()
-        """The nodes and NSIDs to which the array does not present a namespace."""
+        """The nodes and NSIDs to which the array does not present a namespace. A third item limits that to a controller."""
         self._ana = {}
         for number, node in enumerate(cluster.nodes, 1):
             ports = (
@@ -72,7 +72,7 @@ class NvmeSite:
             return {}
         is_live = state != CONNECTING
         if is_live:  # otherwise the kernel keeps the last ANA states
-            nsids = [nsid for nsid in self.nsids if (node, nsid) not in self.hidden]
+            nsids = [nsid for nsid in self.nsids if self.hidden.isdisjoint([(node, nsid), (node, nsid, name)])]
             self._ana[node, name] = {nsid: state if isinstance(state, str) else state[nsid - 1] for nsid in nsids}
         address = f"traddr={ADDRESSES[name]},trsvcid=4420" + (f",src_addr=10.0.{index + 1}.{number}" if is_live else "")
         files = {"transport": "tcp", "address": address, "state": "live" if is_live else state, "subsysnqn": NQN}

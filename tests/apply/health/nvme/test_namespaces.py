@@ -234,3 +234,25 @@ async def test_a_reported_subsystem_does_not_count_as_omitted() -> None:
 
 def test_the_expected_paths_of_a_namespace_are_its_controllers() -> None:
     assert expected_paths(Baseline(("eui.a #1", "eui.a c1", "eui.b #2"))) == {"eui.a": ("c1",), "eui.b": ()}
+
+
+@pytest.mark.parametrize(("through", "learn_window", "expected"), [((ONE, TWO), 0, True), ((ONE,), 0, None), ((ONE, TWO), 600, True)])
+async def test_a_lost_namespace_is_withdrawn_unless_only_a_lost_controller_had_it(through, learn_window, expected) -> None:
+    host = Host(learn_window=learn_window)
+    await host.sees({1: "eui.a"}, through)
+    host.subsystems = (Subsystem(NQN, "M", "S", "1", "numa", (TWO,), ()),)
+    [cell] = [cell for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM]
+    assert [each.get("is_withdrawn") for each in cell.detail["lost_namespaces"]] == [expected]
+
+
+@pytest.mark.parametrize(("is_accepted", "expected"), [(True, "healthy"), (False, "failed")])
+async def test_an_accepted_loss_ends_with_the_next_poll_but_a_return_needs_two(is_accepted, expected) -> None:
+    host = Host()
+    await host.sees({1: "eui.a", 2: "eui.b"})
+    complete = host.subsystems
+    await host.sees({1: "eui.a"})
+    if is_accepted:
+        host.accept("eui.b")
+    else:
+        host.subsystems = complete
+    assert [cell.state for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM] == [expected]

@@ -75,3 +75,9 @@ def test_a_former_device_that_is_in_use_affects_its_namespace() -> None:
     users = {f"eui.1{FORMER_SUFFIX}": NamespaceUsers(["mount:/srv"])}
     detail = SubsystemDetail(namespaces=[ListedNamespace(1, "eui.1"), ListedNamespace(2, "eui.2")], namespace_users=users)
     assert affected_namespaces(NAMESPACE_REPLACED, detail) == {"eui.1"}
+
+
+def test_the_step_for_several_lost_namespaces_accepts_one_at_a_time(diagnose_row: Any) -> None:
+    detail = {"paths": no_paths() | {"usable": 1}, "lost_namespaces": [{"wwid": "eui.1"}, {"wwid": "eui.2"}]}
+    [found] = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "failed", (NAMESPACE_LOST,), detail)}).findings
+    assert found.instructions().endswith("`pathmesh lun accept nvme-eui.1 --node n1`. Repeat that for each lost namespace")
