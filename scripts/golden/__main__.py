@@ -88,6 +88,7 @@ from scripts.golden.host.namespaces import (
     namespace_page_files,
     namespace_user_files,
     standby_files,
+    withdrawn_files,
 )
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.path_reasons import path_reason_files
@@ -206,6 +207,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files, "namespace_users-1": namespace_user_files})
+            create_files(directory, {"withdrawn-1": withdrawn_files})
             create_files(
                 directory,
                 {"namespace_devices-1": namespace_device_files, "standby-1": standby_files, "namespace_pages-1": namespace_page_files},

@@ -54,3 +54,9 @@ def standby_files() -> Iterator[tuple[str, bytes]]:
         namespaces=[ListedNamespace(1, "eui.01", 512, "healthy", {CONTROLLER: "inaccessible"})], has_standby_paths=True
     )
     yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain()))
+
+
+def withdrawn_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a node that has lost two namespaces, one of which a live controller should present."""
+    detail = SubsystemDetail(lost_namespaces=[LostNamespace(1, "eui.01", is_withdrawn=True), LostNamespace(2, "eui.02")])
+    yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), detail.to_plain()))

@@ -4,9 +4,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from apply.cells.node_facts import NodeFacts
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance, Baseline
 from apply.health.collect import BASELINES, HealthCollector
@@ -256,3 +258,9 @@ async def test_an_accepted_loss_ends_with_the_next_poll_but_a_return_needs_two(i
     else:
         host.subsystems = complete
     assert [cell.state for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM] == [expected]
+
+
+def test_the_released_mark_of_a_withdrawn_namespace_is_readable() -> None:
+    golden = Path(__file__).parents[3] / "data/golden/withdrawn-1/subsystem.cell"
+    lost = msgspec.msgpack.decode(golden.read_bytes(), type=Cell).read(SubsystemDetail).lost_namespaces
+    assert [each.is_withdrawn for each in lost or ()] == [True, msgspec.UNSET]
