@@ -165,6 +165,11 @@ class HealthCollector:
         now = self._monotonic()
         return min((end - now for end in self._memory.observed.block_deadlines() if end > now), default=math.inf)
 
+    def seconds_until_loss_is_possible(self) -> float:
+        """Return the shortest time in which an NVMe controller could fail and be given up, or infinity. 0 leaves no time for a poll."""
+        controllers = (controller for subsystem in self._subsystems.scan.subsystems for controller in subsystem.controllers)
+        return min((controller.loss_seconds for controller in controllers if controller.loss_seconds), default=math.inf)
+
     async def poll(self) -> list[Cell]:
         """Return this node's current cells: its maps, its apply state and its facts.
 

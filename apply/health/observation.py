@@ -67,8 +67,10 @@ class MapView(Struct, frozen=True, gc=False):
 
     @property
     def has_failed_path(self) -> bool:
-        """Whether a path has failed, or is suspect."""
-        return bool(self.count(PathClass.FAILED, PathClass.SUSPECT))
+        """Whether a path has failed, is suspect, or is blocked. With a short `dev_loss_tmo`, a poll may see nothing but the block."""
+        # An NVMe path is also blocked during an orderly disconnect.
+        has_blocked_path = any(view.blocked and not view.path.dev.startswith("nvme") for view in self.paths)
+        return has_blocked_path or bool(self.count(PathClass.FAILED, PathClass.SUSPECT))
 
     def count(self, *classes: PathClass) -> int:
         """Return the number of paths in any of `classes`."""

@@ -226,7 +226,9 @@ class PollLoop:
             await wait_for_event(self._state.poll, self._pause())
 
     def _pause(self) -> float:
-        return self._pacing.pause(self._state.settings, self.collector.facts.state, self.collector.seconds_until_block_is_problem())
+        collector = self.collector
+        until_problem, until_loss = collector.seconds_until_block_is_problem(), collector.seconds_until_loss_is_possible()
+        return self._pacing.pause(self._state.settings, collector.facts.state, until_problem, until_loss)
 
     def _has_recovered(self) -> bool:
         """Return whether a map that apply is waiting for regained all its paths in this poll."""

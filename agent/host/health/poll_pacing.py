@@ -35,12 +35,13 @@ class PollPacing:
         elif self._follow_ups:
             self._follow_ups -= 1
 
-    def pause(self, settings: MultipathSettings, daemon_state: str, seconds_until_block_is_problem: float) -> float:
-        """Return the seconds until the next periodic poll."""
+    def pause(self, settings: MultipathSettings, daemon_state: str, seconds_until_block_is_problem: float, loss_seconds: float) -> float:
+        """Return the seconds until the next periodic poll. `loss_seconds` is the shortest `ctrl_loss_tmo` of an NVMe controller."""
         regular = _poll_delay(settings.poll_interval_ms, time.time())
         if daemon_state in ("timeout", "busy"):  # the poll was long, but it only waited
             return regular
-        wanted = min(regular, seconds_until_block_is_problem)
+        # No kernel event announces that a controller is reconnecting. Unless a poll sees that, its removal looks like a disconnect.
+        wanted = min(regular, seconds_until_block_is_problem, loss_seconds / 2)
         if self._follow_ups:
             wanted = min(wanted, FOLLOW_UP_POLL_SECONDS)
         shortest = min(SLOW_POLL_PAUSE_FACTOR * self.last_duration, MAX_PAUSE_QUERY_TIMEOUTS * settings.query_timeout_ms / 1000)

@@ -147,6 +147,13 @@ def reconnecting_controllers(subsystem: Subsystem) -> frozenset[str]:
     return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state in RECONNECTING_STATES)
 
 
+def failing_controllers(subsystem: Subsystem) -> frozenset[str]:
+    """Return the identities of the controllers that are reconnecting or dead. An orderly disconnect leads through neither state."""
+    ids = _identities(subsystem.controllers)
+    dead = (ids[controller.name] for controller in subsystem.controllers if controller.state == "dead")
+    return reconnecting_controllers(subsystem).union(dead)
+
+
 def all_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of all controllers, whether connected or not."""
     return frozenset(_identities(subsystem.controllers).values())

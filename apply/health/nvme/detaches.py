@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from apply.health.baseline import AttachmentRecord, Baseline, without_attachment
 from apply.health.maps.attachments import Attachments, Watch
 from apply.health.maps.inputs import PollInputs
-from apply.health.nvme.cells import ANA_LOST, all_controllers, known_subsystems, present_namespaces, reconnecting_controllers
+from apply.health.nvme.cells import ANA_LOST, all_controllers, failing_controllers, known_subsystems, present_namespaces
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, expected_paths, without_namespaces
 from apply.host.kernel.nvme_records import Subsystem, controller_works
 from apply.multipathd.topology import namespace_wwid
@@ -147,7 +147,7 @@ def _seen_in(subsystem: Subsystem) -> dict[str, _Seen]:
     """Return the subsystem and its namespaces by name. A controller that is being deleted has not failed, and is no path any longer."""
     staying = tuple(controller for controller in subsystem.controllers if not controller.state.startswith("deleting"))
     controllers = all_controllers(Subsystem(subsystem.nqn, "", "", "", "", staying, ()))
-    failed = reconnecting_controllers(subsystem)
+    failed = failing_controllers(subsystem)
     live = {controller.name for controller in staying if controller_works(controller.state)}
     # One inaccessible path is the sound state of an active/standby target.
     refused = set()

@@ -23,6 +23,8 @@ class Controller:
     id: str
     transport: str
     state: str
+    loss_seconds: int | None = None
+    """Its `ctrl_loss_tmo`: how long the kernel reconnects before it removes the controller. None if that is unlimited or unknown."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from pathlib import Path
 from apply.host.identity.path_identity import nvme_identity
 from apply.host.kernel import nvme
 from apply.host.kernel.disks import SECTOR_BYTES
-from apply.host.kernel.files import read_attribute
+from apply.host.kernel.files import read_attribute, read_number
 from apply.host.kernel.nvme_connections import connected_subsystems
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.host.path_facts import nvme_address
@@ -83,7 +83,7 @@ class NvmeSysfs:
     def _controller(self, path: Path) -> Controller:
         transport = read_attribute(path / "transport")
         identity = nvme_identity(nvme_address(transport, read_attribute(path / "address")))
-        return Controller(path.name, identity.text(), transport, read_attribute(path / "state"))
+        return Controller(path.name, identity.text(), transport, read_attribute(path / "state"), read_number(path / "ctrl_loss_tmo"))
 
 
 def _ana_states(subsystem: Path, controllers: Iterable[str]) -> dict[str, dict[str, str]]:

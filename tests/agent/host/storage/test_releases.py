@@ -264,6 +264,17 @@ async def test_the_controllers_of_an_unused_subsystem_may_go_one_by_one_for_a_wh
     assert await host.poll(DETACH_SECONDS) == ("degraded", CONTROLLER_LOST)
 
 
+@pytest.mark.parametrize("state", ["connecting", "dead"])
+async def test_a_controller_that_one_poll_has_seen_failing_is_not_detaching(host, state):
+    await host.attach(UNUSED)
+    host.show(UNUSED, controllers=(ONE, replace(TWO, state=state)))
+    await host.poll()
+    host.show(UNUSED, controllers=(ONE,))
+    assert await host.settle() == ("degraded", CONTROLLER_LOST)
+    host.show(UNUSED, exists=False, controllers=())
+    assert await host.is_lost()
+
+
 @pytest.mark.parametrize(("user", "ana"), [(MOUNTED, "optimized"), (UNUSED, "inaccessible")])
 async def test_a_removed_controller_hides_no_problem(host, user, ana):
     await host.attach(user, ana=("optimized", ana))

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from agent.host.health.boot_grace import BootGrace
@@ -112,6 +113,25 @@ def test_a_working_path_that_is_removed_from_a_used_map_is_lost(scan_hangs: bool
     if not scan_hangs:
         host.scan(True)
     assert host.poll(PATHS[:3], after=USAGE_WAIT_SECONDS if scan_hangs else 1) == {"path-lost"}
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_a_path_that_is_removed_while_it_is_blocked_is_lost(recovers: bool) -> None:
+    host = attached(False, monitor=True)
+    host.context["interrupted"] = {"sdd": False}
+    assert not host.poll(PATHS)
+    host.context["interrupted"] = {}
+    if recovers:
+        host.poll(PATHS)
+    assert host.poll(PATHS[:3]) == (set() if recovers else {"path-lost"})
+
+
+def test_an_nvme_path_that_is_blocked_by_its_disconnect_has_not_failed() -> None:
+    host, paths = Host(monitor=True), [*PATHS[:3], replace(PATHS[3], dev="nvme0n1")]
+    host.scan(False)
+    assert not host.poll(paths) and not host.poll(paths)
+    host.context["interrupted"] = {"nvme0n1": False}
+    assert not host.poll(paths) and not host.poll(paths[:3])
 
 
 def vanished(cause: str) -> Host:
