@@ -384,13 +384,17 @@ class Host:
                 group.create_task(self._mounts.run(), name="mounts")
                 group.create_task(self._poll_loop.link_ages.requests.serve(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
-                group.create_task(self._poll_loop.run(), name="health")
+                group.create_task(self._poll_after_first_readings(), name="health")
                 group.create_task(self.apply_loop.run(), name="apply")
                 group.create_task(self.tasks.run(), name="tasks")
                 group.create_task(self._storage_loop.run(), name="storages")
         finally:
             self.apply_loop.on_stop()
             await self._storage_readers.stop()
+
+    async def _poll_after_first_readings(self) -> None:
+        await self._readers.wait_for_first_readings()
+        await self._poll_loop.run()
 
     @property
     def connectivity(self) -> Connectivity:

@@ -16,6 +16,7 @@ gets no answer. The audit's jobs instead report a failure or a timeout in their 
 """
 
 import asyncio
+import contextlib
 import math
 import time
 import traceback
@@ -32,6 +33,8 @@ from store.errors import PathmeshError
 ANSWER_SECONDS = 7.0
 """How long a request waits for a job with `on_failure`. The poll that answers must follow within the 10 s that the asking node waits."""
 READ_TIMEOUT_SECONDS = 60.0
+FIRST_READING_SECONDS = 5.0
+"""How long the first poll waits for the jobs with `before_first_poll`. The first apply waits with it."""
 CHANGE_DELAY_SECONDS = 2.0
 """The delay between a change of the maps and the reading, so that the poll and the alerts come first."""
 MAX_PAUSE_SECONDS = 30.0
@@ -57,6 +60,8 @@ class Job(NamedTuple):
     on_failure: Callable[[Exception], None] | None = None
     """Publishes an exception or a TimeoutError. Without it, a request waits for the reading, and gets no answer if that fails."""
     after_first_poll: bool = False
+    before_first_poll: bool = False
+    """Whether the first poll waits for the first reading, because a report without it could pass for healthy."""
     follows_maps: bool = False
     """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
     follows_mounts: bool = False
@@ -86,6 +91,14 @@ class ReaderRunner:
         async with asyncio.TaskGroup() as group:
             for loop in self._loops:
                 group.create_task(loop.run(polled), name=loop.job.name)
+
+    async def wait_for_first_readings(self) -> None:
+        """Wait until the first poll may begin. `run` must be running."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(FIRST_READING_SECONDS):
+                for loop in self._loops:
+                    if loop.job.before_first_poll:
+                        await loop.has_read.wait()
 
     def on_maps_changed(self) -> None:
         """Schedule the jobs that follow this node's maps."""
@@ -120,6 +133,8 @@ class _JobLoop:
     def __init__(self, job: Job) -> None:
         self.job = job
         self.due = Debouncer(job.delay or CHANGE_DELAY_SECONDS)
+        self.has_read = asyncio.Event()
+        """Set when the first periodic reading has ended or failed."""
         self._lock = asyncio.Lock()
         """Held until the reading has ended, even if no caller waits for it any longer."""
         self._reading: asyncio.Task[Exception | None] | None = None
@@ -135,6 +150,7 @@ class _JobLoop:
             while True:
                 started = time.monotonic()
                 error = await self.read(READ_TIMEOUT_SECONDS, requested=False)
+                self.has_read.set()
                 self.due.pause(min(job.pause_factor * (time.monotonic() - started), MAX_PAUSE_SECONDS, job.interval))
                 await self.due.wait(min(job.interval, job.busy_interval(), math.inf if error is None else job.retry_seconds))
         finally:

@@ -81,6 +81,8 @@ class Source(NamedTuple):
     """Whether to read again soon after a block device was mounted or unmounted (see `agent.host.mount_watcher`)."""
     follows_apply: bool = False
     """Whether the facts are out of date after an apply has changed the host, until they have been read again."""
+    before_first_poll: bool = False
+    """Whether the node's first report waits for these facts (see `Job`). The reader must not need that report."""
     is_due: Callable[[Reader], bool] = lambda _: False
     """Returns whether the nodes' reports call for a reading. It is called after every new report, so it must be cheap."""
     busy_interval: Callable[[Reader], float] = lambda _: math.inf

@@ -19,7 +19,7 @@ from store.health.cells import Cell
 
 PAUSE_FACTOR = 20
 RETRY_SECONDS = 30.0
-_JUST_STARTED, _TOO_SLOW = STILL_READING = ("the agent has just started", "reading the facts takes too long")
+JUST_STARTED, _TOO_SLOW = STILL_READING = ("the agent has just started", "reading the facts takes too long")
 """The errors that end when the reading in progress does. Peers recognize them, so they are part of the wire format."""
 REREADING = "the node is reading its settings again after a change"
 """The error between an apply and the next reading. It is part of the wire format too."""
@@ -42,7 +42,7 @@ class SubjectReader:
         self.follows_apply = source.follows_apply
         self.is_due = partial(source.is_due, self._reader)
         self._applies = 0
-        self._reading: Reading[Facts] = Reading(None, _JUST_STARTED)
+        self._reading: Reading[Facts] = Reading(None, JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
         self._former = source.former
         self.former_cells = self._former_cells()
@@ -55,7 +55,8 @@ class SubjectReader:
             for_trials=source.facts in _USED_BY_TRIALS,
             for_stops=source.facts in USED_BY_STOPS,
             on_failure=self._fail,
-            after_first_poll=True,
+            after_first_poll=not source.before_first_poll,
+            before_first_poll=source.before_first_poll,
             follows_maps=source.follows_maps,
             follows_mounts=source.follows_mounts,
             retry_seconds=RETRY_SECONDS,

@@ -1,17 +1,20 @@
 """Complete agents in virtual time, on a host whose namespaces are unmounted, detached and lost."""
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.features.audit.facts.needed import NeededLunReader
+from agent.host.readers import runner
 from agent.host.readers.subjects import USED_BY_STOPS, SubjectReader
 from agent.host.storage.releases import ReleaseTracker
 from agent.reports.san import ok_to_stop
 from apply.cells.audit.proxmox import ProxmoxFacts
 from scripts.benchmarks.load.namespaces import write_subsystem
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
-from store.codes.maps import DETACHING, NAMESPACE_LOST
+from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import AUDIT_FACTS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
@@ -84,6 +87,54 @@ def test_an_unused_subsystem_that_is_being_disconnected_is_no_problem_and_gives_
     status = node.get("/v1/status")
     assert DETACHING in str(status["subsystems"]) and status["problems"] == []
     assert node.run("san", "ok-to-stop", "10.0.0.10:4420", "--settle", "0", check=False).returncode != 0
+
+
+def test_a_controller_that_is_given_up_within_seconds_is_lost(cluster):
+    [node], controller = cluster.nodes, cluster.root / "sys/class/nvme-subsystem/nvme-subsys0/nvme1"
+    node.run("defaults", "set", "learn-window=0")
+    (controller / "ctrl_loss_tmo").write_text("5")
+    mount(cluster.root)
+    cluster.wait(20)
+    cluster.poll()
+    cluster.wait(0.1)
+    (controller / "state").write_text("connecting")  # No kernel event announces that.
+    cluster.wait(5)
+    controller.unlink()
+    cluster.poll()
+    cluster.wait(2)
+    assert CONTROLLER_LOST in node.run("status").stdout
+
+
+def test_no_report_after_a_restart_lacks_a_mount_that_an_outage_has_ended(cluster, monkeypatch):
+    root, [node], read = cluster.root, cluster.nodes, NeededLunReader.read
+
+    async def read_slowly(reader, requested):
+        await asyncio.sleep(2)
+        return await read(reader, requested)
+
+    monkeypatch.setattr(NeededLunReader, "read", read_slowly)
+    node.stop()
+    mount(root, 1, 3)
+    entry = root / "sys/block/nvme0n2"
+    entry.symlink_to(entry.rename(root / "removed").readlink())  # A device that returns has another inode.
+    for _ in ("the error is new", "the error is known"):
+        node.start_agent()
+        states = []
+        for _ in range(6):
+            cluster.wait(0.5)
+            status = node.get("/v1/status")
+            states.append(status["cluster_state"])
+        assert "healthy" not in states and [problem["code"] for problem in status["problems"]] == [MOUNT_MISSING_AFTER_BOOT]
+        node.stop()
+
+    # An overdue reading no longer holds the report back, and the alerts must not take that report for a repair.
+    monkeypatch.setattr(runner, "FIRST_READING_SECONDS", 0.0)
+    node.start_agent()
+    cluster.wait(1.5)
+    problems = cluster._nodes[node.name].problems
+    assert problems.snapshot().undecided_nodes == {node.name}
+    cluster.wait(2)
+    assert not problems.snapshot().undecided_nodes
 
 
 def test_ok_to_stop_refreshes_exactly_the_facts_that_it_reads(cluster, monkeypatch):

@@ -24,7 +24,7 @@ from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import READ_INTERVAL_SECONDS, AuditHost, Source, root_of
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import read_facts
-from apply.cells.audit.mounts import STARTING, AbsentLun, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
+from apply.cells.audit.mounts import OUTAGE_MARK, STARTING, AbsentLun, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.health.identify_paths import identify_path
 from apply.host.kernel import disks
 from apply.multipathd.topology import sanitize
@@ -186,6 +186,8 @@ class NeededLunReader:
             if state.mounts.has_source(mount.target) and not is_held_back:
                 since = self._mountable_since[mount.target] = before.get(mount.target, now)
                 is_late |= now - since < MOUNT_SECONDS
+            if mount.boot.startswith(scan.boot + OUTAGE_MARK):
+                is_late = False  # this boot has already mounted it, and nothing will do so again
             doubt = "" if mount.reported else STARTING if is_late else IN_PROGRESS if state.mounts.is_in_progress(mount.target) else ""
             if doubt == IN_PROGRESS:
                 del self._mountable_since[mount.target]
@@ -334,4 +336,6 @@ def _facts(needs: Sequence[Need], scan: Scan, unknown: str, returned: ReturnFact
     )
 
 
-SOURCES: tuple[Source, ...] = (Source(NeededLunFacts, NeededLunReader, interval=TICK_SECONDS, follows_maps=True, follows_mounts=True),)
+SOURCES: tuple[Source, ...] = (
+    Source(NeededLunFacts, NeededLunReader, interval=TICK_SECONDS, follows_maps=True, follows_mounts=True, before_first_poll=True),
+)

@@ -14,8 +14,9 @@ from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.checks.core.results import own_results
 from agent.features.audit.checks.san_report import audit_findings, current_setups
 from agent.features.audit.checks.table import CHECKS
-from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.model.check import Check, NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
+from agent.host.readers.subjects import JUST_STARTED
 from store.codes.entry import Code
 from store.codes.finding import Finding, Source, Subject, finding
 from store.errors import abbreviate_list
@@ -61,6 +62,8 @@ def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row])
             continue
         results = list(own_results(check, evidence))
         undecided.update(result.node for result in results if isinstance(result, NotChecked) and result.pending)
+        if check.in_status:
+            undecided.update(node for node in nodes if _awaits_first_reading(evidence, node, check))
         warnings = [result for result in results if isinstance(result, Warn)]
         for warning, acceptance in (part for whole in warnings for part in acceptances.split(check.code, whole)):
             if acceptance is not None and not check.in_status:
@@ -70,6 +73,11 @@ def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row])
     of_nodes = group_findings((problem for problem in problems if not problem.ids), str, node_count=len(view.node_names()))
     of_luns = (problem for problem in problems if problem.ids)
     return Contribution([*of_luns, *of_nodes], Setups(accepted, set(accepted.values())), undecided_nodes=undecided)
+
+
+def _awaits_first_reading(evidence: AuditEvidence, node: str, check: Check) -> bool:
+    """Return whether a node has just started, so that its report cannot yet show a problem that it had before."""
+    return any(evidence.reading(node, facts).error == JUST_STARTED for facts in check.needs)
 
 
 def _findings(problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> Iterator[Finding]:

@@ -97,6 +97,25 @@ async def test_a_mount_that_an_admin_ends_is_no_error_even_if_its_device_is_remo
     assert await volume.problems() == {}
 
 
+async def test_an_outage_while_no_agent_runs_is_reported_by_the_first_scan(volume):
+    volume.is_watched = False
+    volume.remove()
+    volume.mount(mounted=False)
+    volume.restore()
+    volume.restart_agent()
+    assert list(await volume.host.problems(requested=False)) == MISSING
+
+
+async def test_after_a_reboot_the_mount_of_an_earlier_outage_may_be_late(volume):
+    volume.remove()
+    volume.mount(mounted=False)
+    volume.restore()
+    assert list(await volume.problems()) == MISSING
+    volume.host.boot, volume.host.uptime = volume.host.boot + 1, 30.0
+    volume.restart_agent()
+    assert await volume.host.problems() == {} and volume.host.is_undecided
+
+
 async def test_an_earlier_unmount_and_an_acceptance_do_not_cover_a_later_outage(volume):
     volume.mount(mounted=False)
     keys = set()

@@ -54,6 +54,14 @@ async def test_a_job_that_hangs_delays_no_other_and_ends_with_the_runner(eventua
     assert (hanging.calls, hanging.ended) == ([False], 1)
 
 
+async def test_a_reading_that_hangs_does_not_prevent_the_first_poll(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runner, "FIRST_READING_SECONDS", 0.01)
+    hanging = Reader(hangs=True)
+    async with running(Job("a", hanging, NEVER, before_first_poll=True)) as readers, asyncio.timeout(30):
+        await readers.wait_for_first_readings()
+        assert (hanging.calls, hanging.ended) == ([False], 0)
+
+
 async def test_a_hanging_thread_is_reported_and_gets_no_successor(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("READ_TIMEOUT_SECONDS", "CHANGE_DELAY_SECONDS"):
         monkeypatch.setattr(runner, name, 0.001)
