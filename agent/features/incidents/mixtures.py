@@ -24,6 +24,14 @@ def continues(fault: Fault, episode: Episode) -> bool:
     return headline.id == fault.headline.id or (headline.level is Level.PART and fault.links <= episode.links)
 
 
+def is_still_named(episode: Episode, fault: Fault, faults: Sequence[Fault]) -> bool:
+    """Return whether the episode's part has a fault of its own beside this failed part, and so is a second failure."""
+    headline = episode.incident.headline
+    if not is_failed_part(headline) or not is_failed_part(fault.headline):
+        return False
+    return any(other is not fault and is_failed_part(other.headline) and other.headline.id == headline.id for other in faults)
+
+
 def remainders(fault: Fault, episodes: Sequence[Episode], down_links: Set[Link]) -> dict[Episode, Fault]:
     """Return each episode's share of a fault that consists of the rest of several failures, of which one has begun to recover."""
     if not is_failed_part(fault.headline) or any(continues(fault, episode) for episode in episodes):

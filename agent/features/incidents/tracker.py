@@ -26,7 +26,7 @@ from collections.abc import Callable, Sequence, Set
 from agent.features.incidents.course import Course
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.gaps import GapTracker
-from agent.features.incidents.mixtures import continues, is_failed_part, links_of_others, remainders
+from agent.features.incidents.mixtures import continues, is_failed_part, is_still_named, links_of_others, remainders
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
 from agent.features.incidents.observation import MAX_NAMED, Observation
@@ -187,6 +187,8 @@ class Tracker:
         """Return the episodes of which the fault is a wider form. A part can fail in several steps, each soon after the one before."""
         precursors, next_step = [], now
         for episode in sorted(episodes, key=lambda episode: episode.grew_at, reverse=True):
+            if is_still_named(episode, fault, seen.faults):
+                continue
             own_links = episode.links - links_of_others(episode, fault, seen.faults)
             if _has_spread(episode, own_links, fault, min(next_step, self._courses[episode].suspected_since(fault.headline.id, now))):
                 episode.links = own_links

@@ -73,3 +73,16 @@ def test_two_failures_are_two_incidents(first, second, names, timing):
 )
 def test_the_ports_of_a_proposed_controller_share_an_incident(stages, names):
     assert outcomes(stages, controllers=False) == {tuple((name, 1) for name in names)}
+
+
+def test_a_part_that_is_still_named_does_not_become_the_wider_failure():
+    """A host port is named for its first down link while its other link is blocked. That first link also belongs to an array port."""
+    site, tracker = scenario(luns=2), Tracker(TrackerState(), str, [])
+    site.set(PathState.FAILED, **PARTNER_PORT)
+    site.set(PathState.FAILED, node="n1", host="h1")
+    first, both = CausesOnly(site.san()), CausesOnly(site.san())
+    host_port, array_port = sorted(both.faults, key=lambda fault: len(fault.links))
+    first.faults = [host_port._replace(links=host_port.links & array_port.links)]
+    tracker.update(first, 1.0, after_gap=False)
+    tracker.update(both, 2.0, after_gap=False)
+    assert sorted(incident.headline.name for incident in tracker.incidents()) == ["array port a1", "host port h1 of n1"]
