@@ -15,7 +15,7 @@ from tests.agent.sequences.truth import NODES
 
 @pytest.mark.slow
 def test_random_sequences(scribe: Any) -> None:
-    examples = min(settings().max_examples * 2 // 3, 100)  # each takes more than a second
+    examples = min(settings().max_examples // 3, 100)  # each takes several seconds
     run_state_machine_as_test(partial(Sequences, scribe), settings=settings(max_examples=examples, stateful_step_count=12))
 
 
