@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from agent.cli.screens.disk_problems import fitted_path_lines, problems_of, unlisted_findings
-from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
 from agent.cli.screens.status import SCREEN_LINES
@@ -244,4 +244,7 @@ def _node_table(console: Console, cells: "Mapping[str, CellJson]") -> list[str]:
                 ", ".join(cell.get("reasons") or ()) or "-",
             ]
         )
-    return console.table_lines(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "LAST REPORT", "PROBLEMS"), rows)
+    header = ("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "LAST REPORT", "PROBLEMS")
+    lines = console.table_lines(header, rows)
+    is_too_wide = len(list(wrap_lines(console, lines))) > len(lines)
+    return fitted_table(console, header, rows, optional=("QUEUEING", "LAST REPORT", "REDUNDANCY")) if is_too_wide else lines

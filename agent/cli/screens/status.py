@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any
 from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
-from agent.cli.screens.status_groups import fetch_status
+from agent.cli.screens.sort_order import last_path_nodes
+from agent.cli.screens.status_groups import fetch_status, once_per_group
 from agent.cli.screens.status_luns import lun_section
 from agent.cli.screens.status_problems import problem_lines
 from agent.cli.terminal.console import Console
@@ -24,6 +25,7 @@ from agent.cli.terminal.output import (
     short_digest,
 )
 from agent.cluster.diagnosis.grouped.text import describe_lost_disks
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
 from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
 from store.errors import amount
@@ -121,12 +123,20 @@ def _header_lines(console: Console, document: Mapping[str, Any], selection: Stat
     verdict = console.paint(harm, "failed") if harm else console.paint("partly down" if state == "partial" else state, state)
     if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
         verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
+    if state == "degraded" and not harm and not selection.is_active:
+        verdict += _last_path_warning(console, document.get("luns") or ())
     yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"
     seen_from, version = printable(str(document.get("node", ""))), short_digest(config.get("digest"))
     yield f"{online} of {len(nodes)} nodes online, seen from {seen_from}; configuration version {version}"
     yield from map(printable_line, _silence_lines(console, document))
     if console.verbose:
         yield f"changes: {format_value(config.get('edits'))}; generated at {document.get('generated', '')}"
+
+
+def _last_path_warning(console: Console, luns: Sequence[Mapping[str, Any]]) -> str:
+    """Return the end of the first line, such as `; 12 LUNs with one path left`, or an empty text."""
+    count = sum(bool(nodes) for nodes in map(once_per_group(last_path_nodes), luns))
+    return "; " + console.paint(f"{amount(count, 'LUN')} with {LAST_PATH_LABEL}", "single") if count else ""
 
 
 def _silence_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str]:

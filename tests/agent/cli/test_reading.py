@@ -34,7 +34,7 @@ def test_the_status_screen_names_the_problems(run: Run, fake_agent: Any) -> None
     result = run("status")
     assert result.exit_code == 0
     assert result.stdout.splitlines() == [
-        "cluster san  degraded",
+        "cluster san  degraded; 1 LUN with one path left",
         f"2 of 2 nodes online, seen from n1; configuration version {fake_agent.digest[:12]}",
         "",
         "PROBLEMS",

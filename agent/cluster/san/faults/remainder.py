@@ -95,7 +95,8 @@ class Remainder(NamedTuple):
         varies = any(share.paths > self.fewest for share in self.shares)
         paths = f"{'at least ' if varies else ''}{amount(self.fewest, 'path')}"
         where = ""
-        if self.lacks_nodes:
+        is_last_path_of_one_node = self.fewest == 1 and self.affected_nodes == 1
+        if self.lacks_nodes or is_last_path_of_one_node:
             where = f" on {abbreviate_list(sorted({share.node for share in self.shares}), _MAX_NAMED_NODES)}"
         if self.lacks_luns:
             return f"Every selected LUN still has {paths}{where}."

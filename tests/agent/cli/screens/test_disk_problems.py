@@ -145,3 +145,14 @@ def test_a_guest_has_its_problems_or_else_its_findings(problems, verbose, steps)
     text = "\n".join(_guest_lines(console_with(verbose=verbose), guest))
     shows_problems = bool(problems) and not verbose
     assert (text.count(STEP), PROBLEM["id"] in text, "io-hangs" in text) == (steps, shows_problems, not shows_problems)
+
+
+@pytest.mark.parametrize(("columns", "has_redundancy"), [(100, False), (120, True)])
+def test_the_table_of_nodes_fits_the_terminal(capsys, monkeypatch, columns, has_redundancy):
+    monkeypatch.setenv("COLUMNS", str(columns))
+    cell = {"state": "degraded", "redundancy": "single", "paths": {"usable": 1, "expected": 4}, "queueing": "retry", "age_seconds": 1}
+    cell["reasons"] = ["path-failed", "path-lost", "single-path"]
+    show_lun(console_with(PROBLEM), "3600a", None, {"state": "degraded", "nodes": {"n3": cell}, "findings": FINDINGS})
+    text = capsys.readouterr().out
+    assert max(map(len, text.splitlines())) <= columns and "path-failed, path-lost, single-path" in text and "one path left" in text
+    assert ("REDUNDANCY" in text) == has_redundancy

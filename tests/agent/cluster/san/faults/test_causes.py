@@ -63,6 +63,11 @@ def test_two_independent_faults_are_two_causes(down: PathState) -> None:
     assert messages(world)[0].endswith("Every LUN still has at least 1 path.")
 
 
+def test_the_last_path_of_one_node_names_the_node() -> None:
+    world = scenario().set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, node="n1", target="b1")
+    assert [message.rpartition(". ")[2] for message in messages(world)] == ["Every affected LUN still has 1 path on n1."] * 2
+
+
 @failing_and_vanishing
 def test_a_zoning_error_blames_neither_port(down: PathState) -> None:
     assert messages(scenario().set(down, node="n3", target="b0")) == [
