@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from operator import attrgetter
+from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list
@@ -89,6 +90,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
                 if own_links is None or _leads_over(own_links, node, path):
                     luns[node, path, state].add(row.id)
     label, reasons, paths = path_labeller(view), current_reasons(view, view.fresh_nodes()), list[ProblemPathJson]()
+    others = _parts_with_other_reasons(problem)
     for (node, path, state), ids in sorted(luns.items()):
         link = Link(node, *path_ends(path))
         for item in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
@@ -96,6 +98,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
             lost = reasons.lost_connections(item)
             # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
             shown = UNKNOWN if state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates) else entry
+            owner = next((other.id for other in others if other.reason == shown.reason and _leads_over(other.links, node, path)), "")
             paths.append(
                 {
                     "node": node,
@@ -105,13 +108,31 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
                     "luns": sum(_disk_count(view, node, name) for name in covered),
                     "reason": shown.reason or None,
                     "candidates": list(shown.candidates),
-                    "why": describe(shown),
+                    "why": describe(shown) + (f" (this belongs to problem {owner})" if owner else ""),
                     "evidence": list(shown.evidence),
                     "commands": [command for settings in lost for command in connect_commands(settings)],
                     "caveats": {command: text for settings in lost for command, text in connect_caveats(settings)},
                 }
             )
     return paths
+
+
+class _FailedPart(NamedTuple):
+    id: str
+    reason: str
+    links: Collection[tuple[str, str, str]]
+
+
+def _parts_with_other_reasons(problem: Problem) -> list[_FailedPart]:
+    """Return the problems of failed parts whose next step follows from another reason. They may share paths with this problem."""
+    own_reason = problem.reason_step.reason if problem.reason_step else ""
+    parts = []
+    for other in problem_list(problem.evidence).problems:
+        if other.id == problem.id or other.outage is None or not other.outage.parts:
+            continue
+        if other.reason_step is not None and other.reason_step.reason not in ("", own_reason):
+            parts.append(_FailedPart(other.id, other.reason_step.reason, other.outage.links))
+    return parts
 
 
 def _leads_over(links: Collection[tuple[str, str, str]], node: str, path: str) -> bool:

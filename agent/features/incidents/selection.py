@@ -2,9 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cached_property
 from typing import NamedTuple
 
-from agent.features.incidents.model import Filters, GuestDisk, Incident, fewest
+from agent.features.incidents.model import Filters, GuestDisk, Incident, Level, fewest
 from agent.features.incidents.spans import Interval, Span, mask_of, positions, times
 
 
@@ -112,7 +113,7 @@ class Selection:
 
     def _of_spans(self, spans: list[Span]) -> Figures:
         incident, down = self.incident, self._absolute(spans)
-        is_open = incident.is_open and any(span.is_open for span in spans)
+        is_open = incident.is_open and (any(span.is_open for span in spans) or self._is_outlasted_by_part(spans))
         return Figures(
             start=down[0][0],
             end=incident.end if is_open else down[-1][1],
@@ -124,6 +125,26 @@ class Selection:
             stopped=self._absolute([span for span in spans if span.is_stopped]),
             partly_observed=not incident.spans_complete or any(span.borders_gap for span in spans),
         )
+
+    def _is_outlasted_by_part(self, spans: list[Span]) -> bool:
+        """Return whether the last span has ended only because its LUNs have left the incident of a part that is still down on its node.
+
+        That happens when another fault takes all paths of a LUN. The LUNs of a guest that has merely moved or stopped stay in the incident.
+        """
+        if self.incident.headline.level is not Level.PART:
+            return False
+        end = max(span.end for span in spans)
+        last = (span for span in spans if span.end == end and span.node in self._luns_behind_part)
+        return any(span.mask & ~self._luns_behind_part[span.node] for span in last)
+
+    @cached_property
+    def _luns_behind_part(self) -> dict[str, int]:
+        """The mask of the LUNs that the subject still harms, for each node that has some."""
+        masks: dict[str, int] = {}
+        for span in self.incident.spans or ():
+            if span.is_open and span.of_subject:
+                masks[span.node] = masks.get(span.node, 0) | span.mask
+        return masks
 
     def _without_spans(self, *, estimated: bool) -> Figures:
         """Return the figures that need no spans. They are those of the whole incident, and the times of its pauses are unknown."""

@@ -65,7 +65,7 @@ class ProblemList:
         ids = {name for kind in RESOURCE_KINDS for name in part.rows[kind]}.union(*(error.ids for error in part.san_errors))
         nodes = part.reporters.keys()
         groups = self._reduced(findings, part.outages.affecting(ids, nodes))
-        return self._described((_with_cause_within(group, nodes, ids) for group in groups), part.rows)
+        return self._with_wholes(self._described((_with_cause_within(group, nodes, ids) for group in groups), part.rows))
 
     def on_node(self, node: str) -> list[Problem]:
         """Return the problems of one node with the harm that they do there, and those that concern no particular node."""
@@ -76,7 +76,13 @@ class ProblemList:
             elif node in problem.nodes:
                 leads, symptoms = (list(restricted_to({node}, findings)) for findings in (group.leads, group.symptoms))
                 groups.append(_with_cause_within(replace(group, leads=leads or group.leads, symptoms=symptoms), {node}))
-        return self._described(groups)
+        return self._with_wholes(self._described(groups))
+
+    def _with_wholes(self, parts: list[Problem]) -> list[Problem]:
+        """Link each reduced problem to the one of the whole cluster."""
+        for part in parts:
+            part.whole = self._problem_by_id.get(part.id)
+        return parts
 
     def _reduced(self, findings: Iterable[Finding], causes: Iterable[Outage]) -> list[Group]:
         wanted, parts = {cause.id: cause for cause in causes}, {}
@@ -129,6 +135,10 @@ class ProblemList:
     @cached_property
     def _problem_of(self) -> dict[Group, Problem]:
         return {group: Problem(group, self._evidence) for group in self._groups}
+
+    @cached_property
+    def _problem_by_id(self) -> dict[str, Problem]:
+        return {problem.id: problem for problem in self._problem_of.values()}
 
     @cached_property
     def _groups(self) -> list[Group]:

@@ -29,6 +29,9 @@ from store.health.cells import MULTIPATH_MAP
 class Problem(ProblemExtent):
     """A problem as a person counts it: one cause with its symptoms, or a finding that no cause explains."""
 
+    whole: "Problem | None" = None
+    """The problem of the whole cluster, if this one has been reduced to some nodes or LUNs."""
+
     @property
     def notable_codes(self) -> list[Code]:
         """The codes of the findings, without the warnings that a failed part explains."""
@@ -82,7 +85,12 @@ class Problem(ProblemExtent):
             return None
         if self.severity is Severity.INFO and self.group.planned:
             return planned_step(self.group, self.places_of_paths, evidence.reasons)
-        return choose_step(self.group, self.places_of_paths, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
+        own = choose_step(self.group, self.places_of_paths, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
+        if self.whole is None or self.outage is None or not self.outage.parts:
+            return own
+        # A selection of the paths would point to another part: on one node, a failed fabric looks like a loose cable.
+        shared = self.whole.reason_step
+        return own if any(step is not None and step.is_done_on_host for step in (own, shared)) else shared
 
     @property
     def next_step(self) -> str:

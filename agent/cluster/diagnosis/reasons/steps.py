@@ -20,6 +20,7 @@ _MAX_LISTED = 3
 _MAX_CONNECTIONS = 4
 _ORDER = {reason.value: index for index, reason in enumerate(Reason)}
 _NAMES_A_DEVICE = (Reason.DEVICE_OFFLINE, Reason.REQUESTS_TOO_LARGE)
+_REPAIRED_ON_HOST = (Reason.ISCSID_STOPPED, Reason.INTERFACE_DISABLED, Reason.NOT_CONNECTED, *_NAMES_A_DEVICE)
 _DEVICE = re.compile(r"sd[a-z]+ [0-9]+(:[0-9]+){3}")
 _INTERFACE = re.compile(r"\w[\w.-]*")
 
@@ -32,6 +33,11 @@ class ReasonStep(NamedTuple):
     values: Mapping[str, str]
     candidates: Sequence[str] = ()
     has_others: bool = False
+
+    @property
+    def is_done_on_host(self) -> bool:
+        """Whether each node needs a repair of its own, usually with its own command."""
+        return self.reason in _REPAIRED_ON_HOST
 
     @property
     def fact(self) -> str:

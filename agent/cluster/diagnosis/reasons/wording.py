@@ -51,7 +51,10 @@ STEPS: dict[str, tuple[str, str]] = {
     "iscsid-stopped": ("iscsid is not running on {nodes}, so no session can log in again", "Run `systemctl start iscsid` there"),
     "interface-disabled": ("The interface {interface} is disabled on {nodes}", "Unless that is intended, run `{command}` there"),
     "no-link": ("The host port {host_ports} on {nodes} has no link", "Check its cable, and the port at the other end"),
-    "no-link.several": ("Several host ports have no link on {nodes}", "Check their adapters, and the switch or array that they lead to"),
+    "no-link.several": (
+        "Several host ports have no link on {nodes}",
+        "Check their cables and adapters, and the switch or array that they lead to",
+    ),
     "no-link.nodes": ("Several host ports have no link on {nodes}", "Check the switch or array that they lead to, then their cables"),
     "no-route": ("There is no route from {host_ports} on {nodes} to {ports}", "Restore the address, the VLAN or the route there"),
     "not-connected": (

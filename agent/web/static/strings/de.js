@@ -140,7 +140,7 @@ export default {
   "reason.step.iscsid-stopped": "iscsid läuft auf {nodes} nicht, daher kann sich keine Sitzung neu anmelden. Führen Sie dort `systemctl start iscsid` aus.",
   "reason.step.interface-disabled": "Die Schnittstelle {interface} ist auf {nodes} abgeschaltet. Falls das nicht beabsichtigt ist, führen Sie dort `{command}` aus.",
   "reason.step.no-link": "Der Host-Port {host_ports} auf {nodes} hat keinen Link. Prüfen Sie sein Kabel und den Port am anderen Ende.",
-  "reason.step.no-link.several": "Auf {nodes} haben mehrere Host-Ports keinen Link. Prüfen Sie ihre Adapter sowie den Switch oder das Array, zu dem sie führen.",
+  "reason.step.no-link.several": "Auf {nodes} haben mehrere Host-Ports keinen Link. Prüfen Sie ihre Kabel und Adapter sowie den Switch oder das Array, zu dem sie führen.",
   "reason.step.no-link.nodes": "Auf {nodes} haben mehrere Host-Ports keinen Link. Prüfen Sie den Switch oder das Array, zu dem sie führen, und danach ihre Kabel.",
   "reason.step.no-route": "Von {host_ports} auf {nodes} gibt es keine Route zu {ports}. Stellen Sie dort die Adresse, das VLAN oder die Route wieder her.",
   "reason.step.not-connected": "Der Pfad von {nodes} zu {ports} ist nicht verbunden. Seine Einstellungen sind unbekannt. Verbinden Sie ihn so, wie er eingerichtet wurde. Zuerst muss der Array-Port funktionieren.",

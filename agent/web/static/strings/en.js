@@ -140,7 +140,7 @@ export default {
   "reason.step.iscsid-stopped": "iscsid is not running on {nodes}, so no session can log in again. Run `systemctl start iscsid` there.",
   "reason.step.interface-disabled": "The interface {interface} is disabled on {nodes}. Unless that is intended, run `{command}` there.",
   "reason.step.no-link": "The host port {host_ports} on {nodes} has no link. Check its cable, and the port at the other end.",
-  "reason.step.no-link.several": "Several host ports have no link on {nodes}. Check their adapters, and the switch or array that they lead to.",
+  "reason.step.no-link.several": "Several host ports have no link on {nodes}. Check their cables and adapters, and the switch or array that they lead to.",
   "reason.step.no-link.nodes": "Several host ports have no link on {nodes}. Check the switch or array that they lead to, then their cables.",
   "reason.step.no-route": "There is no route from {host_ports} on {nodes} to {ports}. Restore the address, the VLAN or the route there.",
   "reason.step.not-connected": "The path from {nodes} to {ports} is not connected. Its settings are not known, so connect it in the way in which it was set up. The array port must work first.",
