@@ -6,7 +6,7 @@ from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
 from apply.host.kernel import disks, system
-from apply.volumes.inventory.model import whole_disk
+from apply.host.kernel.disks import whole_disk
 
 LAST_BOOT = ("proc/cmdline",)
 NEXT_BOOT = ("boot/grub/grub.cfg", "boot/grub2/grub.cfg", "boot/grub2/grubenv", "boot/loader/entries/*.conf", "etc/kernel/cmdline")

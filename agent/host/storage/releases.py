@@ -18,7 +18,8 @@ from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.health.maps.attachments import DETACH_SECONDS
 from apply.health.maps.inputs import MapUsage
 from apply.host.kernel import disks
-from apply.volumes.inventory.model import BlockDevice, whole_disk
+from apply.host.kernel.disks import whole_disk
+from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.open_files import OpenFiles, OpenFileScanner
 from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import HostUsage

@@ -12,6 +12,7 @@ from apply.host import vpd_page83
 from apply.host.kernel import pci
 from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty, read_number
 
+_PARTITION_NAME = re.compile(r"(sd[a-z]+)[0-9]+|((?:md[0-9]+|nvme[0-9]+n[0-9]+))p[0-9]+")
 SECTOR_BYTES = 512
 MAP_PREFIX = "mpath-"
 """With a WWID, the device-mapper UUID of a multipath map."""
@@ -197,3 +198,9 @@ def dm_uuid(sysfs: Path, dev: str) -> str:
 def dm_name(sysfs: Path, dev: str) -> str:
     """Return the name of a device-mapper device."""
     return read_attribute(f"{sysfs}/block/{dev}/dm/name")
+
+
+def whole_disk(kernel: str) -> str:
+    """Return the name of the disk that has a partition, or else the given name."""
+    match = _PARTITION_NAME.fullmatch(kernel)
+    return match[1] or match[2] if match else kernel

@@ -6,11 +6,12 @@ from functools import cached_property
 from typing import NamedTuple
 
 from apply.host.kernel import disks as kernel_disks
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.nvme_devices import namespace_names
 from apply.multipathd.topology import namespace_wwid, sanitize
 from apply.volumes.boot.entries import stable_name
 from apply.volumes.direct.disks import HostDisks, IdentifyPath
-from apply.volumes.inventory.model import BlockDevice, whole_disk
+from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 
 CLUSTER_FILE_SYSTEMS = frozenset({"gfs", "gfs2", "ocfs2", "lustre"})

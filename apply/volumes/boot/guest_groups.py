@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from apply.cells.audit.boot import GuestGroup
-from apply.host.kernel.disks import number_below
+from apply.host.kernel.disks import number_below, whole_disk
 from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import lasting_name, native_wwid
-from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import classify_device
 

@@ -19,8 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apply.host.kernel import disks
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.files import KernelFiles
-from apply.volumes.inventory.model import BlockDevice, whole_disk
+from apply.volumes.inventory.model import BlockDevice
 
 SETTLE_SECONDS = 2.0
 """How long after its event a device is read in every scan. Device-mapper releases the devices of a replaced table after the event."""

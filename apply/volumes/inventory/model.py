@@ -8,7 +8,6 @@ from typing import NamedTuple
 from apply.cells.guests import Guest, GuestType
 
 MAP_UUID = re.compile(r"(?:part[0-9]+-)?mpath-(.+)", re.DOTALL)
-_PARTITION = re.compile(r"(sd[a-z]+)[0-9]+|((?:md[0-9]+|nvme[0-9]+n[0-9]+))p[0-9]+")
 _GUEST_VOLUME = re.compile(r"(?:snap_)?vm-([0-9]{1,9})-")
 _PROBES = frozenset(
     {"multipathd", "multipath", "systemd-udevd", "(udev-worker)", "scsi_id", "blkid", "kpartx", "lsblk", "smartd", "smartctl", "sg_inq"}
@@ -140,12 +139,6 @@ def guests_on(device: BlockDevice, openers: Collection[Process], *, used_by_kern
     if used_by_kernel and not guests and device.named_guest is not None:
         return [device.named_guest], all_named
     return guests, all_named and not used_by_kernel
-
-
-def whole_disk(kernel: str) -> str:
-    """Return the name of the disk that has a partition, or else the given name."""
-    match = _PARTITION.fullmatch(kernel)
-    return match[1] or match[2] if match else kernel
 
 
 def vg_in_dm_name(name: str) -> str:

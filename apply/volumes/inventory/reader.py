@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.host.kernel.mounts import Mount, parse_mounts, unescaped
 from apply.host.kernel.nvme import NativeSubsystems
@@ -23,7 +24,7 @@ from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
 from apply.volumes.inventory.ext4 import Ext4Mounts
-from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind, whole_disk
+from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
 from apply.volumes.inventory.processes import Processes
 
 _WITHOUT_DEVICES = frozenset({"bpf", "cgroup", "fuse", "pstore", "resctrl", "selinux", "smackfs"})

@@ -10,6 +10,7 @@ from apply.cells.audit.mounts import ExclusiveMount
 from apply.health.identify_paths import identify_path
 from apply.health.unconfigured_luns import is_local
 from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import source_of
 from apply.host.path_facts import Bus
@@ -17,7 +18,6 @@ from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings, native_wwid
 from apply.volumes.boot.entries import BootEntry, present_device
-from apply.volumes.inventory.model import whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.errors import UsageError
 

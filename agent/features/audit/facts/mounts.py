@@ -38,6 +38,7 @@ from apply.cells.audit.mounts import (
 from apply.health.identify_paths import identify_path
 from apply.host.kernel import system
 from apply.host.kernel.attachment import controllers_of_namespace
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.files import kernel_name
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.kernel.nvme_connections import FabricController, fabric_controllers, is_in_boot_table
@@ -50,7 +51,6 @@ from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_op
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
-from apply.volumes.inventory.model import whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.threads import run_in_thread
 

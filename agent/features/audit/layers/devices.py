@@ -17,10 +17,11 @@ from agent.features.audit.layers.volumes import GROUP_UUID, Volumes
 from agent.features.audit.layers.zfs import import_verdict
 from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
+from apply.host.kernel.disks import whole_disk
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import present_device
-from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 
 PROXMOX_STORAGE, LIBVIRT_POOL = "a storage of Proxmox VE", "a pool of libvirt"

@@ -16,12 +16,13 @@ from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel import disks
+from apply.host.kernel.disks import whole_disk
 from apply.host.udev_database import udev_links, udev_properties, udev_record_time
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings, lasting_name
 from apply.volumes.boot.entries import device_path, is_unstable_name, stable_name
 from apply.volumes.boot.signatures import Signature, is_from_signature
-from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from store.shell import shell_command
 
 _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|path)/")
