@@ -55,13 +55,16 @@ def _problem_screen(
     facts = [["array", format_value(subsystem["product"])]]
     if named := next((namespace for namespace in subsystem["namespaces"] if requested.endswith(namespace["wwid"])), None):
         facts.append([f"namespace {named['nsid']}", f"{named['wwid']}, {format_size(named['size_bytes'])}"])
-        below = _table(console, ("NODE", "NAMESPACE", "PATHS", "GUESTS"), _namespace_rows(named))
+        namespaces = _table(console, ("NODE", "NAMESPACE", "PATHS", "GUESTS"), _namespace_rows(named))
     else:
-        below = ["", *wrap_lines(console, namespace_lines(console, subsystem, len(subsystem["nodes"]), indent=""))]
+        namespaces = ["", *wrap_lines(console, namespace_lines(console, subsystem, len(subsystem["nodes"]), indent=""))]
     above = _head_lines(console, subsystem, facts)
-    below += [*_omission_lines(subsystem), "", *brief_problem_lines(console, problems)]
+    below = [*_omission_lines(subsystem), "", *brief_problem_lines(console, problems)]
     below += wrap_lines(console, console.finding_lines(unlisted_findings(subsystem["findings"], problems)))
     below += _closing_lines(console, subsystem)
+    if named is not None and len(above) + len(namespaces) + len(below) >= SCREEN_LINES:  # the controllers need a row too
+        namespaces = ["", *wrap_lines(console, _folded_namespace_lines(named))]
+    below = [*namespaces, *below]
     label = labeller_of(subsystem)
     down: dict[str, list[str]] = {}
     for name, cell in sorted_cells(subsystem):
@@ -93,6 +96,16 @@ def _namespace_table(console: Console, namespaces: "Iterable[NamespaceJson]") ->
 def _namespace_rows(namespace: "NamespaceJson") -> list[list[TableCell]]:
     cells = namespace["nodes"].items()
     return [[name, state_cell(cell["state"]), _path_states(cell), describe_guests(cell.get("guests"))] for name, cell in cells]
+
+
+def _folded_namespace_lines(namespace: "NamespaceJson") -> Iterator[str]:
+    """Yield one line for the nodes on which a namespace is in the same state. The closing lines name the affected guests."""
+    nodes_by_state: dict[tuple[str, str], list[str]] = {}
+    for name, cell in namespace["nodes"].items():
+        nodes_by_state.setdefault((cell["state"], _path_states(cell)), []).append(name)
+    for (state, paths), nodes in nodes_by_state.items():
+        details = "" if paths == MISSING else f" (paths: {paths})"
+        yield printable_line(f"namespace {namespace['nsid']} is {state} on {', '.join(nodes)}{details}")
 
 
 def _table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]]) -> list[str]:

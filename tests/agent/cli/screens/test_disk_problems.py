@@ -156,3 +156,15 @@ def test_the_table_of_nodes_fits_the_terminal(capsys, monkeypatch, columns, has_
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) <= columns and "path-failed, path-lost, single-path" in text and "one path left" in text
     assert ("REDUNDANCY" in text) == has_redundancy
+
+
+def test_the_nodes_of_a_namespace_are_folded_if_their_table_does_not_fit(capsys):
+    lost = namespace(2, "failed", n1="missing", n2="missing", n3="missing", n4="unknown")
+    problems = [PROBLEM | {"id": f"0000000{number}"} for number in range(5)]
+    screens = []
+    for count in (1, 5):
+        show_subsystem(console_with(*problems[:count]), subsystem() | {"namespaces": [lost]}, lost["wwid"])
+        screens.append(capsys.readouterr().out.splitlines())
+    roomy, crowded = screens
+    assert any(line.startswith("NODE  NAMESPACE") for line in roomy) and len(crowded) <= 25
+    assert {"namespace 2 is missing on n1, n2, n3", "namespace 2 is unknown on n4"} <= set(crowded)
