@@ -184,7 +184,9 @@ async def test_the_cached_status_equals_a_freshly_built_one(
             continue
         body, rebuilt = await status_body(node.shown()), ClusterView(node.engine)
         monkeypatch.setattr(rebuilt.matrix, "state_since", node.view.matrix.state_since)  # a new view has not seen when the states began
-        assert body == msgspec.json.encode(node.status(picture=rebuilt))
+        expected = msgspec.json.encode(node.status(picture=rebuilt))
+        # Only the wall clock stands still, so the `since` of a problem moves back each second, which may happen between two builds.
+        assert expected == body or expected == await status_body(node.shown())
         keys = node.view.matrix.row_keys()
         assert keys == rebuilt.matrix.row_keys()
         assert node.view.json_cache.encoded_rows(keys) == rebuilt.json_cache.encoded_rows(keys)
