@@ -46,9 +46,9 @@ def toured_demo(run: Run) -> Iterator[None]:
         raise PageError(f"the demo did not end cleanly:\n{output}")
 
 
-def main(program: Path) -> None:
-    """Follow the tour outside the source tree."""
-    with tempfile.TemporaryDirectory() as directory:
+def main(program: Path, parent: Path | None = None) -> None:
+    """Follow the tour outside the source tree, in a temporary directory that is created in `parent` if that is given."""
+    with tempfile.TemporaryDirectory(dir=parent) as directory:
         environment = {**os.environ, "PATH": f"{program.parent}:{os.defpath}", "PATHMESH_DEMO_DIR": f"{directory}/demo"}
 
         def run(_node: str, command: str) -> tuple[int, str]:

@@ -205,11 +205,13 @@ class OldRoot:
     def _tour(self) -> None:
         program = self._work / "bin/pathmesh"
         program.parent.mkdir()
-        command = shlex.join([shutil.which("chroot", path=_ENVIRONMENT["PATH"]), str(self._root), str(self._archive / "bin/pathmesh")])
-        program.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        # The tour's relative paths must mean the same on both sides, but chroot changes the working directory.
+        chroot = shlex.join([shutil.which("chroot", path=_ENVIRONMENT["PATH"]), str(self._root)])
+        inside = shlex.quote(str(self._archive / "bin/pathmesh"))
+        program.write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/env --chdir="$PWD" {inside} "$@"\n')
         program.chmod(0o755)
         expect_in(run(program, "--version"), "(standalone archive, with Python")
-        tour.main(program)
+        tour.main(program, self._san.directory)
 
 
 if __name__ == "__main__":
