@@ -356,7 +356,8 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     verdict = "no disk" if has_lost_disks else status["cluster_state"].replace("partial", "partly down")
     if status["config"]["conflicts"] and status["cluster_state"] in ("healthy", "unused"):
         verdict = "1 open conflict"
-    assert screen.splitlines()[0].endswith(verdict)
+    headline, _, last_paths = screen.splitlines()[0].partition("; ")
+    assert headline.endswith(verdict) and last_paths in ("", "1 LUN with one path left")
     problems = [node.get(f"/v1/problems/{problem['id']}") for problem in status["problems"]]
     assert all(problem["message"] in screen for problem in problems if problem["code"] != "conflicts")
     codes = {found["code"] for problem in problems for found in (problem, *problem["symptoms"])}
