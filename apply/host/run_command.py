@@ -85,7 +85,8 @@ class HostProgramRunner:
 
     search: str = PROGRAM_SEARCH_PATH
     read_only: bool = False
-    _stuck: dict[str, "asyncio.Task[object]"] = field(default_factory=dict)
+    _stuck: dict["asyncio.Task[object]", str] = field(default_factory=dict)
+    """A task for each killed process, which completes when the process has exited, with the name of its program."""
     _overdue: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
     """Modifying programs that are still running after their timeout."""
     _device_readers: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
@@ -140,7 +141,7 @@ class HostProgramRunner:
                 message, code=PROGRAM_TIMEOUT, hint="A device may not be responding. Run `pathmesh matrix` to check the paths"
             ) from None
         except asyncio.CancelledError:
-            self._stuck[name] = _abandon(process, reading)  # the program is not started again until this process has exited
+            self._stuck[_abandon(process, reading)] = name  # the program is not started again until this process has exited
             raise
         assert process.returncode is not None
         return ProgramOutput(process.returncode, stdout, stderr)
@@ -181,11 +182,10 @@ class HostProgramRunner:
         if program is None:
             raise UnavailableError(f"{name} is not installed on this host", code=PROGRAM_MISSING, hint=_install_hint(name))
         hint = "Run `pathmesh matrix` and look for a map that has no usable paths and queues I/O"
-        stuck = self._stuck.get(name)
-        if stuck is not None and not stuck.done():
+        self._stuck = {task: stuck for task, stuck in self._stuck.items() if not task.done()}
+        if name in self._stuck.values():
             message = f"an earlier {name} process is blocked in the kernel, waiting for a device that does not respond"
             raise UnavailableError(message, code=PROGRAM_STUCK, hint=hint)
-        self._stuck.pop(name, None)
         running = self._overdue[name] = [process for process in self._overdue.get(name, ()) if process.poll() is None]
         if running:
             raise UnavailableError(f"an earlier {name} process is still making changes", code=PROGRAM_STUCK, hint=hint)
@@ -206,11 +206,12 @@ class HostProgramRunner:
             raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
 
     async def _terminate(self, name: str, process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> None:
-        """Kill the process group, and record the process as stuck if it does not exit."""
+        """Kill the process group, and wait briefly for the process. It counts as stuck from then until it exits."""
         waiting = _abandon(process, reading)
-        done, _ = await asyncio.wait([waiting], timeout=KILL_WAIT_SECONDS)
-        if not done:
-            self._stuck[name] = waiting
+        try:
+            await asyncio.wait([waiting], timeout=KILL_WAIT_SECONDS)
+        finally:
+            self._stuck[waiting] = name
 
 
 async def _read(process: asyncio.subprocess.Process) -> tuple[str, str]:

@@ -108,6 +108,31 @@ async def test_no_program_is_started_while_a_killed_one_is_still_running(host: A
         await process.wait()
 
 
+@pytest.mark.parametrize("seconds", [60, 0.1], ids=["cancelled while running", "cancelled after the timeout"])
+async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    kill = run_command._kill
+    left: list[Any] = []
+    monkeypatch.setattr(run_command, "_kill", left.append)
+    monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 60)
+    tool = host("lvm", "exec sleep 60")
+    callers = [asyncio.create_task(tool.run("lvm", seconds=seconds)) for _ in range(2)]
+    async with asyncio.timeout(20):
+        while len(await tool.wait_for_readers(0.0) if seconds == 60 else left) < 2:
+            await asyncio.sleep(0.01)
+    for caller in callers:
+        caller.cancel()
+        await asyncio.wait([caller])
+    monkeypatch.setattr(run_command, "_kill", kill)
+    first, second = left
+    kill(second)
+    await second.wait()
+    await asyncio.sleep(0)
+    fault = await refused(tool, "lvm", seconds=0.1)
+    kill(first)
+    await first.wait()
+    assert fault.code == "program-stuck"
+
+
 async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"echo $$ > {tmp_path}/pid.new; mv {tmp_path}/pid.new {tmp_path}/pid; exec sleep 60")
     task = asyncio.create_task(tool.run("tool", seconds=60))
@@ -119,7 +144,7 @@ async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Pat
     with pytest.raises(asyncio.CancelledError):
         await task
     await wait_for_exit(int((tmp_path / "pid").read_text()))
-    await asyncio.wait_for(asyncio.gather(*tool._stuck.values()), 20)
+    await asyncio.wait_for(asyncio.gather(*tool._stuck), 20)
 
 
 # -- modifying commands -----------------------------------------------------------------------------------------------

@@ -153,7 +153,7 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, 
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    await asyncio.wait_for(asyncio.gather(*made.tools._stuck.values()), 20)  # what it ran at that moment was killed
+    await asyncio.wait_for(asyncio.gather(*made.tools._stuck), 20)  # what it ran at that moment was killed
 
 
 async def test_an_empty_host_has_no_storage_cells(rig: Rig) -> None:
