@@ -172,6 +172,7 @@ def test_a_lun_is_renamed_in_place_after_confirmation(nodes: list[Node], panel: 
     expect(row).to_contain_text("min-paths 1")
 
 
+@pytest.mark.nightly
 def test_an_error_in_a_row_is_shown_in_that_row(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns", allowed=(REFUSED,))
     page.get_by_label(f"Name of {LUN_A}").fill("vmpool-b")
@@ -212,6 +213,7 @@ def test_luns_are_removed_and_discovered_ones_added_together(nodes: list[Node], 
     assert newest(nodes[0])["keys"] == [f"wwid/{LUN_A}", f"wwid/{LUN_B}"]
 
 
+@pytest.mark.nightly
 def test_a_lun_is_added_by_its_wwid(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns", allowed=(REFUSED,))
     page.get_by_text("Add by WWID").click()
@@ -233,6 +235,7 @@ def test_a_lun_is_added_by_its_wwid(nodes: list[Node], panel: Any) -> None:
     assert sections(nodes[0])["360014050000000c00000000000000009"] == {"alias": "later"}
 
 
+@pytest.mark.nightly
 def test_storages_show_their_dependencies_and_derived_nodes(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "storages", allowed=(REFUSED,))
     card = page.locator(".storage", has=page.get_by_role("heading", name="san-lvm", exact=True))
@@ -473,6 +476,7 @@ def test_changes_after_a_lost_response_are_based_on_the_saved_state(nodes: list[
 # -- concurrent edits -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_edits_by_others_are_shown_while_there_is_no_draft(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0])
     control = option(page, "polling-interval").element_handle()
@@ -554,6 +558,7 @@ def test_texts_are_merged_line_by_line(nodes: list[Node], panel: Any, accessible
     assert nodes[0].get("/v1/overrides")["text"] == DEVICE.replace("retry 7", "retry 9")
 
 
+@pytest.mark.nightly
 def test_identical_changes_on_both_sides_need_no_decision(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(STALE,))
     option(page, "polling-interval").fill("12")
@@ -688,6 +693,7 @@ def test_many_luns_are_found_named_and_added_and_the_dialog_lists_warnings_first
     expect(page.locator(".save-bar")).to_contain_text("61 sections changed")
 
 
+@pytest.mark.nightly
 def test_wwids_are_sorted_as_text_after_the_names(nodes: list[Node], panel: Any) -> None:
     digest = nodes[0].ask("GET", "/v1/config").digest
     wwids = [f"36001405100000000000000000000{tail}" for tail in ("0e9f", "0e10", "00b0")]
@@ -698,6 +704,7 @@ def test_wwids_are_sorted_as_text_after_the_names(nodes: list[Node], panel: Any)
     assert [row.get_attribute("data-wwid") for row in page.locator(".lun-line").all()] == [LUN_A, LUN_B, *sorted(wwids)]
 
 
+@pytest.mark.nightly
 def test_a_row_stays_under_a_filter_while_its_name_is_typed(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns")
     page.get_by_label("Name, WWID, array, node").fill("vmpool-a")
@@ -711,6 +718,7 @@ def test_a_row_stays_under_a_filter_while_its_name_is_typed(nodes: list[Node], p
     expect(page.locator(".lun-line")).to_have_count(1)
 
 
+@pytest.mark.nightly
 def test_options_are_grouped_and_each_has_a_description(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
     model = nodes[0].get("/v1/options")["options"]["defaults"]
@@ -734,6 +742,7 @@ def test_options_are_grouped_and_each_has_a_description(nodes: list[Node], panel
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_sections_in_conflict_are_marked_and_lead_to_it(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "luns", allowed=(r"status of 409",))
     keys = [f"wwid/{LUN_A}", "storage/san", "defaults", "overrides"]
@@ -800,6 +809,7 @@ def test_an_unhealthy_storage_shows_the_cause(nodes: list[Node], panel: Any, acc
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_an_error_is_shown_once_in_the_preview(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(REFUSED,))
     option(page, "polling-interval").fill("9000")

@@ -176,6 +176,7 @@ def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(cre
     )
 
 
+@pytest.mark.nightly
 def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(create_conflict: Any, visit: Any, axe: Any) -> None:
     nodes = create_conflict(lambda n: edit(n, A, comment="left"), lambda n: edit(n, A, comment="right"), {A})
     page = visit(nodes[0], "#/conflicts").page
@@ -265,6 +266,7 @@ def test_a_draft_merge_survives_edits_by_others(create_conflict: Any, visit: Any
     expect(page.locator(".conflict")).to_have_count(0)
 
 
+@pytest.mark.nightly
 def test_a_write_that_a_conflict_refuses_leads_to_it(create_conflict: Any, visit: Any) -> None:
     nodes = create_conflict(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
     page = visit(nodes[0], "#/configuration?part=luns", allowed=(r"status of 409",)).page

@@ -110,6 +110,7 @@ def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visi
     asked[1].continue_()
 
 
+@pytest.mark.nightly
 def test_flags_and_path_states_are_shown_in_words(cluster: Any, visit: Any, alter_paths: Any, accessible: Any) -> None:
     def odd(nodes: dict[str, Any]) -> None:
         nodes["n1"]["flags"] = ["single-failure-domain", "of-another-version", "merged-luns"]
@@ -217,6 +218,7 @@ def test_accepting_does_not_hide_a_failure(cluster: Any, visit: Any, accessible:
     assert offered.is_hidden() and card(detail, "n3").locator(".path[data-state=lost]").count() == 1
 
 
+@pytest.mark.nightly
 def test_on_all_nodes_and_in_german(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, n3 = cluster.nodes
     page = visit(n1, locale="de-DE", viewport={"width": 360, "height": 800}, color_scheme="dark").page

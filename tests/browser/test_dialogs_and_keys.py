@@ -18,6 +18,7 @@ def page(cluster: Cluster, visit: Any) -> Page:
     return opened
 
 
+@pytest.mark.nightly
 def test_thirty_renamed_luns_are_one_line_above_the_notes(cluster: Cluster, page: Page) -> None:
     n1 = cluster.nodes[0]
     body = {"changes": [{"key": f"wwid/{seen_wwid(n)}", "set": {"alias": f"old-{n}"}} for n in range(30)]}
@@ -36,6 +37,7 @@ def test_thirty_renamed_luns_are_one_line_above_the_notes(cluster: Cluster, page
     expect(question.locator(".finding .finding:visible")).to_have_count(30)
 
 
+@pytest.mark.nightly
 def test_a_note_needs_no_confirmation_and_the_focus_returns(page: Page) -> None:
     go(page, "defaults")
     page.get_by_label("Find an option").fill("recheck-wwid")
@@ -63,6 +65,7 @@ def test_unticking_listed_requires_confirmation_like_a_removal(cluster: Cluster,
     assert sections(cluster.nodes[0])[LUN_B] == {"disable": "1"}
 
 
+@pytest.mark.nightly
 def test_a_dialog_leaves_no_history_entry_and_covers_no_other_panel(cluster: Cluster, page: Page) -> None:
     address, dialog = page.url, page.locator("dialog")
     page.get_by_role("button", name=f"Remove {LUN_B}").click()

@@ -5,6 +5,8 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs, urlparse
 
+import pytest
+
 from agent.cluster.events.kinds import EVENT_KINDS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
@@ -73,6 +75,7 @@ def test_new_events_appear_on_top_and_existing_ones_stay(calm: Any, visit: Any, 
     page.locator(".event:has-text('vmpool-b'):has-text('on n1 is healthy')").first.wait_for()
 
 
+@pytest.mark.nightly
 def test_filters_are_stored_in_the_url(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, "#/events").page
@@ -97,6 +100,7 @@ def test_filters_are_stored_in_the_url(cluster: Any, visit: Any) -> None:
     assert page.get_by_label("LUN, section or change ID").input_value() == ""
 
 
+@pytest.mark.nightly
 def test_an_event_links_to_its_subject(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit = n1.get(f"/v1/history?limit=1&key=wwid/{LUN_B}")["edits"][0]["edit"]
@@ -111,6 +115,7 @@ def test_an_event_links_to_its_subject(cluster: Any, visit: Any) -> None:
     page.wait_for_selector(".node[data-node=n1] .opened:visible")
 
 
+@pytest.mark.nightly
 def test_a_paused_list_stays_unchanged_and_counts_waiting_events(calm: Any, visit: Any) -> None:
     page = visit(calm, f"#/events?node=n1&object={LUN_A}").page
     page.wait_for_selector(".event")
@@ -127,6 +132,7 @@ def test_a_paused_list_stays_unchanged_and_counts_waiting_events(calm: Any, visi
     assert int(page.locator(".event").first.get_attribute("data-cursor")) > int(before)
 
 
+@pytest.mark.nightly
 def test_older_events_are_loaded_on_request(cluster: Any, visit: Any) -> None:
     page = opened(visit, cluster.nodes[0], stored_events(2300, lambda _: {}))
     lines = page.locator(".event")
@@ -165,6 +171,7 @@ def test_a_hostile_event_is_text(cluster: Any, visit: Any, accessible: Any) -> N
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_in_german_and_dark(cluster: Any, visit: Any, accessible: Any) -> None:
     page = visit(cluster.nodes[0], "#/events?kind=lun", locale="de-DE", color_scheme="dark").page
     page.wait_for_selector(".event")
@@ -275,6 +282,7 @@ def test_an_edit_on_three_nodes_is_one_line_and_a_failure_has_its_own(cluster: A
     assert lines.count() == 11
 
 
+@pytest.mark.nightly
 def test_the_line_of_an_edit_moves(calm: Any, visit: Any) -> None:
     page = visit(calm, "#/events").page
     page.wait_for_selector(".event")

@@ -67,6 +67,7 @@ def test_visible_rows_stay_in_place_when_an_expanded_row_changes_height(page: Pa
     assert position(page, 40) == before, "printing must not change the scroll position"
 
 
+@pytest.mark.nightly
 def test_the_grid_does_not_scroll_when_a_visible_expanded_row_grows(page: Page) -> None:
     resize_expanded_row(page, 200)
     page.keyboard.press("ArrowDown")

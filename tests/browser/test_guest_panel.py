@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+import pytest
 from playwright.sync_api import Page, expect
 
 from scripts.cluster.nodes import Cluster
@@ -72,6 +73,7 @@ def test_a_dead_lun_and_a_failed_port(site: tuple[Cluster, SimulatedSan], visit:
     accessible(german)
 
 
+@pytest.mark.nightly
 def test_thousands_of_guests_and_none(cluster: Cluster, visit: Any, accessible: Any) -> None:
     body: dict[str, Any] = {"guests": [], "gaps": [{"node": "n2", "message": "n2 has no current report"}]}
     page = visit(cluster.nodes[0]).page

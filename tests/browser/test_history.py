@@ -3,6 +3,7 @@
 from typing import Any
 from urllib.parse import quote
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -43,6 +44,7 @@ def opened(page: Any, edit: str) -> Any:
     return found.locator(".opened")
 
 
+@pytest.mark.nightly
 def test_a_new_edit_appears_and_the_replaced_one_is_marked_in_place(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n2, "#/history").page
@@ -130,6 +132,7 @@ def test_a_superseded_edit_is_not_reverted_and_links_to_the_later_one(cluster: A
     assert options_of(n1, LUN_B)["no-path-retry"] == "6"
 
 
+@pytest.mark.nightly
 def test_overrides_are_compared_line_by_line(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     before = 'devices {\n  device {\n    vendor "PURE"\n    product "FlashArray"\n    fast_io_fail_tmo 10\n  }\n}\n'
@@ -144,6 +147,7 @@ def test_overrides_are_compared_line_by_line(cluster: Any, visit: Any) -> None:
     assert diff.locator(".line").count() == 8
 
 
+@pytest.mark.nightly
 def test_the_url_selects_a_lun_by_name_and_handles_an_unknown_name(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit = change(n1, LUN_B, no_path_retry="5")
@@ -193,6 +197,7 @@ def test_edits_are_found_by_author_reason_and_what_they_changed(cluster: Any, vi
     page.wait_for_url(lambda url: url.endswith("#/history"))
 
 
+@pytest.mark.nightly
 def test_older_edits_are_loaded_on_request_and_stay(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edits = [change(n1, LUN_B, no_path_retry=str(5 + number % 2)) for number in range(56)]
@@ -216,6 +221,7 @@ def test_a_hostile_reason_is_text(cluster: Any, visit: Any, accessible: Any) -> 
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_in_german_and_dark_by_keyboard(cluster: Any, visit: Any, accessible: Any) -> None:
     n1 = cluster.nodes[0]
     edit = change(n1, LUN_B, no_path_retry="5")
@@ -244,6 +250,7 @@ def test_both_texts_can_be_reconstructed_from_a_diff(cluster: Any, visit: Any) -
     both()
 
 
+@pytest.mark.nightly
 def test_the_author_of_a_removal_is_found_by_the_name_of_the_lun(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     n1.run("lun", "add", "360014050000000c00000000000000003", "--alias", "vm-03")

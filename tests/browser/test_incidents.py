@@ -3,6 +3,7 @@
 import time
 from typing import Any
 
+import pytest
 from playwright.sync_api import Page, Route, expect
 
 from agent.cluster.view.time_format import format_timestamp
@@ -90,6 +91,7 @@ def test_from_a_guest_to_the_incident_of_last_night(
     expect(page.locator(".incidents .panel-head")).to_contain_text("check the spelling")
 
 
+@pytest.mark.nightly
 def test_no_axis_label_is_clipped_when_the_screen_narrows(site: tuple[Cluster, SimulatedSan], visit: Any) -> None:
     page = visit(site[0].nodes[0], loses=True, timezone_id="UTC").page
     ticks_near_both_edges = {"since": "2026-03-01T09:57:00Z", "until": "2026-03-01T11:03:00Z"}

@@ -125,6 +125,7 @@ def test_which_lun_is_on_its_last_path_and_where(job: Job, screenshot: Any) -> N
             node.ask_host(f"reinstate path {path}")
 
 
+@pytest.mark.nightly
 def test_find_a_lun_by_the_serial_number_of_the_array(job: Job) -> None:
     job.go("Multipath")
     job.page.get_by_role("searchbox").fill("PX77Q0007")
@@ -135,6 +136,7 @@ def test_find_a_lun_by_the_serial_number_of_the_array(job: Job) -> None:
     job.took(2)
 
 
+@pytest.mark.nightly
 def test_preview(job: Job) -> None:
     job.go("Configuration")
     job.page.get_by_label(f"Name of {wwid(1)}").fill("database")
@@ -144,6 +146,7 @@ def test_preview(job: Job) -> None:
     assert aliases(job.nodes[0])[wwid(1)] == "vm-01"
 
 
+@pytest.mark.nightly
 def test_maintenance(job: Job) -> None:
     job.go("Nodes")
     job.page.locator(".node[data-node=n2] .opener").first.click()
@@ -157,6 +160,7 @@ def test_maintenance(job: Job) -> None:
         job.nodes[0].ask("PUT", "/v1/members/n2/maintenance", {"on": False})
 
 
+@pytest.mark.nightly
 def test_find_the_author_of_a_lun_removal(job: Job) -> None:
     n1, n2, _ = job.nodes
     edit(n2, removed(3), reason="the guest has moved")
@@ -182,6 +186,7 @@ def test_add_five_named_luns(job: Job, screenshot: Any) -> None:
     job.took(3)
 
 
+@pytest.mark.nightly
 def test_remove_a_lun(job: Job) -> None:
     job.go("Configuration")
     job.press(f"Remove {wwid(5)}")
@@ -193,6 +198,7 @@ def test_remove_a_lun(job: Job) -> None:
     job.took(4)
 
 
+@pytest.mark.nightly
 def test_resolve_a_conflict(job: Job, site: Cluster) -> None:
     n1, n2, n3 = job.nodes
     site.partition([n1], [n2, n3])
@@ -212,6 +218,7 @@ def test_resolve_a_conflict(job: Job, site: Cluster) -> None:
     job.took(2)
 
 
+@pytest.mark.nightly
 def test_why_a_node_does_not_apply(job: Job) -> None:
     n1, n2, _ = job.nodes
     file = n2.etc / "conf.d" / "90-pathmesh.conf"

@@ -418,6 +418,7 @@ def test_a_dialog_cannot_be_closed_while_its_action_is_running(cluster: Any, vis
     assert page.locator("dialog").count() == 0
 
 
+@pytest.mark.nightly
 def test_a_repeated_error_is_shown_once_and_only_while_it_lasts(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     page.evaluate(
@@ -482,6 +483,7 @@ def test_a_rollout_that_waits_for_an_offline_node_is_not_polled(cluster: Any, vi
     assert len(asked) == before
 
 
+@pytest.mark.nightly
 def test_a_long_lived_page_accumulates_no_marks(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     shows(page, LUN_B, "n1", "healthy")

@@ -243,6 +243,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
 # -- filters and order ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_filters_are_in_the_address(cluster: Any, visit: Any, accessible: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1).page
@@ -271,6 +272,7 @@ def test_filters_are_in_the_address(cluster: Any, visit: Any, accessible: Any) -
     page.wait_for_selector(".empty:visible")
 
 
+@pytest.mark.nightly
 def test_headers_sort(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
@@ -351,6 +353,7 @@ def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any, scheme: str)
     assert page.locator(".grid-row .name").first.bounding_box()["x"] == grid["x"], "the first column stays"
 
 
+@pytest.mark.nightly
 def test_dark(cluster: Any, visit: Any, accessible: Any) -> None:
     page = visit(cluster.nodes[0], color_scheme="dark").page
     cluster.nodes[1].ask_host(f"fail path {device(0, 1)}")
@@ -359,6 +362,7 @@ def test_dark(cluster: Any, visit: Any, accessible: Any) -> None:
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_the_printed_page_has_every_row(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     page.wait_for_selector(".grid-row")

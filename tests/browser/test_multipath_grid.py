@@ -70,6 +70,7 @@ def test_flags_of_an_unreachable_node_are_shown_as_last_known(open_altered: Any)
     assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-a", "vmpool-b"]
 
 
+@pytest.mark.nightly
 def test_a_flag_that_comes_and_goes_is_seen_in_place(open_altered: Any, cluster: Any) -> None:
     flags: list[str] = []
 
@@ -113,6 +114,7 @@ def _visible_end(page: Page, wwid: str) -> bool:
     )
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("width", [1280, 360])
 def test_luns_without_a_name_are_distinguished_by_the_end_of_their_wwid(open_altered: Any, accessible: Any, width: int) -> None:
     ids = [f"{ARRAY}{number:03x}" for number in range(40)]
@@ -126,6 +128,7 @@ def test_luns_without_a_name_are_distinguished_by_the_end_of_their_wwid(open_alt
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_wwids_are_not_treated_as_numbers(open_altered: Any) -> None:
     ids = [f"{ARRAY}{end}" for end in ("0a1", "2", "1e3", "10", "9")]
     page = open_altered(lambda body: body["resources"].extend(brief(wwid, {"n1": ["healthy", 2, 2]}) for wwid in ids))
@@ -135,6 +138,7 @@ def test_wwids_are_not_treated_as_numbers(open_altered: Any) -> None:
     )
 
 
+@pytest.mark.nightly
 def test_long_node_names_remain_distinguishable(open_altered: Any, accessible: Any) -> None:
     names = [f"pve-frankfurt-r{number % 3}-node{number:02}.example.net" for number in range(24)]
 
@@ -153,6 +157,7 @@ def test_long_node_names_remain_distinguishable(open_altered: Any, accessible: A
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_names_are_left_as_they_are_where_nothing_can_be_left_out(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     short = "async (names) => (await import('/static/multipath/columns.js')).shortNames(names)"
@@ -171,6 +176,7 @@ def test_names_are_left_as_they_are_where_nothing_can_be_left_out(cluster: Any, 
 # -- headers ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_the_direction_of_sorting_by_a_node_is_seen(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     tally = page.locator(".head.node .tally").nth(1)
@@ -210,6 +216,7 @@ def test_a_node_in_maintenance_is_named_so_and_its_tally_is_quiet(cluster: Any, 
 # -- empty state and narrow screens -----------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_an_empty_matrix_leads_to_where_a_lun_is_added(open_altered: Any, accessible: Any) -> None:
     page = open_altered(lambda body: body["resources"].clear())
     empty = page.locator(".panel.multipath .empty")
@@ -221,6 +228,7 @@ def test_an_empty_matrix_leads_to_where_a_lun_is_added(open_altered: Any, access
     page.wait_for_url(lambda url: url.endswith("#/configuration?part=luns"))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("width", [360, 1280])
 def test_only_the_states_that_occur_are_counted(cluster: Any, visit: Any, width: int) -> None:
     page = visit(cluster.nodes[0], "#/multipath?state=failed", viewport={"width": width, "height": 740}).page
@@ -254,6 +262,7 @@ def _sixteen(body: dict[str, Any]) -> None:
     ]
 
 
+@pytest.mark.nightly
 def test_array_size_and_storages_have_their_own_columns_if_there_is_room(open_altered: Any) -> None:
     page = open_altered(_sixteen)
     page.set_viewport_size({"width": 1920, "height": 740})

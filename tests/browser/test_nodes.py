@@ -4,6 +4,7 @@ import json
 import signal
 from typing import Any
 
+import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.sample import LUN_A, device, path_id
@@ -56,6 +57,7 @@ def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, access
     page.wait_for_function("(line) => line.isConnected && line.dataset.state === 'active'", arg=line)
 
 
+@pytest.mark.nightly
 def test_a_lost_path_has_a_group_of_its_own(cluster: Any, visit: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1, "#/nodes?node=n3").page
@@ -184,6 +186,7 @@ def test_the_report_of_a_suspect_node_is_shown_as_last_known(cluster: Any, visit
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_the_flags_of_a_working_map_are_shown(cluster: Any, visit: Any, accessible: Any) -> None:
     def flagged(route: Any) -> None:
         document = route.fetch().json()
@@ -225,6 +228,7 @@ def test_connectivity_problems_are_described_in_words(cluster: Any, visit: Any, 
     accessible(seen.page)
 
 
+@pytest.mark.nightly
 def test_only_nodes_with_a_problem_are_shown_in_a_very_large_cluster(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     found = page.evaluate(
@@ -239,6 +243,7 @@ def test_only_nodes_with_a_problem_are_shown_in_a_very_large_cluster(cluster: An
     assert found == [{"names": ["n7", "n90"], "left": 98}, {"names": [], "left": 100}, {"names": ["n0", "n1", "n2"], "left": 0}]
 
 
+@pytest.mark.nightly
 def test_a_thousand_maps_are_shown_in_parts_and_found_by_name(cluster: Any, visit: Any) -> None:
     def many(route: Any) -> None:
         document = route.fetch().json()
@@ -308,6 +313,7 @@ def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: 
     accessible(page)
 
 
+@pytest.mark.nightly
 def test_the_address_names_what_is_open_and_german_words(cluster: Any, visit: Any, accessible: Any) -> None:
     page = visit(cluster.nodes[0], "#/nodes", locale="de-DE", color_scheme="dark").page
     node(page, "n1").locator("> .opener").focus()

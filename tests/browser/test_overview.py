@@ -118,6 +118,7 @@ def test_the_state_is_green_only_if_the_cluster_is_known_to_be_healthy(cluster: 
     shows("unknown", "Unknown")
 
 
+@pytest.mark.nightly
 def test_open_work_is_listed_and_leads_to_its_panel(cluster: Cluster, visit: Any, axe: Any) -> None:
     page = visit(cluster.nodes[0], "#/overview", loses=True).page
     tasks = [{"id": state, "operation": "resize", "name": "vm-01", "state": state} for state in ("done", "waiting")]
@@ -133,6 +134,7 @@ def test_open_work_is_listed_and_leads_to_its_panel(cluster: Cluster, visit: Any
     axe(page, "open work")
 
 
+@pytest.mark.nightly
 def test_seven_tabs_lead_to_every_panel_and_its_address_still_opens_it(cluster: Cluster, visit: Any, axe: Any) -> None:
     page = visit(cluster.nodes[0], loses=True).page
     expect(page.locator("#nav a")).to_have_text(["Overview", "Guests", "Multipath", "SAN", "Nodes", "Incidents", "Configuration"])
@@ -149,6 +151,7 @@ def test_seven_tabs_lead_to_every_panel_and_its_address_still_opens_it(cluster: 
     axe(page, "tabs")
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("screen", [DESKTOP, pytest.param(PHONE, marks=pytest.mark.nightly)])
 def test_the_small_diagram_of_a_large_san_names_only_what_is_broken(cluster: Cluster, visit: Any, screen: dict[str, Any]) -> None:
     page = visit(cluster.nodes[0], **screen).page

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.sample import LUN_B, device
@@ -30,6 +31,7 @@ def test_a_device_is_found_in_each_panel(cluster: Any, visit: Any, accessible: A
     page.wait_for_url(lambda url: url.endswith(f"key={LUN_B}"))
 
 
+@pytest.mark.nightly
 def test_a_wwid_is_marked_in_its_row_and_copied_from_a_hit(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], f"#/multipath?q=naa.{LUN_B[1:]}", permissions=["clipboard-read", "clipboard-write"]).page
     page.locator(".hits").get_by_role("button", name="Copy").click()

@@ -2,9 +2,11 @@
 
 from typing import Any
 
+import pytest
+
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import Node, begin, wait_in_sync
 from scripts.hostlab.san import IBM, NETAPP, PURE, lun
-from tests.host.releases import on_both_releases
 
 BOOT, LUNS = lun(1), {lun(2): NETAPP, lun(3): IBM, lun(4): PURE}
 
@@ -14,7 +16,8 @@ def queueing(node: Node) -> dict[str, str]:
     return dict(line.split(maxsplit=1) for line in node.guest.run('multipathd show maps raw format "%w %Q"').out.splitlines())
 
 
-@on_both_releases(nightly="trixie")
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
 def test_cluster_defaults_take_precedence_over_built_in_array_settings(guests: Any) -> None:
     with guests("n1") as [n1]:
         n1.san.up(4, of=[NETAPP, *LUNS.values()])

@@ -3,7 +3,10 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+import pytest
+
 from scripts.cluster.nodes import wait_for
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import CONF_DIR, DROP_INS, Node, begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import lun
 from tests.host.releases import on_both_releases
@@ -63,6 +66,7 @@ def test_a_lun_from_adding_it_to_emptying_the_configuration(guests: Callable[...
         assert n1.allowed() == {HAND_MADE}
 
 
+@pytest.mark.nightly
 def test_standby_paths_are_a_failure_only_if_no_other_path_is_left(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes
@@ -81,7 +85,8 @@ def test_standby_paths_are_a_failure_only_if_no_other_path_is_left(guests: Calla
         wait_cells(nodes, A, "healthy")
 
 
-@on_both_releases(nightly="bookworm")
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_daemon_that_stops_hangs_and_returns(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes

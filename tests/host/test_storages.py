@@ -158,6 +158,7 @@ def test_volumes_that_were_active_before_there_was_a_map(guests: Any) -> None:
         assert storage(node, "vm")["vg"]["on"] == [A] and "lv-on-path" not in storage(node, "vm")["reasons"]
 
 
+@pytest.mark.nightly
 def test_a_node_logs_in_to_a_target_only_if_configured(guests: Any) -> None:
     with guests("n1", "target") as [node, target]:
         serve_iscsi(target.guest, 1)

@@ -131,7 +131,7 @@ def test_a_changed_hint_a_changed_id_a_missing_key_and_a_missing_helper_are_repo
     assert reason.startswith("altered: it cannot be set up: NetworkHost") and list(comparison.failures) == ["audit-network"]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_cluster_equals_itself(directory):
     comparison = compare({"first": CHECKOUT, "second": CHECKOUT}, ["nvme-standby"], directory)
     assert comparison.is_equal, "\n".join(comparison.lines())

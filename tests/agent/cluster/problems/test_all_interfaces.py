@@ -72,7 +72,7 @@ def test_one_fault(setup, kind):
         assert_all_agree(site)
 
 
-@pytest.mark.parametrize("seed", [pytest.param(seed, marks=() if seed < 2 else pytest.mark.nightly) for seed in PAIRS])
+@pytest.mark.parametrize("seed", [pytest.param(seed, marks=() if seed == 0 else pytest.mark.nightly) for seed in PAIRS])
 def test_two_faults(seed):
     with site_with(*pair(seed), seed) as site:
         assert violations(site) == []

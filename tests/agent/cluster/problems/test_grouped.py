@@ -17,8 +17,8 @@ from tests.agent.features.incidents.night import running_night
 pytestmark = pytest.mark.slow
 
 LUN = "vm-02"
-ORDINARY_SETUPS = ("pure-fc", "me5-iscsi", "direct-sas", "nvme-tcp", "group-address")
-"""One setup for each transport, and the one that needs a label. The others run nightly."""
+ORDINARY_SETUPS = ("pure-fc", "nvme-tcp", "group-address")
+"""One setup each for Fibre Channel, NVMe and iSCSI, the last with a label. The others run nightly."""
 
 
 def problems(night):

@@ -17,7 +17,7 @@ from store.codes.host import WWID_BLACKLISTED
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 pytestmark = pytest.mark.slow
-TRANSPORTS = pytest.mark.parametrize("iscsi", [False, True], ids=["fc", "iscsi"])
+TRANSPORTS = pytest.mark.parametrize("iscsi", [False, pytest.param(True, marks=pytest.mark.nightly)], ids=["fc", "iscsi"])
 
 
 class Site:
@@ -90,7 +90,7 @@ def test_a_short_block_is_no_problem_but_no_yes_relies_on_it(iscsi):
         assert (site.may_stop("CT1"), site.alerts, site.incidents()) == ("yes", [], [])
 
 
-@pytest.mark.parametrize("iscsi", [False, pytest.param(True, marks=pytest.mark.nightly)], ids=["fc", "iscsi"])
+@TRANSPORTS
 def test_no_yes_relies_on_a_path_in_an_alua_transition(iscsi):
     def set_state(state):
         for link in site.san.links("n2"):
@@ -111,7 +111,7 @@ def test_no_yes_relies_on_a_path_in_an_alua_transition(iscsi):
         assert (site.problems(), site.alerts, site.incidents()) == ([], [], [])
 
 
-@pytest.mark.parametrize(("iscsi", "blocked_seconds"), [(False, 10), (False, 150), (True, 150)])
+@pytest.mark.parametrize(("iscsi", "blocked_seconds"), [(False, 10), pytest.param(False, 150, marks=pytest.mark.nightly), (True, 150)])
 def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(iscsi, blocked_seconds):
     with running(iscsi) as site:
         ids = site.enter("blocked", "CT0", seconds=blocked_seconds)

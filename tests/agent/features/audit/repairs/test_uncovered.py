@@ -10,7 +10,9 @@ from tests.agent.features.incidents.night import running_night
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize(("setup", "expires"), [("pure-fc", ["--expires", "7d"]), ("me5-iscsi", []), ("nvme-tcp", [])])
+@pytest.mark.parametrize(
+    ("setup", "expires"), [("pure-fc", ["--expires", "7d"]), pytest.param("me5-iscsi", [], marks=pytest.mark.nightly), ("nvme-tcp", [])]
+)
 def test_a_path_is_expected_after_a_minute_and_what_its_loss_uncovered_is_no_longer_accepted(setup, expires):
     with running_night(setup) as night:
         night.cluster.run("defaults", "unset", "learn-window")
