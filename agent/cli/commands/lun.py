@@ -378,10 +378,8 @@ def scan(console: Console) -> None:
             ]
         )
     no_map = [entry for entry in body.get("no_map", ()) if entry["causes"] != ["retired"]]
-    empty = "multipathd lists no LUN that is not configured" if no_map else "all visible LUNs are already configured"
+    empty = "multipathd lists no LUN that is not configured" if no_map else "no node reports a LUN that is not configured"
     gaps = body.get("without_luns", [])
-    if gaps and not no_map:
-        empty = "no node sees a LUN that is not configured"
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty=empty)
     if console.output != "tsv":
         console.lines([*no_map_lines(console, no_map, with_wwids=True), *port_gap_lines(console, gaps)])
