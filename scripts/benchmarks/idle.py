@@ -11,7 +11,7 @@ from scripts.cluster.nodes import Cluster
 
 NODES = 8
 SETTLE_MS = 3_000
-MEMORY_TARGET = Target(Statistic.BASELINE, 1.1)
+MEMORY_TARGET = Target(Statistic.BASELINE, 1.03)
 
 
 def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:

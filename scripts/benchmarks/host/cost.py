@@ -35,7 +35,7 @@ MODES = ("manage", "monitor")
 EXPORTER = "prometheus-node-exporter"
 EXPORTER_PORT = 9100
 NO_TARGET = Target()
-COST_TARGET = Target(Statistic.BASELINE, 1.15)
+COST_TARGET = Target(Statistic.BASELINE, 1.1)
 SAN_TARGET, SAN_GOAL = Target(Statistic.BASELINE, 1.05), Target(Statistic.BASELINE, 0.25)
 NAMES_SHOWN = 3
 
