@@ -210,7 +210,7 @@ class OldRoot:
         inside = shlex.quote(str(self._archive / "bin/pathmesh"))
         program.write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/env --chdir="$PWD" {inside} "$@"\n')
         program.chmod(0o755)
-        expect_in(run(program, "--version"), "(standalone archive, with Python")
+        expect_in(run(program, "--version", cwd=self._san.directory), "(standalone archive, with Python")
         tour.main(program, self._san.directory)
 
 
