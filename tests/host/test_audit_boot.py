@@ -30,6 +30,14 @@ SOCKET_UNITS = {
     "multipathd.socket": "[Socket]\nListenStream=@/org/kernel/linux/storage/multipathd\nListenStream=/run/multipathd.socket\n",
     "multipathd.service": "[Service]\nExecStart=/bin/sh -c 'touch /run/activated; exec sleep infinity'\n",
 }
+BOOT_SERVICES = ("multipathd.service", "iscsid.service", "open-iscsi.service")
+
+
+def record_successful_starts(node):
+    """Start a stand-in for each service, because the daemons run outside systemd here, and the audit requires a successful start."""
+    for name in BOOT_SERVICES:
+        node.guest.write(f"/run/lab-units/{name}", "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n")
+    node.guest.run(f"systemctl daemon-reload && systemctl start {' '.join(BOOT_SERVICES)}")
 
 
 def open_checks(report):
@@ -123,7 +131,7 @@ def audit_locally(node):
 
 def check_stopped_multipathd(node):
     run = node.guest.run
-    run("multipathd shutdown")
+    run("multipathd shutdown && systemctl stop multipathd.service")
     wait_for("multipathd has stopped", lambda: not run("pgrep -x multipathd", check=False).out, 30)
     for name, text in SOCKET_UNITS.items():
         node.guest.write(f"/run/lab-units/{name}", text)
@@ -146,7 +154,9 @@ def test_the_boot_checks_find_their_faults_and_the_cures_work(guests):
         run(f"multipath -a {mounted} && multipath -a {passed} && multipathd reconfigure")
         wait_for("the maps exist", lambda: all(node.guest.exists(f"/dev/mapper/{wwid}") for wwid in (mounted, passed)), 60)
         run(f"mkfs.ext4 -q /dev/mapper/{mounted} && mount /dev/mapper/{mounted} /mnt")
-        assert audit_locally(node).keys() == {"session-not-persistent"}
+        record_successful_starts(node)
+        checks = audit_locally(node)
+        assert checks.keys() == {"session-not-persistent"}, json.dumps(checks)
 
         begin([node])
         check_logins(node, portal)
