@@ -5,7 +5,16 @@ import os
 import sys
 from typing import NoReturn
 
-__all__ = ["main"]
+__all__ = ["hide_unused_libraries", "main"]
+
+
+def hide_unused_libraries() -> None:
+    """Keep structlog from importing libraries that the agent never uses, which saves 5 MB if they are installed.
+
+    Call this before the agent's modules are imported.
+    """
+    for name in ("greenlet", "rich"):
+        sys.modules.setdefault(name, None)  # type: ignore[arg-type]
 
 
 def main() -> NoReturn:

@@ -70,7 +70,7 @@ def _adopt(request: dict) -> None:
 
 if __name__ == "__main__":
     gc.disable()
-    sys.modules["rich"] = None  # As the command `agent` does.
+    importlib.import_module("agent.cli").hide_unused_libraries()
     for name in PRELOADED:
         importlib.import_module(name)
     serve()

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from agent.cli import hide_unused_libraries
 from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.terminal.console import Console
@@ -141,8 +142,7 @@ def agent(console: Console) -> None:
     The systemd unit runs this command.
     """
     settings = console.settings()
-    # structlog imports rich if it is installed, but the agent never uses it. Hiding it saves 4 MB, 5 % of an idle agent's memory.
-    sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
+    hide_unused_libraries()
     from agent.main import run_daemon
 
     exit_with(run_daemon(settings))
