@@ -9,7 +9,7 @@ __all__ = ["hide_unused_libraries", "main"]
 
 
 def hide_unused_libraries() -> None:
-    """Keep structlog from importing libraries that the agent never uses, which saves 5 MB if they are installed.
+    """Keep structlog from importing libraries that the agent never uses, which saves about 4 MB if they are installed.
 
     Call this before the agent's modules are imported.
     """
