@@ -9,12 +9,11 @@ __all__ = ["hide_unused_libraries", "main"]
 
 
 def hide_unused_libraries() -> None:
-    """Keep structlog from importing libraries that the agent never uses, which saves about 4 MB if they are installed.
+    """Keep structlog from importing rich, which the agent never uses. That saves 4 MB if rich is installed.
 
     Call this before the agent's modules are imported.
     """
-    for name in ("greenlet", "rich"):
-        sys.modules.setdefault(name, None)  # type: ignore[arg-type]
+    sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
 
 
 def main() -> NoReturn:
