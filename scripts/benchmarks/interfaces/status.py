@@ -19,11 +19,11 @@ PROBE_SECONDS = 0.001
 
 def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
     """Run the benchmark with 16 nodes and 1,000 LUNs."""
-    return _rows(1_000, 16, 20 if quick else 80, baseline)
+    return _rows(1_000, 16, 10 if quick else 40, baseline)
 
 
 def attempt(baseline: Baseline) -> list[ResultRow]:
-    """Run a single round with 3 nodes and 10 LUNs, as a smoke test."""
+    """Run a single round in each order with 3 nodes and 10 LUNs, as a smoke test."""
     return _rows(10, 3, 1, baseline)
 
 
@@ -63,10 +63,17 @@ def _status_timer(luns: int, nodes: int) -> Iterator[_StatusTimer]:
 
 
 def _rows(luns: int, nodes: int, rounds: int, baseline: Baseline) -> list[ResultRow]:
-    with baseline.both(partial(_status_timer, luns, nodes)) as timers:
-        baseline.alternate(timers, _StatusTimer.status_ms, WARM_UP)
-        status, earlier_status = baseline.alternate(timers, _StatusTimer.status_ms, rounds)
-        blocked, earlier_blocked = baseline.alternate(timers, _StatusTimer.blocked_ms, rounds)
+    """Measure `rounds` rounds in each order of starting the agents, because the agent that starts first tends to be slower."""
+    status = earlier_status = blocked = earlier_blocked = ()
+    for baseline_first in (False, True):
+        with baseline.both(partial(_status_timer, luns, nodes), baseline_first=baseline_first) as timers:
+            baseline.alternate(timers, _StatusTimer.status_ms, WARM_UP)
+            current, earlier = baseline.alternate(timers, _StatusTimer.status_ms, rounds)
+            status += current
+            earlier_status += earlier
+            current, earlier = baseline.alternate(timers, _StatusTimer.blocked_ms, rounds)
+            blocked += current
+            earlier_blocked += earlier
     title = f"status {luns:,} x {nodes}"
     return [
         ResultRow(f"{title}: after one cell changed", "ms", status, NO_REGRESSION).against(earlier_status),

@@ -49,13 +49,16 @@ class Baseline:
             yield
 
     @contextlib.contextmanager
-    def both(self, start: Callable[[], contextlib.AbstractContextManager[_Subject]]) -> Iterator[tuple[_Subject, _Subject]]:
-        """Enter `start()` with the current code and again with the baseline's, and yield both results."""
+    def both(
+        self, start: Callable[[], contextlib.AbstractContextManager[_Subject]], *, baseline_first: bool = False
+    ) -> Iterator[tuple[_Subject, _Subject]]:
+        """Enter `start()` once with each version's code, and yield the current version's result and then the baseline's."""
+        subjects = {}
         with contextlib.ExitStack() as stack:
-            current = stack.enter_context(start())
-            with self.activated():
-                earlier = stack.enter_context(start())
-            yield current, earlier
+            for is_baseline in (baseline_first, not baseline_first):
+                with self.activated() if is_baseline else contextlib.nullcontext():
+                    subjects[is_baseline] = stack.enter_context(start())
+            yield subjects[False], subjects[True]
 
     def alternate(
         self, subjects: tuple[_Subject, _Subject], run: Callable[[_Subject], _Value], rounds: int

@@ -41,6 +41,20 @@ def test_the_versions_take_turns_in_changing_order_and_each_with_its_own_code(tm
         assert baseline.alternate(subjects, run, 3) == ((1, 4, 5), (2, 3, 6))
 
 
+@pytest.mark.parametrize("baseline_first", [False, True])
+def test_either_version_can_start_first_and_the_current_one_is_yielded_first(tmp_path, monkeypatch, baseline_first):
+    monkeypatch.setenv("PYTHONPATH", "current")
+    started = []
+
+    def start():
+        started.append(os.environ["PYTHONPATH"])
+        return contextlib.nullcontext(started[-1])
+
+    with Baseline("abc123", tmp_path).both(start, baseline_first=baseline_first) as subjects:
+        assert subjects == ("current", str(tmp_path))
+    assert started == ([str(tmp_path), "current"] if baseline_first else ["current", str(tmp_path)])
+
+
 def test_a_benchmark_that_fails_at_the_baseline_is_an_error(tmp_path):
     with pytest.raises(OSError, match="failed at the baseline abc123"):
         baseline_that_reports(tmp_path, {"failed": ["idle"], "rows": []}).add_to([], "idle", quick=True)
