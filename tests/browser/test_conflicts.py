@@ -58,11 +58,13 @@ def create_conflict(partitionable: Cluster) -> Iterator[Callable[..., list[Node]
             == 1
         )
 
+    def is_rolled_out(viewer: Node) -> bool:
+        # The latest change may be the one that has lost.
+        return all(node["state"] == "applied" or node["code"] == "conflicts" for node in viewer.get("/v1/rollout")["nodes"])
+
     def in_effect() -> bool:
         # A LUN whose map a node has not recreated yet would be sorted above the others.
-        return converged() and all(
-            n.get("/v1/rollout")["done"] and n.get("/v1/status")["cluster_state"] == "healthy" for n in partitionable.nodes
-        )
+        return converged() and all(is_rolled_out(n) and n.get("/v1/status")["cluster_state"] == "healthy" for n in partitionable.nodes)
 
     def write(left: Callable[[Node], None], right: Callable[[Node], None], keys: set[str]) -> list[Node]:
         wait_for("one state everywhere, in effect", in_effect, 40)

@@ -9,13 +9,15 @@ from agent.edits.history.log import EditHistory
 from agent.responses.history import NodeRolloutJson, RolloutJson
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from gossip.engine import Engine
+from store.codes.cluster import CONFLICTS
 from store.codes.host import MONITOR_MODE, PRUNE_DEFERRED
 from store.document import TRIAL_KEY, in_document
-from store.errors import UsageError
+from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Freshness
 from store.replica.audit_user import audit_user_of
 from store.replica.clocks import Dot, covers
+from store.replica.registers import RegisterMap
 
 ROLLOUT_UNKNOWN, ROLLOUT_WAITING, ROLLOUT_COMMITTED, ROLLOUT_APPLIED, ROLLOUT_FAILED, ROLLOUT_NOT_APPLICABLE = (
     "unknown",
@@ -29,6 +31,7 @@ ROLLOUT_STATES = (ROLLOUT_FAILED, ROLLOUT_UNKNOWN, ROLLOUT_WAITING, ROLLOUT_COMM
 """The rollout states of a member, starting with those that most need attention."""
 ROLLOUT_HELD = "held"
 """The state of a member that a trial keeps from applying the edit. It is counted only if it occurs."""
+_MAX_LISTED = 3
 
 
 def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
@@ -46,6 +49,11 @@ def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
         _member_status(engine, view, member.name, dot, freshness, hosts=hosts, of_trial=of_trial)
         for member in engine.replica.registry.active
     ]
+    if lost := _lost_sections(engine.replica.registers, dot):
+        message = f"another version of {abbreviate_list(lost, _MAX_LISTED)} is in effect. Run `pathmesh conflicts`"
+        for node in nodes:
+            if node["state"] == ROLLOUT_APPLIED:
+                node.update({"state": ROLLOUT_FAILED, "code": CONFLICTS, "message": message})
     final_states = {ROLLOUT_APPLIED, ROLLOUT_NOT_APPLICABLE} if hosts else {ROLLOUT_COMMITTED}
     rollout: RolloutJson = {
         "edit": str(dot),
@@ -74,6 +82,19 @@ async def newest_config_edit(history: EditHistory) -> Dot:
             "the configuration has not been changed yet", code="not-found", hint="Specify a change ID from `pathmesh config history`"
         )
     return dot
+
+
+def _lost_sections(registers: RegisterMap, dot: Dot) -> list[str]:
+    """Return the sections in which the edit is on the losing side of an open conflict.
+
+    A host's applied clock covers both sides of a conflict, although only the winner's value reaches the host.
+    """
+    lost = []
+    for key in filter(in_document, registers.conflicts):
+        in_effect = registers.value(key)
+        if any(sibling.dot == dot and sibling.value != in_effect for sibling in registers.siblings(key)):
+            lost.append(key)
+    return lost
 
 
 def _member_status(

@@ -99,6 +99,36 @@ async def test_an_edit_is_followed_from_commit_to_apply(pair: Any, eventually: A
     assert rollout_of(pair["n2"], edit[:6] + ":" + edit.partition(":")[2]) | {"nodes": []} == body | {"nodes": []}
 
 
+async def write_on_both_sides(pair: Any, first: dict[str, Any], second: dict[str, Any]) -> list[str]:
+    """Return the edits of n1 and n2, once both nodes have applied both."""
+    pair.network.cut(pair["n1"].key, pair["n2"].key)
+    results = [await pair[name].writer.change(changes, ExpectedDigests()) for name, changes in (("n1", first), ("n2", second))]
+    pair.network.heal_all()
+    await pair.converged()
+    for node in pair.nodes.values():
+        report(node, ApplyState.IN_SYNC, applied=True)
+    return [str(result.edit) for result in results]
+
+
+@pytest.mark.parametrize("rival", [{"alias": "b"}, None], ids=["change", "removal"])
+async def test_an_edit_that_has_lost_a_conflict_is_not_applied(pair: Any, eventually: Any, rival: Any) -> None:
+    earlier = await write(pair["n1"], "earlier")
+    await pair.converged()
+    edits = await write_on_both_sides(pair, {KEY: {"alias": "a"}}, {KEY: rival})
+    winner, loser = edits if pair["n1"].engine.replica.registers.value(KEY) == {"alias": "a"} else reversed(edits)
+    for viewer in ("n1", "n2"):
+        await wait_for_states(pair, eventually, viewer, {"n1": "applied", "n2": "applied"}, winner)
+        body = rollout_of(pair[viewer], loser)
+        assert not body["done"] and [(node["state"], node["code"]) for node in body["nodes"]] == 2 * [("failed", "conflicts")]
+        assert KEY in body["nodes"][0]["message"]
+        assert rollout_of(pair[viewer], earlier)["done"]
+
+
+async def test_equal_edits_on_both_sides_are_both_applied(pair: Any, eventually: Any) -> None:
+    for edit in await write_on_both_sides(pair, {KEY: {"alias": "a"}}, {KEY: {"alias": "a"}}):
+        await wait_for_states(pair, eventually, "n1", {"n1": "applied", "n2": "applied"}, edit)
+
+
 async def test_a_reachable_member_without_the_edit_is_waiting(pair: Any, eventually: Any) -> None:
     pair["n1"].log.gate.clear()
     edit = await write(pair["n2"], "a")
