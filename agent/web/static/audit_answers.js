@@ -35,7 +35,8 @@ function* doubtSentences({ doubts, paths_down: pathsDown = [] }) {
   const reasons = [...new Set(doubted.map((node) => doubts[node]))];
   for (const reason of reasons.slice(0, MAX_REASONS)) {
     const nodes = doubted.filter((node) => doubts[node] === reason);
-    yield t(nodes.length === Object.keys(doubts).length ? "audit.doubt" : "audit.doubt-on", { reason, nodes: abbreviate(nodes) });
+    const isUnambiguous = nodes.length === Object.keys(doubts).length && pathsDown.length === 0;
+    yield t(isUnambiguous ? "audit.doubt" : "audit.doubt-on", { reason, nodes: abbreviate(nodes) });
   }
   if (reasons.length > MAX_REASONS) yield t("audit.more-doubts");
 }

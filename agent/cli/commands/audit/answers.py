@@ -71,7 +71,8 @@ def _doubts(answer: AuditAnswerJson) -> Iterator[str]:
         if node not in answer.get("paths_down", ()):
             by_reason[reason].append(node)
     for reason, nodes in list(by_reason.items())[:_MAX_LISTED_REASONS]:
-        place = "" if len(nodes) == len(answer["doubts"]) else f" on {abbreviate_list(nodes, _MAX_LISTED_NODES)}"
+        is_unambiguous = len(nodes) == len(answer["doubts"]) and not answer.get("paths_down")
+        place = "" if is_unambiguous else f" on {abbreviate_list(nodes, _MAX_LISTED_NODES)}"
         yield f"Reason for the doubt{place}: {reason.rstrip('.')}."
     if len(by_reason) > _MAX_LISTED_REASONS:
         yield "The reasons of the other nodes are listed below."

@@ -188,6 +188,12 @@ def test_paths_that_are_down_do_not_hide_the_reason_of_another_node():
     assert "unreliable on n1. Reason for the doubt on n2: x." in screen(report)
 
 
+def test_the_only_doubt_names_its_node_after_the_down_paths_of_another():
+    report = report_of(giving("slow-failover", NotChecked("n2", "x")), n1=host(lun(*FC, classes="active failed")), n2=SOUND)
+    assert list(report["answers"]["failover"]["doubts"]) == ["n2"]
+    assert "unreliable on n1. Reason for the doubt on n2: x." in screen(report)
+
+
 def test_a_check_that_needs_a_cluster_is_the_last_reason_for_a_local_doubt():
     report = report_of(BY_CODE["node-without-agent"], giving("local-file-broken", WARNING))
     assert report["answers"]["failover"]["reasons"] == ["x", NEEDS_CLUSTER]
