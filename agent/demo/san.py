@@ -232,7 +232,7 @@ class SimulatedSan:
             options = (f'vendor "{vendor}"', f'product "{product}"', "path_grouping_policy group_by_prio", "failback immediate")
             text += "\tdevice {\n" + "".join(f"\t\t{option}\n" for option in options) + "\t}\n"
         for node in self.node_names:
-            (self.directory / node / "etc" / "multipath.conf").write_text(text + "}\n")
+            (self.directory / node / "etc.conf").write_text(text + "}\n")
 
     def lun_file(self, node: str) -> str:
         """Return the content of a node's LUN file."""

@@ -1,7 +1,7 @@
 """A simulated host with multipathd, for demonstrations and tests. To a client of its socket, it looks like the real daemon.
 
 It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4. It follows that version's semantics
-for `multipath.conf`, `conf.d`, `wwids` and `bindings`, all under one directory. A TOML file describes the LUNs and paths that the
+for `conf.d`, `wwids` and `bindings` in one directory, and for the main file beside it. A TOML file describes the LUNs and paths that the
 host sees. A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest `id`, a path `dev`, and a host port `wwpn` or
 `address`. These are all fields, with their defaults and effects:
 
@@ -95,6 +95,6 @@ The following are deliberately not simulated:
 
 - The built-in device table. `devices` contains only the entries from the files.
 - NVMe and udev properties.
-- Files outside the directory. `wwids_file` and `bindings_file` are shown but not followed.
+- Files in other places. `wwids_file` and `bindings_file` are shown but not followed.
 - The reload loop that the real daemon enters for an alias with characters that device-mapper mangles.
 """

@@ -523,10 +523,14 @@ class SimulatedDaemon:
 
 
 def config_files(etc_dir: FilePath) -> list[FilePath]:
-    """Return the configuration files in reading order: `multipath.conf`, then `conf.d` in byte order, including hidden files."""
-    main = etc_dir / "multipath.conf"
+    """Return the configuration files in reading order. Those in `conf.d` come last, in byte order and including hidden files.
+
+    The main file is beside the directory, as /etc/multipath.conf is beside /etc/multipath. A `multipath.conf` inside the directory
+    stands for the daemon's built-in settings, because no agent reads it.
+    """
+    built_in, main = etc_dir / "multipath.conf", FilePath(f"{etc_dir}.conf")
     try:
         dropins = sorted((f for f in (etc_dir / "conf.d").iterdir() if f.name.endswith(".conf")), key=os.fsencode)
     except OSError:
         dropins = []
-    return [main, *dropins] if main.exists() else dropins
+    return [file for file in (built_in, main) if file.exists()] + dropins

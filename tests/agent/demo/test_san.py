@@ -15,6 +15,7 @@ from apply import simulated
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.simulated import lun_file
 from apply.simulated.lun_file import parse_luns
+from apply.simulated.multipathd import config_files
 from scripts.cluster import demo, san_faults
 from store.errors import UsageError
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
@@ -145,6 +146,26 @@ def test_slow_says_whether_pathmesh_can_notice(tmp_path, setup, failed, part, is
         f"slow: {part}",
         changes._SLOW_REPORTED if is_reported else changes._SLOW_UNREPORTED,
     ]
+
+
+@pytest.mark.slow
+def test_the_audit_reads_the_main_file_that_the_simulated_multipathd_reads():
+    with virtual_nodes(1) as cluster:
+        [node], san = cluster.nodes, SimulatedSan(cluster.directory, 1, 1, guests=True)
+        san.write()
+        san.write_device_table()
+        [main_file] = config_files(node.etc)
+
+        def reboot_answer():
+            return node.get("/v1/audit?refresh=1")["answers"]["reboot"]["answer"]
+
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait(40)
+            assert reboot_answer() == "yes"
+            main_file.write_text(main_file.read_text() + 'blacklist {\ndevnode "^sd"\n}\n')
+            cluster.wait(40)
+            assert reboot_answer() == "no"
 
 
 @pytest.mark.slow

@@ -124,6 +124,14 @@ def test_files_are_read_in_byte_order_and_by_their_last_suffix(tmp_path: Path) -
     assert config_files(tmp_path)[0].name == "multipath.conf"
 
 
+def test_the_main_file_is_beside_the_directory_as_on_a_real_host(tmp_path: Path) -> None:
+    (tmp_path / "multipath/conf.d").mkdir(parents=True)
+    files = [tmp_path / name for name in ("multipath/multipath.conf", "multipath.conf", "multipath/conf.d/a.conf")]
+    for file in files:
+        file.touch()
+    assert config_files(tmp_path / "multipath") == files
+
+
 def test_the_second_of_two_equal_aliases_is_dropped_when_used() -> None:
     entry = " multipath {{\n  wwid {}\n  alias same\n }}\n"
     config, complaints = without_duplicate_aliases(load("multipaths {\n" + entry.format("w2") + entry.format("w1") + "}\n"))

@@ -40,8 +40,7 @@ def advises_adding(node: VirtualNode, wwid: str) -> bool:
 def test_a_retired_lun_is_reported_until_it_is_added_again(site: tuple[VirtualNodes, str]) -> None:
     cluster, wwid = site
     n1, n2 = cluster.nodes
-    for file in (n1.etc / "multipath.conf", n1.etc.with_suffix(".conf")):  # for the simulated daemon, and for the agent
-        file.write_text("defaults {\n\tfind_multipaths yes\n}\n")
+    n1.etc.with_suffix(".conf").write_text("defaults {\n\tfind_multipaths yes\n}\n")
     n1.ask_host("reconfigure")
     cluster.wait(30)
     assert "You can now unmap" in n1.run("lun", "retire", "vm-02", "--yes", "--with-volumes").stdout
