@@ -4,7 +4,7 @@ The initiator address and the portal group tag of a missing path are unknown, so
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from apply.config.model import Storage
@@ -84,10 +84,7 @@ def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[
     """Return a sorted placeholder identity for each expected path that none of `identities` accounts for."""
     if not expected:
         return ()
-    present: Counter[tuple[str, str]] = Counter()
-    for path in map(parse_path_identity, identities):
-        if path.portal:
-            present[path.target.lower(), canonical_portal(path.portal)] += 1
+    present = _count_by_portal(identities)
     missing = []
     for name, portals in expected.items():
         for portal, count in Counter(portals).items():
@@ -98,11 +95,26 @@ def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[
     return tuple(sorted(missing))
 
 
-def leads_to_session(missing: Iterable[str], sessions: Collection[tuple[str, str]]) -> bool:
-    """Return whether a missing path would use one of the iSCSI `sessions`, which are lower-case (target, portal) pairs."""
-    paths = (parse_path_identity(identity) for identity in missing) if sessions else ()
+def _count_by_portal(identities: Iterable[str]) -> Counter[tuple[str, str]]:
+    """Return the number of iSCSI paths for each lower-case target and portal."""
+    counts: Counter[tuple[str, str]] = Counter()
+    for path in map(parse_path_identity, identities):
+        if path.portal:
+            counts[path.target.lower(), canonical_portal(path.portal)] += 1
+    return counts
+
+
+def leads_to_session(missing: Iterable[str], sessions: Sequence[tuple[str, str]], present: Iterable[str] = ()) -> bool:
+    """Return whether a missing path would use an iSCSI session that provides none of the `present` paths.
+
+    `sessions` has a lower-case (target, portal) pair for each session. Several interfaces can be logged in to one portal.
+    """
+    if not sessions:
+        return False
+    provided = _count_by_portal(present)
     # A second path through the same session exists while a LUN has two numbers. Its loss says nothing about the session.
-    return any(path.portal and path.count == 1 and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
+    first_paths = [identity for identity in missing if parse_path_identity(identity).count == 1]
+    return any(sessions.count(portal) > provided[portal] for portal in _count_by_portal(first_paths))
 
 
 def targets_of(identities: Iterable[str]) -> set[str]:

@@ -336,7 +336,7 @@ class HealthCollector:
         sessions = self._devices.sessions()
         diskless = frozenset(session for session in sessions if not session.disks)
         self._diskless_twice, self._diskless_once = tuple(sorted(diskless & self._diskless_once)), diskless
-        endpoints = frozenset((session.target, session.portal) for session in sessions)
+        endpoints = tuple(sorted((session.target, session.portal) for session in sessions))
         disks = self._devices.attached_disks(lambda name, wwid: wwid in view.lun_paths and name in view.lun_paths[wwid].hcil)
         outside = self._outside.update(disks, view.topology, self._devices, view.now)
         return replace(

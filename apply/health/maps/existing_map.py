@@ -133,7 +133,8 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
     if MERGED_LUNS in on_disk.unsafe:
         flags.append(MERGED_LUNS)
     flags.extend(on_disk.flags)
-    if leads_to_session(missing, inputs.sessions):
+    present = [*(path.id for path in mpath.paths), *inputs.left_out_paths]
+    if leads_to_session(missing, inputs.sessions, present):
         flags.append(SESSION_WITHOUT_PATH)
     if flag := _PEER_FLAGS.get(compare_with_peers(inputs, baseline)):
         flags.append(flag)

@@ -43,7 +43,7 @@ class HostRules(Struct, frozen=True):
     recovery_defaults: Mapping[str, str]
     flap_failures: int
     learning: bool
-    sessions: frozenset[tuple[str, str]]
+    sessions: tuple[tuple[str, str], ...]
     monitor: bool
     planned_paths: frozenset[str] = frozenset()
 
@@ -176,7 +176,7 @@ class PollContext(Struct, frozen=True):
 class PollInputs(PollContext, frozen=True, kw_only=True):
     """All inputs of one poll: its context, and the data from multipathd and the kernel.
 
-    `now` is in monotonic seconds and `wall` in unix seconds. `sessions` are the logged-in iSCSI sessions, as (target, portal).
+    `now` is in monotonic seconds and `wall` in unix seconds. `sessions` has a (target, portal) for each logged-in iSCSI session.
     `interrupted` are the devices whose remote port, session or controller cannot carry I/O, each with whether the kernel has failed it.
 
     `topology` is None if the daemon was unreachable, and `failure` is then the error code. `daemon_status` is the daemon's own status,
@@ -201,7 +201,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     claimed: Mapping[str, frozenset[str]] = {}
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
-    sessions: frozenset[tuple[str, str]] = frozenset()
+    sessions: tuple[tuple[str, str], ...] = ()
     interrupted: Mapping[str, bool] = {}
     access_states: Mapping[str, Mapping[str, str]] = {}
     daemon_status: str = ""

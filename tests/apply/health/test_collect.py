@@ -1,6 +1,7 @@
 """The health collector: a poll from the socket to the cells, and the state that it stores."""
 
 import asyncio
+import json
 import socket
 import threading
 from collections.abc import Iterable, Mapping
@@ -17,7 +18,7 @@ from apply.health.baseline import Acceptance, Baseline, decode_baseline, encode_
 from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
 from apply.health.maps.inputs import MapUsage, PollContext
 from apply.host.kernel.nvme_records import Controller, NvmeScan, Subsystem
-from apply.host.path_facts import IscsiSession, NoFacts
+from apply.host.path_facts import IscsiPortal, IscsiSession, NoFacts
 from apply.multipathd.client import (
     CommandFailed,
     DaemonDown,
@@ -594,6 +595,30 @@ async def test_the_missing_path_of_a_session_is_flagged() -> None:
         await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, other)))})
         node.restart()
         assert (await node.poll())[W].detail["flags"] == []
+
+
+@pytest.mark.parametrize("logged_in", [2, 3])
+async def test_the_sessions_of_other_interfaces_to_the_same_portal_are_not_blamed(logged_in: int) -> None:
+    class GroupAddress(NoFacts):
+        def iscsi_portal(self, dev: str) -> IscsiPortal:
+            return IscsiPortal("10.0.0.9", 3260, 1)
+
+        def sessions(self) -> tuple[IscsiSession, ...]:
+            return tuple(IscsiSession("iqn.a", "10.0.0.9:3260", f"eth{number}", True) for number in range(logged_in))
+
+    node = Node()
+    node.devices = GroupAddress()
+    node.restart()
+    reply = json.loads(node.script.answers["show maps json"])
+    paths = [path for group in reply["maps"][0]["path_groups"] for path in group["paths"]]
+    for host, path in enumerate(paths, 1):
+        path.update(host_adapter=f"10.0.0.{host}", target_wwnn="iqn.a")
+    node.script.answers["show maps json"] = json.dumps(reply)
+    expected = tuple(f"iscsi:10.0.0.{host}>10.0.0.9:3260,1,iqn.a" for host in (1, 2, 3))
+    await node.records.change(BASELINES, {W: encode_baseline(Baseline(expected))})
+    found = (await node.poll())[W]
+    assert found.detail["missing_paths"] == [expected[2]]
+    assert ("session-without-path" in found.detail["flags"]) == (logged_in == 3)
 
 
 def learning_node() -> Node:

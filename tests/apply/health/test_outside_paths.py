@@ -79,9 +79,18 @@ def test_the_devices_outside_a_complete_map_are_not_identified():
 def test_a_session_whose_device_is_left_out_provides_a_path(is_identified):
     path = "iscsi:10.0.0.1>10.0.0.9:3260,1,iqn.2001-05.com.example:a"
     baselines = {W: Baseline(("fc:0xa>0xaaaa", path))}
-    inputs = one_left_out(sessions=frozenset({("iqn.2001-05.com.example:a", "10.0.0.9:3260")}))
+    inputs = one_left_out(sessions=(("iqn.2001-05.com.example:a", "10.0.0.9:3260"),))
     found = only(identify_outside_paths(inputs, baselines, lambda _dev: path if is_identified else ""), baselines=baselines)
     assert ("session-without-path" in found.detail["flags"]) != is_identified
+
+
+@pytest.mark.parametrize("logged_in", [1, 2])
+def test_the_session_of_a_left_out_device_is_not_that_of_another_interface(logged_in):
+    left_out, lost = (f"iscsi:10.0.0.{host}>10.0.0.9:3260,1,iqn.a" for host in (1, 2))
+    baselines = {W: Baseline(("fc:0xa>0xaaaa", left_out, lost))}
+    inputs = one_left_out(sessions=logged_in * (("iqn.a", "10.0.0.9:3260"),))
+    found = only(identify_outside_paths(inputs, baselines, lambda _dev: left_out), baselines=baselines)
+    assert ("session-without-path" in found.detail["flags"]) == (logged_in == 2)
 
 
 @pytest.mark.parametrize("size", [GIB, 2 * GIB])

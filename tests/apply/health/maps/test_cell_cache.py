@@ -78,7 +78,7 @@ CHANGES: dict[str, list[Any]] = {
     "peer_sizes": [{W: (2, 2)}, {W: (4, 4)}],
     "disk_acceptances": [{W: DiskAcceptance(DiskConfirmation(frozenset({"S1", "S2"})), 32 << 30, "a:1")}],
     "peer_priorities": [{W: 500}],
-    "sessions": [frozenset({(IQN, "10.0.0.7:3260")})],
+    "sessions": [((IQN, "10.0.0.7:3260"),)],
     "learning": [False, True],
     "outcome": [ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W])],
     "seconds": [1.0, 10.0, 31.0, 4000.0],

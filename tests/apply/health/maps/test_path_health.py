@@ -111,7 +111,7 @@ def inputs(volumes: Sequence[Volume], visible: Sequence[Volume], now: float, win
         sick={wwid: SickPaths(frozenset({volume.first_path})) for wwid, volume in having("slow").items()},
         planned_paths=frozenset(volume.first_path for volume in having("planned").values()),
         peer_sizes=dict.fromkeys(having("peers"), (4, 4)),
-        sessions=frozenset((volume.iqn.lower(), "10.0.0.1:3260") for volume in having("session").values()),
+        sessions=tuple((volume.iqn.lower(), "10.0.0.1:3260") for volume in having("session").values()),
     )
 
 
