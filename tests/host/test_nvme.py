@@ -74,7 +74,8 @@ def test_outages_and_lost_namespaces_on_a_real_target(node: Node) -> None:
     node.guest.run(f"mkfs.ext4 -q {device} && mount {device} /mnt")
     begin([node])
     wait_state(node, "healthy")
-    for command in (("status",), ("lun", "ls")):
+    assert f"namespaces {MOUNTED}, {OTHER}" in node.run("status").out
+    for command in (("status", "-v"), ("lun", "ls")):
         screen = node.run(*command).out
         print(screen)
         assert all(name in screen for name in (NQN, LAB.wwid(MOUNTED), LAB.wwid(OTHER)))
