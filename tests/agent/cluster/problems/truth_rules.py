@@ -1,11 +1,12 @@
 """The rules by which the problems must agree with the true faults of a simulated SAN.
 
 The rules read the wiring and the API's responses, and share no code with Pathmesh. Hosts observe which paths are down, and which of
-their ports have no link. Two truths that give the same observations cannot be told apart, which the rules allow for in three places:
+their ports have no link. Two truths that give the same observations cannot be told apart, which the rules allow for in four places:
 
 - A fault is *hidden* if the observations are the same without it, as with a port of a failed controller. It need not be named.
 - A host, a controller or an array *stands for* several faults that together give exactly the observations of its own failure.
 - If Pathmesh does not know a controller, its ports stand for it.
+- An unmapped namespace looks like a clean detach to the nodes that do not use it. It need not be named while its user is silent.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -93,12 +94,17 @@ class Truth:
                     yield Fault(lun, frozenset(product(links, [lun])), nodes=frozenset({node}))
 
     def _without_hidden(self) -> list[Fault]:
-        visible = list(self.faults)
+        visible = [fault for fault in self.faults if not self._looks_like_a_detach(fault)]
         for fault in sorted(self.faults, key=lambda fault: len(fault.paths)):
             others = [other for other in visible if other is not fault]
             if observations(others) == observations(visible):
                 visible = others
         return visible
+
+    def _looks_like_a_detach(self, fault: Fault) -> bool:
+        if self.wiring.transport != "nvme" or fault.name not in self.hosts.unmapped:
+            return False
+        return all(paths.isdisjoint(fault.paths) for _, _, paths in self.guests())
 
     def guests(self) -> Iterator[tuple[int, str, frozenset[Path]]]:
         """Yield the ID, the node and the paths of each guest on a node that reports."""
