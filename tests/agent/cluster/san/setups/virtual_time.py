@@ -15,6 +15,8 @@ from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.threads import WorkerThread
 
 _active: list["_JumpingSelector"] = []
+_SHORTEST_DELAY = 1e-8
+"""asyncio runs a timer that is due within a nanosecond without waiting, so loops that sleep for a rounding error would stop the clock."""
 
 
 class _JumpingSelector(selectors.DefaultSelector):
@@ -47,6 +49,9 @@ async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], 
 
 class _Loop(asyncio.SelectorEventLoop):
     run_in_executor = staticmethod(_run_inline)
+
+    def call_later(self, delay: float, *arguments: Any, **options: Any) -> asyncio.TimerHandle:
+        return super().call_later(max(delay, _SHORTEST_DELAY) if delay > 0 else delay, *arguments, **options)
 
 
 def _clock(real: Callable[..., float], virtual: Callable[[float], float]) -> Callable[..., float]:

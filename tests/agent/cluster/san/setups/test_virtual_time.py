@@ -1,0 +1,23 @@
+"""The event loop in virtual time."""
+
+import asyncio
+import math
+
+from tests.agent.cluster.san.setups.virtual_time import virtual_loop
+
+
+def test_a_sleep_for_a_rounding_error_reaches_its_deadline_while_the_loop_is_busy():
+    async def keep_busy():
+        for _ in range(10):
+            await asyncio.sleep(0)
+
+    async def time_left(clock):
+        busy = asyncio.create_task(keep_busy())
+        deadline = math.nextafter(clock(), math.inf)
+        await asyncio.sleep(deadline - clock())
+        left = deadline - clock()
+        await busy
+        return left
+
+    with virtual_loop() as loop:
+        assert loop.run_until_complete(time_left(loop.time)) <= 0
