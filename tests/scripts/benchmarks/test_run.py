@@ -23,8 +23,8 @@ def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Pat
     rows = {row["name"]: row for row in found["rows"]}
     edit = rows["edit: 10 kB -> committed on the last of 2"]
     assert edit["limit_median"] > 0 and edit["median"] > 0 and edit["ratio"] > 0
-    assert edit["baseline_median"] > 0 and edit["goal"] == rows["edit: etcd unencrypted, applied on the last of 1"]["median"]
-    assert rows["edit: etcd with TLS, applied on the last of 2"]["median"] > 0
+    assert edit["baseline_median"] > 0 and edit["goal"] == rows["edit: etcd with TLS, applied on the last of 2"]["median"]
+    assert rows["edit: etcd unencrypted, applied on the last of 1"]["median"] > 0
     assert rows["status 10 x 3: the blocked loop"]["baseline_median"] > 0
     assert any(name.startswith("scans, 10 against 1 LUNs") for name in rows)
     for scenario in ("2 x 4", "4 x 4, replayed"):
