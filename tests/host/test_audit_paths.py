@@ -38,6 +38,7 @@ iscsiadm -m iface -I bound -o new; iscsiadm -m iface -I bound -o update -n iface
 iscsiadm -m node -T {TARGET} -p '{PORTALS[1]}' -o new; iscsiadm -m node -T {TARGET} -p '{PORTALS[2]}' -I bound -o new
 iscsiadm -m node --login; udevadm settle
 """
+READ_EACH_PATH = "set -e; for disk in /dev/sda /dev/sdb; do dd if=$disk of=/dev/null bs=64k count=1 iflag=direct; done"
 
 
 def set_up(node):
@@ -56,12 +57,26 @@ def set_switches(node, *mtus):
         node.guest.run(f"ip -n switch link set array{number} mtu {mtu}")
 
 
+def repair_switches(node):
+    """Allow jumbo frames, and wait until both sessions carry them.
+
+    A read that hung on a broken path makes the kernel drop the connection, and a session without one cannot be probed.
+    """
+    set_switches(node, 9000, 9000)
+    wait_for("both paths answer a large read", lambda: node.guest.run(READ_EACH_PATH, check=False, seconds=60).code == 0, 120)
+
+
 def find_check(report, code=CODE):
     return next(check for check in report["checks"] if check["code"] == code)
 
 
 def audit(node, code=CODE):
     return find_check(node.get("/v1/audit?refresh=1"), code)
+
+
+def assert_status(node, status):
+    check = audit(node)
+    assert check["status"] == status, json.dumps(check)
 
 
 def is_problem(node):
@@ -81,9 +96,9 @@ def check_repair(node):
     assert "9000 bytes" in warning["evidence"]
     ping, _ = commands_in(warning["cure"])
     assert node.guest.run(ping, check=False).code == 1
-    set_switches(node, 9000, 9000)
+    repair_switches(node)
     node.guest.run(ping)
-    assert audit(node)["status"] == "passed"
+    assert_status(node, "passed")
     wait_for("the problem has ended", lambda: not is_problem(node), 30)
 
 
@@ -91,11 +106,11 @@ def check_unproven_paths(node):
     set_switches(node, 1500, 1500)
     assert ask_to_stop(node, 1) == ("yes", {"large-pings"})
     assert len(audit(node)["warnings"]) == 2 and not is_problem(node)
-    set_switches(node, 9000, 9000)
-    assert audit(node)["status"] == "passed"
+    repair_switches(node)
+    assert_status(node, "passed")
     node.guest.run("ip netns exec array sysctl net.ipv4.icmp_echo_ignore_all=1")
     assert ask_to_stop(node, 2) == ("yes", {"mtu-probe"})
-    assert audit(node)["status"] == "not-checked"
+    assert_status(node, "not-checked")
 
 
 def check_counters(node):
