@@ -22,6 +22,8 @@ _NULL = Path("/dev/null")
 _UNITS, _WANTS, _RULES = "usr/lib/systemd/system", "etc/systemd/system/sysinit.target.wants", "usr/lib/udev/rules.d"
 _RECORD = "etc/iscsi/nodes/iqn.2001-05.com.example:a/10.0.1.10,3260,1/default"
 _MD_UUID = "11111111:22222222:33333333:44444444"
+_AFTER_ALL_WRITES = 100 * 365 * 86_400 * 10**6
+"""An uptime in microseconds. The ctime of a key file cannot be set back, so a sound volume must have been opened later."""
 
 
 def _fstab(source: str = "/dev/mapper/data", kind: str = "ext4", options: str = "_netdev") -> dict[str, str]:
@@ -69,7 +71,7 @@ SERVICES: dict[str, Files] = {
 ENCRYPTED: dict[str, Files] = {
     "LUKS": {},
     "LUKS without an entry": {"etc/crypttab": ""},
-    "LUKS with a new key": {"etc/key": "another key"},
+    "LUKS with a new key": {"etc/key": "another key", "run/udev/data/b253:1": "I:1000000\nE:ID_FS_TYPE=ext4"},
 }
 NAMESPACES: dict[str, Files] = {
     "sound": {},
@@ -91,7 +93,7 @@ NETWORKS = {
 
 def _add_encrypted_volume(files: Any) -> None:
     files.device(1, "vault", "CRYPT-LUKS2-1-vault", "dm-0")
-    files.udev("253:1", "I:1000000", "E:ID_FS_TYPE=ext4")
+    files.udev("253:1", f"I:{_AFTER_ALL_WRITES}", "E:ID_FS_TYPE=ext4")
     files.install({"etc/key": "a key", f"{_UNITS}/remote-cryptsetup.target": "[Unit]"})
     files.change({"etc/crypttab": "vault /dev/mapper/data /etc/key luks,_netdev", **_fstab("/dev/mapper/vault")})
     files.mount({"/srv/data": "dm-1"})
