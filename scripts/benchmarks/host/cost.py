@@ -38,6 +38,8 @@ NO_TARGET = Target()
 COST_TARGET = Target(Statistic.BASELINE, 1.1)
 SAN_TARGET, SAN_GOAL = Target(Statistic.BASELINE, 1.05), Target(Statistic.BASELINE, 0.25)
 NAMES_SHOWN = 3
+CONFINER, UNIT = "scripts/cluster/confined.py", "packaging/pathmesh.service"
+WRITABLE = ("/var/lib/pathmesh", "/etc/pathmesh/keys", "/etc/multipath", "/etc/lvm")
 
 
 class Subject(NamedTuple):
@@ -130,13 +132,26 @@ def _prepare(guest: LargeGuest, subject: Subject) -> None:
         return
     node.configure(mode=subject.mode)
     node.run("init", "--cluster", "lab", seconds=SETUP_SECONDS)
-    guest.start_measured(["python3", "/lab/guest/paced_agent.py", str(OPEN_FILE_PAUSE_SECONDS)], LOG, lambda: node.get("/readyz"))
+    agent = ["python3", "/lab/guest/paced_agent.py", str(OPEN_FILE_PAUSE_SECONDS)]
+    guest.start_measured([*_install_confiner(node), *agent], LOG, lambda: node.get("/readyz"))
     answer = node.ask("PUT", "/v1/config", {"sections": sections()}, if_match=node.ask("GET", "/v1/config").digest)
     if answer.status != 200:
         raise AssertionError(f"the configuration was refused: {answer.status} {answer.body[:300]!r}")
     guest.wait_until(f"{subject.title}: the agent sees the whole host", partial(_sees_whole_host, node))
     node.hang_up()
     log_progress(f"{subject.title}: the {'baseline' if subject.is_baseline else 'agent'} sees the whole host")
+
+
+def _install_confiner(node: Node) -> list[str]:
+    """Return the arguments that run a command in the guest with the restrictions of the agent's unit.
+
+    An unrestricted agent confines each program of the audit itself, which an installed agent does not need to do. The guests run no
+    systemd, because the time of its processes would be charged to the agent.
+    """
+    for name in (CONFINER, UNIT):
+        node.guest.write(f"/opt/confiner/{name}", (TREE / name).read_text())
+    node.guest.run(["mkdir", "-p", *WRITABLE])
+    return ["python3", f"/opt/confiner/{CONFINER}", *WRITABLE, "--"]
 
 
 def sections() -> list[dict[str, object]]:
