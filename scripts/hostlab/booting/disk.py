@@ -21,7 +21,8 @@ from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.machine import memory_directory
 from scripts.hostlab.packages import Archive
 
-ADDED_PACKAGES = ("dbus", "ifupdown", "systemd-sysv")
+ADDED_PACKAGES = ("cryptsetup-bin", "dbus", "ifupdown", "systemd-cryptsetup | systemd (<< 256)", "systemd-sysv")
+"""The dpkg relations that a booting guest adds. In Debian 12, the package systemd contains the support for crypttab."""
 REMOVED_PACKAGES = ("multipath-tools-boot", "tgt")
 """The packages of the ordinary image that a host with a local boot disk does not have."""
 PACKAGE_INPUTS = ("agent", "apply", "gossip", "store", "packaging", "scripts/debian", "pyproject.toml")
