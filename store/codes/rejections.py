@@ -51,6 +51,7 @@ EDIT_ERRORS = described_codes(
         "canary-unsuitable": "a trial on these nodes could not show the effect of the change",
         "not-triable": "the change must be equal on all nodes at once, so it cannot be tried first",
         "trial-aborted": "the change has no rollout, because its trial was aborted",
+        "change-discarded": "the rollout has failed, because the resolution of a conflict discarded the change",
         "not-revertible": "changes to the nodes or to the cluster itself cannot be reverted",
         "changed-since": "the section `key` was changed again, by the change `edit`, after the change to revert",
         "history-gone": "the change, or the state before it, is no longer in this node's history",

@@ -17,6 +17,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import history_entry_json, writer_of
 from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
 from agent.cluster.view.queries.lun_names import lun_names
+from agent.edits.history.discarded import LostSection, find_lost_sections
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
 from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests
@@ -200,6 +201,19 @@ class EditHistory:
             if tokens.intersection(tokens_in(edit.changes[TRIAL_KEY], ABORTED)):
                 message = f"change {short_edit_id(dot)} was a trial, and change {short_edit_id(edit.dot)} has aborted it"
                 raise UsageError(message, code="trial-aborted", hint="Run `pathmesh config history` to see the reason")
+
+    async def lost_sections(self, dot: Dot) -> list[LostSection]:
+        """Return the sections in which a conflict or its resolution has put the edit out of effect, as far as the history shows."""
+        replica = self._engine.replica
+        if (signed := replica.signed(dot)) is not None:
+            # Clients poll the rollout of a new edit. Nothing has replaced such an edit, so the history need not be read.
+            keys = filter(in_document, signed.edit.changes)
+            if all([sibling.dot for sibling in replica.registers.siblings(key)] == [dot] for key in keys):
+                return []
+        async with self._lock:
+            scan = await self._select(replica, lambda signed: signed.dot == dot, 1)
+            past = await self._key_history(replica, scan)
+        return find_lost_sections(scan.selected[0].edit, past, replica.registers) if scan.selected else []
 
     async def values_at(self, clocks: Mapping[str, Vector]) -> dict[str, PreviousValue]:
         """Return each key's value at its clock. A clock must be an edit's context or the common part of several contexts."""

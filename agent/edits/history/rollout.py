@@ -1,10 +1,11 @@
 """The rollout status of an edit: which members have committed it and which hosts have applied it, as far as this node knows."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.trials import trials_json
 from agent.cluster.view.time_format import approximate_duration, format_timestamp
+from agent.edits.history.discarded import LostSection
 from agent.edits.history.log import EditHistory
 from agent.responses.history import NodeRolloutJson, RolloutJson
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
@@ -16,7 +17,7 @@ from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Freshness
 from store.replica.audit_user import audit_user_of
-from store.replica.clocks import Dot, covers
+from store.replica.clocks import Dot, covers, short_edit_id
 from store.replica.registers import RegisterMap
 
 ROLLOUT_UNKNOWN, ROLLOUT_WAITING, ROLLOUT_COMMITTED, ROLLOUT_APPLIED, ROLLOUT_FAILED, ROLLOUT_NOT_APPLICABLE = (
@@ -34,11 +35,12 @@ ROLLOUT_HELD = "held"
 _MAX_LISTED = 3
 
 
-def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
+def rollout_json(engine: Engine, view: ClusterView, dot: Dot, lost: Sequence[LostSection] = ()) -> RolloutJson:
     """Return the rollout status of an edit as JSON.
 
     For an edit that affects hosts (the configuration or the overrides), `done` means that every member has applied it. For any
-    other edit, `done` means that every member has committed it.
+    other edit, `done` means that every member has committed it. `lost` comes from `EditHistory.lost_sections`, and is
+    not needed for the newest edit.
     """
     signed = engine.replica.signed(dot)
     # Assume that a compacted edit affects hosts.
@@ -49,11 +51,7 @@ def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
         _member_status(engine, view, member.name, dot, freshness, hosts=hosts, of_trial=of_trial)
         for member in engine.replica.registry.active
     ]
-    if lost := _lost_sections(engine.replica.registers, dot):
-        message = f"another version of {abbreviate_list(lost, _MAX_LISTED)} is in effect. Run `pathmesh conflicts`"
-        for node in nodes:
-            if node["state"] == ROLLOUT_APPLIED:
-                node.update({"state": ROLLOUT_FAILED, "code": CONFLICTS, "message": message})
+    _mark_lost(nodes, engine.replica.registers, dot, lost)
     final_states = {ROLLOUT_APPLIED, ROLLOUT_NOT_APPLICABLE} if hosts else {ROLLOUT_COMMITTED}
     rollout: RolloutJson = {
         "edit": str(dot),
@@ -82,6 +80,20 @@ async def newest_config_edit(history: EditHistory) -> Dot:
             "the configuration has not been changed yet", code="not-found", hint="Specify a change ID from `pathmesh config history`"
         )
     return dot
+
+
+def _mark_lost(nodes: list[NodeRolloutJson], registers: RegisterMap, dot: Dot, lost: Sequence[LostSection]) -> None:
+    """Mark the members as failed if the edit was discarded, or is on the losing side of an open conflict."""
+    if resolution := next((section.resolution for section in lost if section.resolution), None):
+        names = abbreviate_list([section.key for section in lost if section.resolution == resolution], _MAX_LISTED)
+        message = f"discarded when change {short_edit_id(resolution)} resolved the conflict in {names}"
+        for node in nodes:
+            node.update({"state": ROLLOUT_FAILED, "code": "change-discarded", "message": message})
+    elif keys := sorted({*_lost_sections(registers, dot), *(section.key for section in lost)}):
+        message = f"another version of {abbreviate_list(keys, _MAX_LISTED)} is in effect. Run `pathmesh conflicts`"
+        for node in nodes:
+            if node["state"] == ROLLOUT_APPLIED:
+                node.update({"state": ROLLOUT_FAILED, "code": CONFLICTS, "message": message})
 
 
 def _lost_sections(registers: RegisterMap, dot: Dot) -> list[str]:

@@ -155,3 +155,13 @@ def test_a_dot_named_twice_is_refused(conflicted: Any) -> None:
 def test_a_key_without_conflict_cannot_be_resolved(conflicted: Any) -> None:
     answer = resolve(conflicted, {"dots": ["00" * 16 + ":1"], "take": 1}, f"wwid/{B}")
     assert answer.status == 422 and answer.json["code"] == "no-conflict"
+
+
+def test_the_rollout_of_a_discarded_change_fails_on_every_node(conflicted: Any) -> None:
+    dots = [sibling["dot"] for sibling in conflict(conflicted)["siblings"]]
+    assert resolve(conflicted, {"dots": dots, "take": 1}).status == 200
+    assert "change-discarded" not in {node["code"] for node in conflicted.get(f"/v1/rollout/{dots[0]}")["nodes"]}
+    for dot in dots[1:]:
+        rollout = conflicted.get(f"/v1/rollout/{dot}")
+        assert not rollout["done"]
+        assert {(node["state"], node["code"]) for node in rollout["nodes"]} == {("failed", "change-discarded")}
