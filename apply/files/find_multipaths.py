@@ -10,7 +10,7 @@ get no map under `strict`. The choice is made per host, by the first rule that a
 
 An empty configuration removes the pinned defaults. The host's own value is then in effect, and the next write chooses again.
 
-The drop-in of rule 2 is `90-pathmesh.conf`, so the choice also survives a new join. The warning `find-multipaths-pinned` can appear if
+The drop-in of rule 2 is `90-pathmesh.conf`, so the choice also survives a new join. The note `find-multipaths-pinned` can appear if
 `strict` replaces `no`, `greedy`, `yes` or `smart` (`apply.reconcile.maps.unlisted_luns`).
 
 Where the host's value applies:

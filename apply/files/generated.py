@@ -3,8 +3,11 @@
 from fnmatch import fnmatchcase
 from pathlib import PurePath
 
+from store.codes.precautions import RELEASE
+
 _LUN_ENTRIES = "pve-aliases.conf"
 _FIXED_DEFAULTS = "pve-defaults.conf"
+_NAMING_KEYWORDS = ("alias", "user_friendly_names")
 
 
 def is_generated_by_proxmox(path: str) -> bool:
@@ -14,6 +17,11 @@ def is_generated_by_proxmox(path: str) -> bool:
 
 def removal_hint(path: str, keyword: str) -> str:
     """Return the hint for a foreign file that overrides `keyword`."""
+    precaution = f"If the following change renames a map, first {RELEASE}. " if keyword in _NAMING_KEYWORDS else ""
+    return precaution + _removal(path, keyword)
+
+
+def _removal(path: str, keyword: str) -> str:
     if not is_generated_by_proxmox(path):
         return f"Remove `{keyword}` from {path}"
     if PurePath(path).name == _FIXED_DEFAULTS:

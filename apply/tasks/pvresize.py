@@ -223,6 +223,7 @@ def _partition_refusal(context: TaskContext, map_name: str, partition: LvmDevice
     update, grow = shell_command("kpartx", "-u", "-p", delimiter, device), pvresize_command(partition.name, partition.group, lock)
     hint = (
         f"The maps have the new size. Grow the partition on one node, and run `{update}` on every node. "
+        "Where the partitions' names have another text before the number, give that text to -p, because a rename can unmount them. "
         f"Only then run `{grow}` on {context.host.node}. {_precaution(lock)}"
     )
     return _refusal(f"the physical volume is on partition {partition.name}, which does not grow with the LUN", hint)

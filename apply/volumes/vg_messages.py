@@ -77,7 +77,7 @@ def _copy_hint(wwid: str, group: str, locks: Locks) -> str:
     return (
         "Unmap the copy, because LVM activates no volume of the group until then. If a guest needs the copy, reject it with "
         "`global_filter` in the hosts' lvm.conf instead. Turning it into a separate group writes to the copy. Only if "
-        f"`{inspect}` has checked all nodes and lists no guest, {advice}"
+        f"`{inspect}` has checked all nodes and lists no guest, mount or active volume, {advice}"
     )
 
 

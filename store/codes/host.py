@@ -3,6 +3,7 @@
 from store.codes.advice import Advice, Role, Step
 from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
 from store.codes.entry import CodeGroup, Effect
+from store.codes.precautions import CHECK_NAMES, RECONFIGURE
 
 DAEMON_CODES = CodeGroup(
     "multipathd and other programs",
@@ -103,13 +104,15 @@ EARLIER_FILES = APPLY_CODES.info(
     "files that Pathmesh wrote before the node entered monitor mode are still on the host",
     "Dateien, die Pathmesh vor dem Überwachungsmodus geschrieben hat, liegen noch auf dem Host",
     "The drop-ins among them stay in effect, but Pathmesh no longer updates them. "
-    "Before you delete a drop-in, copy the names and options that you need into your own multipath configuration",
+    "Before you delete a drop-in, copy all its aliases, and the options that you need, into your own multipath configuration. "
+    f"Afterwards, {RECONFIGURE}",
 )
 FOREIGN_OR_EDITED_FILE = APPLY_CODES.error(
     "foreign-or-edited-file",
     "a managed file was modified outside Pathmesh and is not overwritten",
     "eine verwaltete Datei wurde außerhalb von Pathmesh geändert und wird nicht überschrieben",
-    "Move the file away. Put the settings that you want to keep into the overrides, or into a file with another name",
+    "Copy the aliases that were added by hand into a file with another name, and other settings to keep into the overrides. "
+    "Move the file away. Do not reload multipathd until Pathmesh has written the file again, because a rename can unmount a map",
 )
 FOREIGN_MAP_AFFECTED = APPLY_CODES.error(
     "foreign-map-affected",
@@ -129,7 +132,8 @@ LOCAL_FILE_BROKEN = APPLY_CODES.warning(
     "local-file-broken",
     "another multipath configuration file on the host has errors",
     "eine andere Multipath-Konfigurationsdatei auf dem Host enthält Fehler",
-    "Correct the file, or the settings of the program that generates it. Run `multipath -t` to see how multipathd reads it",
+    "Correct the file, or the settings of the program that generates it. Run `multipath -t` to see how multipathd reads it. "
+    f"Before multipathd reloads, {CHECK_NAMES}",
 )
 FIND_MULTIPATHS_HOST = APPLY_CODES.info(
     "find-multipaths-host",
@@ -137,12 +141,12 @@ FIND_MULTIPATHS_HOST = APPLY_CODES.info(
     "statt `strict` gilt der eigene Wert des Hosts für find_multipaths",
     'No action is required. To create maps only for LUNs in the allow-list, set multipath.find_multipaths = "strict" on this node',
 )
-FIND_MULTIPATHS_PINNED = APPLY_CODES.warning(
+FIND_MULTIPATHS_PINNED = APPLY_CODES.info(
     "find-multipaths-pinned",
     "a LUN has no map, because `strict` replaces the host's own find_multipaths",
     "eine LUN hat keine Map, weil `strict` den Wert des Hosts für find_multipaths ersetzt",
     'If a storage plugin or CSI driver attaches the LUN, set multipath.find_multipaths = "host" on this node and restart its agent. '
-    'Otherwise add the LUN with `pathmesh lun add WWID`, or set multipath.find_multipaths = "strict" to end this warning',
+    'Otherwise add the LUN with `pathmesh lun add WWID`, or set multipath.find_multipaths = "strict" to end this note',
 )
 ALIAS_CONFLICT = APPLY_CODES.error(
     "alias-conflict",
@@ -245,7 +249,7 @@ RESTART_REQUIRED = APPLY_CODES.warning(
     "restart-required",
     "an option takes effect only after multipathd restarts",
     "eine Option wirkt erst, wenn multipathd neu startet",
-    "Run `systemctl restart multipathd` at a convenient time",
+    f"At a convenient time, {CHECK_NAMES}. Only then run `systemctl restart multipathd`",
     not_in_effect=True,
 )
 WRITE_FAILED = APPLY_CODES.error(
@@ -264,7 +268,7 @@ UDEV_NOT_TOLD = APPLY_CODES.warning(
     "udev-not-told",
     "udev could not be triggered to rescan the paths of LUNs",
     "udev konnte nicht veranlasst werden, die Pfade von LUNs neu einzulesen",
-    "Run `udevadm trigger --subsystem-match=block --action=change`",
+    "Check udev with `systemctl status systemd-udevd`. Then run `pathmesh apply --now`, which repeats the trigger",
 )
 PURGE_FAILED = APPLY_CODES.error(
     "purge-failed",

@@ -2,6 +2,7 @@
 
 from store.codes.advice import RETIRE_IF_REMOVED, Advice, Role, Step
 from store.codes.entry import CodeGroup, Effect
+from store.codes.precautions import RELEASE
 
 CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
 """multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
@@ -542,7 +543,7 @@ NAMES_DIFFER = DRIFT_CODES.info(
     "map-names-differ",
     "the map has different names",
     "die Map hat verschiedene Namen",
-    "If guests or scripts refer to the map by name, give it the same alias on all nodes",
+    f"If guests or scripts refer to the map by name, {RELEASE}. Then give it the same alias on all nodes",
 )
 QUEUEING_DIFFERS = DRIFT_CODES.info(
     "queueing-differs",

@@ -1,6 +1,7 @@
 """Problem codes for storages (LVM, iSCSI and Proxmox VE) and for refused storage commands."""
 
 from store.codes.entry import CodeGroup, Effect
+from store.codes.precautions import RELEASE
 
 STORAGE_CODES = CodeGroup(
     "Storages", "`pathmesh storage status ID` shows these problems for each node. While LVM cannot be queried, its last result is shown."
@@ -35,8 +36,9 @@ COPIED_LUN = STORAGE_CODES.error(
     "copied-lun",
     "a LUN contains a copy of another LUN's volume group",
     "eine LUN enthält eine Kopie der Volume-Gruppe einer anderen LUN",
-    "Unmap the copy from NODE. If no guest has `DEVICE` as its disk, you can instead turn it into a separate group with vgimportclone, "
-    "under the storage's lock if Proxmox VE uses the group. Until then, LVM activates no volume of the group",
+    "Unmap the copy from NODE. If no guest has `DEVICE` as its disk, and no volume on it is active, you can instead turn it into a "
+    "separate group with vgimportclone, under the storage's lock if Proxmox VE uses the group. "
+    "Until then, LVM activates no volume of the group",
     reboot=Effect.DOUBTS,
 )
 VG_ON_TWO_LUNS = STORAGE_CODES.error(
@@ -91,7 +93,8 @@ DUPLICATE_VG = STORAGE_CODES.error(
     "duplicate-vg",
     "several volume groups have this name",
     "mehrere Volume-Gruppen haben diesen Namen",
-    "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename. "
+    f"List them with `vgs -o vg_name,vg_uuid,pv_name`, and choose one. On every node, {RELEASE}. "
+    "Then give it a new name with vgrename, and correct the files that use the old name. "
     "If Proxmox VE uses that group, take the storage's lock",
     reboot=Effect.DOUBTS,
 )
@@ -241,7 +244,8 @@ WRONG_DEVICE = STORAGE_REFUSAL_CODES.error(
     "wrong-device",
     "the LUN's device link points to another device",
     "der Geräte-Link der LUN zeigt auf ein anderes Gerät",
-    "Run `udevadm trigger --action=change`. Do not use the link until it points to the LUN's map",
+    f"Do not use the link until it points to the LUN's map. For each of the two devices, {RELEASE}. "
+    "Then run `udevadm trigger --action=change` with that device as its argument",
 )
 NO_USABLE_PATH = STORAGE_REFUSAL_CODES.error(
     "no-usable-path",

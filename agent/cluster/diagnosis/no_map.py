@@ -8,6 +8,7 @@ from apply.cells.unmapped import Cause, Obstacle, UnmappedGroup
 from apply.files.render import DROP_IN_NAMES
 from apply.options.posix_regex import exact_pattern
 from apply.reconcile.maps.sizes import rescan_command
+from store.codes.precautions import CHECK_NAMES
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
@@ -108,6 +109,8 @@ def _refusal(lun: UnmappedLun, own: UnmappedGroup, groups: Mapping[str, Unmapped
 
 def _step(lun: UnmappedLun, group: UnmappedGroup, groups: Mapping[str, UnmappedGroup | None]) -> str:
     actions = [*_precautions(groups), *(action for obstacle in group.obstacles for action in _remedies(lun, obstacle))]
+    if not lun.managed_nodes and _needs_reconfigure(group):
+        actions.append(CHECK_NAMES)
     is_cluster_wide = bool(lun.managed_nodes) and lun.entry is not Entry.ENABLED
     actions.append(f"run `{_creating_command(lun, group)}`{'' if is_cluster_wide else ' on that node'}")
     first, *others = actions
@@ -155,14 +158,18 @@ def _add_exception(obstacle: Obstacle, exception: str) -> str:
     return f"{action}. That also admits {others}, so blacklist those that must have no map by their WWIDs"
 
 
+def _needs_reconfigure(group: UnmappedGroup) -> bool:
+    """Return whether multipathd must read its files, or the sizes and properties of the paths, again."""
+    return any(obstacle.cause != Cause.ALLOW_LIST for obstacle in group.obstacles)
+
+
 def _creating_command(lun: UnmappedLun, group: UnmappedGroup) -> str:
     if lun.managed_nodes:
         if lun.entry is Entry.DISABLED:
             return shell_command("pathmesh", "lun", "unset", lun.name, "disable")
         return "pathmesh apply --now" if lun.entry is Entry.ENABLED else shell_command("pathmesh", "lun", "add", lun.name)
     causes = {obstacle.cause for obstacle in group.obstacles}
-    # Only a reconfigure makes multipathd read its files, and the sizes and properties of the paths, again.
-    create = "multipathd reconfigure" if causes - {Cause.ALLOW_LIST} else shell_command("multipathd", "add", "map", lun.name)
+    create = "multipathd reconfigure" if _needs_reconfigure(group) else shell_command("multipathd", "add", "map", lun.name)
     needs_entry = not causes.isdisjoint((Cause.ALLOW_LIST, Cause.NO_DAEMON))
     return f"{shell_command('multipath', '-a', lun.name)} && {create}" if needs_entry else create
 

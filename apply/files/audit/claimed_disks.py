@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 
 from apply.cells.audit.files import FileFault
 from apply.multipathd.topology import Map
+from store.codes.precautions import RECONFIGURE
 from store.errors import abbreviate_list
 
 _TARGETS = {"iqn.2019-10.io.longhorn:": "Longhorn", "iqn.2016-09.com.openebs.": "OpenEBS"}
@@ -51,5 +52,8 @@ def claimed_disks(maps: Collection[Map]) -> Iterator[FileFault]:
         else:
             rule = f'a line such as wwid "^{claimed[0].uuid}$" for each disk'
         names = abbreviate_list(sorted(mpath.name for mpath in claimed), 3)
-        cure = f"Add {rule} to the blacklist section of /etc/multipath.conf. Then, while all paths are up, run `multipathd reconfigure`"
+        cure = (
+            f"Stop all that uses these maps. Add {rule} to the blacklist section of /etc/multipath.conf. "
+            f"Then {RECONFIGURE}, while all paths are up"
+        )
         yield FileFault(software, f"multipathd has created maps on disks of {software}: {names}", cure)

@@ -70,7 +70,9 @@ def _duplicate_aliases(by_wwid: Mapping[str, list[Statement]], daemon: DaemonSna
     uses = Counter(statement.value for statement in aliases.values())
     for wwid, statement in aliases.items():
         if uses[statement.value] > 1 and wwid in daemon.maps and daemon.names[wwid] != statement.value:
-            yield Miss(statement, f"the alias {statement.value} is also given to another WWID", "Give each LUN an alias of its own")
+            # Any other way to make the aliases unique renames a map.
+            advice = f"Change this alias to the map's current name, {daemon.names[wwid]}"
+            yield Miss(statement, f"the alias {statement.value} is also given to another WWID", advice)
 
 
 def hidden_defaults(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss]:

@@ -13,7 +13,10 @@ from store.shell import shell_command
 
 
 def find_multipaths_notes(desired: DesiredState, live: DaemonSnapshot) -> Iterator[Finding]:
-    """Yield a note if the host's own value applies, or a warning if `strict` withholds maps that the host's value would create."""
+    """Yield a note if the host's own value applies, or if `strict` withholds maps that the host's value would create.
+
+    Every new LUN is in that state until it is added. If something uses one of its paths, `path-used-directly` is the warning.
+    """
     choice = desired.find_multipaths
     if desired.empty:
         return
@@ -25,7 +28,7 @@ def find_multipaths_notes(desired: DesiredState, live: DaemonSnapshot) -> Iterat
         without_map = keys_not_in(keys_not_in(live.lun_paths, live.maps), desired.allow_list)
         unwanted = desired.retired | desired.retiring
         if withheld := [wwid for wwid in without_map if wwid not in unwanted and len(live.lun_paths[wwid].hcil) > 1]:
-            yield _withheld_warning(choice, withheld)
+            yield _withheld_note(choice, withheld)
 
 
 def _is_unconfirmed(choice: FindMultipaths) -> bool:
@@ -33,7 +36,7 @@ def _is_unconfirmed(choice: FindMultipaths) -> bool:
     return choice.host_value not in ("", "strict") and not (choice.pinned and choice.explicit)
 
 
-def _withheld_warning(choice: FindMultipaths, wwids: list[str]) -> Finding:
+def _withheld_note(choice: FindMultipaths, wwids: list[str]) -> Finding:
     message = (
         f"no map for {abbreviate_names(wwids)}, because Pathmesh's `find_multipaths strict` "
         f"takes precedence over `find_multipaths {shell_command(choice.host_value)}` in {choice.source}"

@@ -1,6 +1,7 @@
 """The codes of the checks that the nodes agree."""
 
 from store.codes.entry import CodeGroup
+from store.codes.precautions import RECONFIGURE, RELEASE
 
 AUDIT_PEERS_CODES = CodeGroup("Audit: the nodes agree")
 
@@ -21,8 +22,8 @@ PATHS_WITHOUT_MAP = AUDIT_PEERS_CODES.warning(
     "paths-without-map",
     "a node sees a LUN but has no map for it, unlike other nodes",
     "ein Knoten sieht eine LUN, hat aber anders als andere Knoten keine Map dafür",
-    "Run `multipath -d -v3` to see the reason. Usually, add the WWID with `multipath -a` or correct the blacklist, "
-    "then run `multipathd reconfigure`",
+    "Run `multipath -d -v3` to see the reason. Stop all that uses a path of the LUN. "
+    f"Usually, add the WWID with `multipath -a` or correct the blacklist. Then {RECONFIGURE}",
 )
 PATH_COUNTS_DIFFER = AUDIT_PEERS_CODES.warning(
     "path-counts-differ",
@@ -35,31 +36,31 @@ ALUA_IGNORED = AUDIT_PEERS_CODES.warning(
     "a map ignores the array's ALUA priorities",
     "eine Map ignoriert die ALUA-Prioritäten des Arrays",
     "Set `prio alua` and `path_grouping_policy group_by_prio` for the array, and remove other values from `overrides` and `multipaths`. "
-    "Then run `multipathd reconfigure`. Also check the host type on the array",
+    f"Then {RECONFIGURE}. Also check the host type on the array",
 )
 MIXED_PATH_GROUP = AUDIT_PEERS_CODES.warning(
     "mixed-path-group",
     "a path group mixes optimized and non-optimized paths",
     "eine Pfadgruppe mischt optimierte und nicht optimierte Pfade",
     "Set `path_grouping_policy group_by_prio` for the array, and remove other values from `overrides` and `multipaths`. "
-    "Then run `multipathd reconfigure`",
+    f"Then {RECONFIGURE}",
 )
 PATH_GROUPS_DIFFER = AUDIT_PEERS_CODES.warning(
     "path-groups-differ",
     "the nodes group the paths of a LUN differently",
     "die Knoten gruppieren die Pfade einer LUN unterschiedlich",
-    "Set the `path_grouping_policy` that the array's vendor recommends on all nodes, then run `multipathd reconfigure`",
+    f"Set the `path_grouping_policy` that the array's vendor recommends on all nodes. Then {RECONFIGURE}",
 )
 MAP_SETTINGS_DIFFER = AUDIT_PEERS_CODES.warning(
     "map-settings-differ",
     "different settings are in effect for a LUN on its nodes",
     "für eine LUN gelten auf ihren Knoten verschiedene Einstellungen",
-    "Run `multipathd show config local` to find the section that sets the value. Correct it, then run `multipathd reconfigure`",
+    f"Run `multipathd show config local` to find the section that sets the value. Correct it. Then {RECONFIGURE}",
 )
 MAP_NAME_AMBIGUOUS = AUDIT_PEERS_CODES.warning(
     "map-name-ambiguous",
     "one name of a map means different LUNs on two nodes",
     "ein Map-Name bezeichnet auf zwei Knoten verschiedene LUNs",
     "Find out which LUN each guest and file means, and refer to it by its WWID in /dev/disk/by-id. "
-    "Then give each LUN the same alias on all nodes",
+    f"Where a map will be renamed, {RELEASE}. Then give each LUN the same alias on all nodes",
 )

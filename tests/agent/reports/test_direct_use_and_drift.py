@@ -19,6 +19,7 @@ from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
 from store.codes.finding import Subject, finding
+from store.codes.host import FIND_MULTIPATHS_PINNED
 from store.codes.maps import NAMES_DIFFER
 from store.codes.retire import RETIRED_PATHS_BACK
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell
@@ -148,3 +149,19 @@ async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory
     assert [(problem.key, problem.finding.ids, problem.finding.message) for problem in problems] == [
         ("n2 path-used-directly", ("36002",), USE)
     ]
+
+
+async def test_a_lun_that_strict_leaves_without_a_map_alerts_only_while_it_is_used(memory_cluster: Any, eventually: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    note = {"code": str(FIND_MULTIPATHS_PINNED), "message": "no map for 36002"}
+    outcome = {"state": "in-sync", "applied": node.view.config.apply_digest, "notes": [note]}
+    for disks, expected in (([], []), ([replace(DISK, wwid="36002")], ["path-used-directly"])):
+        node.runner.observe([Cell(MULTIPATH_APPLY, "config", "healthy", (), outcome), *direct_disk_cells(disks, 0.0)])
+
+        def is_reported(count: int = len(disks)) -> bool:
+            node.tick()
+            return node.view.cell("n1", MULTIPATH_APPLY, "config") is not None and len(node.view.direct_disks("n1").disks) == count
+
+        await eventually("the node has its report", is_reported)
+        problems = (await alert_collector(node.shown()).collect()).problems
+        assert [problem.finding.code for problem in problems] == expected

@@ -285,7 +285,7 @@ async def test_a_failed_udev_trigger_is_retried_at_the_next_apply(node: Node, re
     node.udev.why = "udevadm: it does not feel like it"
     outcome = await agent.converge(ONE)
     assert outcome.state is ApplyState.IN_SYNC and "does not feel like it" in outcome.notes[0].message
-    assert [note.code for note in outcome.notes] == ["udev-not-told"] and "udevadm trigger" in outcome.notes[0].hint
+    assert [note.code for note in outcome.notes] == ["udev-not-told"] and "pathmesh apply --now" in outcome.notes[0].hint
     agent = node.agent() if restarted else agent
     outcome = await agent.converge(ONE)
     assert [note.code for note in outcome.notes] == ["udev-not-told"], "it is not forgotten"

@@ -14,6 +14,7 @@ from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFact
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes
 from store.codes.entry import Effect
+from store.codes.precautions import RELEASE
 from store.shell import shell_command
 
 _MAX_COMMANDS = 8
@@ -41,7 +42,8 @@ def _maps(evidence: AuditEvidence) -> Iterator[Result]:
         elif group.obstacle == RENAMED:
             cure = (
                 "Undo the change of `alias`, `user_friendly_names` or /etc/multipath/bindings, or set the current name as the LUN's alias. "
-                "If you want a new name, first make /etc/fstab and the guests independent of the old one"
+                "Do not reconfigure or restart multipathd before that. "
+                f"To rename the map, first {RELEASE}, and make /etc/fstab and the guests independent of the old name"
             )
             problem = "the map is in use, but the files on disk no longer assign its current name"
             yield Warn(

@@ -18,6 +18,7 @@ from apply.options.option import ToolsVersion
 from apply.reconcile.foreign_conf import file_errors
 from apply.syntax.keywords import FILE_GRAMMAR
 from apply.syntax.reader import Statement, read_conf
+from store.codes.precautions import RECONFIGURE
 from store.errors import PathmeshError
 from store.text_decoding import escape_undecoded_bytes
 from store.threads import run_in_thread
@@ -25,7 +26,7 @@ from store.threads import run_in_thread
 MAX_FAULTS = 12
 """How many faults a host reports for each check. With `_MAX_TEXT_CHARS`, this keeps the facts within one cell."""
 _MAX_TEXT_CHARS = 500
-_RELOAD = "Then, while all paths are up, run `multipathd reconfigure`"
+_RELOAD = f"Then {RECONFIGURE}, while all paths are up"
 
 
 class FileReader:

@@ -23,6 +23,7 @@ from apply.reconcile.maps.unread_settings import UnreadSettings
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.boot import MAP_NOT_PERSISTENT
+from store.codes.precautions import CHECK_NAMES
 from store.shell import shell_command
 
 _DM_RULES = ("55-dm|10-dm", "60-persistent-storage-dm|13-dm-disk", "95-dm-notify")
@@ -121,7 +122,10 @@ class Maps:
                 "other-wwid", f"the files on disk have another {keyword} than the running multipathd, so the LUN gets another WWID", cure
             )
         if unread.rule:
-            settle = "Remove the rule, or check with `multipath -d -v3` that it excludes no path, and then reconfigure multipathd"
+            settle = (
+                "Remove the rule, or check with `multipath -d -v3` that it excludes no path. "
+                f"Also {CHECK_NAMES}. Only then reconfigure multipathd"
+            )
             return not_checked("unread-rule", f"multipathd has not read the rule at {unread.rule}, which may blacklist its paths", settle)
         return None
 

@@ -23,6 +23,7 @@ from apply.volumes.boot.backing import Backings, lasting_name
 from apply.volumes.boot.entries import device_path, is_unstable_name, stable_name
 from apply.volumes.boot.signatures import Signature, is_from_signature
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
+from store.codes.precautions import RELEASE
 from store.shell import shell_command
 
 _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|path)/")
@@ -85,14 +86,15 @@ class Names:
             cure = f"Use {name} instead" if (name := lasting_name(self._inventory, device)) not in ("", path) else _USE_UUID
             return fails("ambiguous-link", "udev gives this link to another device too, so it can lead to either of them", cure)
         if is_from_signature(path) and (signature := self._signatures.get(device.kernel)):
-            return _of_signature(path, signature)
+            return _of_signature(path, signature, lasting_name(self._inventory, device))
         if _STANDARD_LINK.match(path):
             return returns("udev derives this link from the device's identity or content")
         if not boot.has_udev:
             return not_checked("unknown-link", "it is unknown what creates this link", _USE_UUID)
         if file := boot.last.changed(["/etc/udev/rules.d"], after=udev_record_time(device.number, boot.root) - boot.last.started):
             trigger = shell_command("udevadm", "trigger", "--settle", path)
-            return not_checked("edited", f"{file} has changed since udev created this link", f"Run `{trigger}`, and repeat the audit")
+            settle = f"The new rules may remove the device's link, so first {RELEASE}. Then run `{trigger}`, and repeat the audit"
+            return not_checked("edited", f"{file} has changed since udev created this link", settle)
         return returns("udev has created this link, and its rules have not changed since")
 
     def _has_other_content(self, path: str, device: BlockDevice) -> bool:
@@ -132,12 +134,15 @@ class Names:
         return claimants
 
 
-def _of_signature(path: str, signature: Signature) -> Verdict:
+def _of_signature(path: str, signature: Signature, other_name: str) -> Verdict:
     if signature.unknown:
         return unreadable(signature.unknown)
     if device_path(path) not in signature.links:
-        trigger = shell_command("udevadm", "trigger", "--settle", path)
-        return fails(
-            "signature-changed", "the device has got another label or UUID since udev created this link", f"Run `{trigger}`. {_USE_UUID}"
+        # lsblk would show the old UUID, which it takes from udev.
+        name = other_name if other_name and not is_from_signature(other_name) else "the label or UUID that blkid shows"
+        cure = (
+            f"Use {name} instead. For a mount, then run `systemctl daemon-reload`. "
+            "Do not trigger udev while the device is in use, because systemd can unmount it when the old link disappears"
         )
+        return fails("signature-changed", "the device has got another label or UUID since udev created this link", cure)
     return returns("blkid finds this UUID or label on the device")

@@ -22,6 +22,7 @@ from apply.cells.unmapped import Obstacle, UnmappedDisk, UnmappedFacts, Unmapped
 from apply.health.reasons.connections import HostConnections
 from scripts.golden.host.path_reasons import UNMAPPED
 from store.codes.hints import commands_in
+from store.codes.precautions import CHECK_NAMES
 from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
@@ -69,6 +70,7 @@ def test_a_command_that_acts_on_one_host_says_so():
 def test_paths_of_different_sizes_are_rescanned_before_any_map():
     text = step(UnmappedGroup(obstacles=(Obstacle("sizes-differ", "sdb has 1 byte"),)))
     assert commands_in(text) == ["echo 1 | tee /sys/block/sdb/device/rescan /sys/block/sdc/device/rescan", "multipathd reconfigure"]
+    assert text.index(CHECK_NAMES) < text.index("multipathd reconfigure")
     assert "different disks" in text
 
 

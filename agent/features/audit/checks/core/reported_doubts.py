@@ -6,6 +6,7 @@ from agent.host.readers.subjects import REREADING, STILL_READING
 from apply.cells.audit import facts
 from apply.cells.audit.mounts import OMITS_EXCLUSIVE, STARTING
 from apply.volumes.usable import failing_io, file_systems
+from store.codes.precautions import RELEASE
 
 _JUST_STARTED, _TOO_SLOW = STILL_READING
 _ACTIVATE = "Activate the device and repeat the audit, or remove the entry"
@@ -23,7 +24,10 @@ _STEPS = {
     needed.TOO_MANY: steps.FIX_WARNING,
     needed.TOO_MANY_FAULTS: steps.FIX_WARNING,
     mounts.NO_PATH: steps.RESTORE_PATHS,
-    mounts.UNSEEN: "Run `udevadm trigger --action=change` with the mounted device, and repeat the audit",
+    mounts.UNSEEN: (
+        f"When the device is not needed, {RELEASE}. Then run `udevadm trigger --action=change` with that device as its argument, "
+        "mount it again, and repeat the audit"
+    ),
     mounts.TOO_MANY: steps.REMOVE_UNNEEDED,
     names.INACTIVE_VOLUME: _ACTIVATE,
     names.ON_DEMAND: _ACTIVATE,

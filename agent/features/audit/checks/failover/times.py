@@ -9,13 +9,14 @@ from agent.features.audit.model.check import DetailNote, Examined, NotChecked, R
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
+from store.codes.precautions import RECONFIGURE
 from store.shell import shell_command
 
 UNKNOWN_QUEUEING = "multipathd does not report the queueing time yet, or all paths were down"
 _UNREADABLE = "the timeouts of a path cannot be read"
 _SET_FAST_FAIL = (
     "Set `fast_io_fail_tmo` to 5 for the array, remove other values from `overrides`, and keep `dev_loss_tmo` above it. "
-    "A total outage then causes errors sooner, so check `no_path_retry` first. Then run `multipathd reconfigure`"
+    f"A total outage then causes errors sooner, so check `no_path_retry` first. Then {RECONFIGURE}"
 )
 _SHORTEN_KEEP_ALIVE = "Connect the controllers again, one at a time, with a keep-alive timeout of 5 s"
 

@@ -9,6 +9,7 @@ import pytest
 
 from agent.features.audit.layers import cluster_manager
 from apply.host.kernel.files import read_or_empty
+from store.codes.precautions import RELEASE
 from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, pool
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, GENERATOR_DIRECTORY, LOGIN_UNIT, RULES
 
@@ -240,6 +241,8 @@ async def test_a_link_of_the_admins_rule_needs_that_rule_unchanged(host):
     for seconds, expected in ((10, ""), (-20, "device-name?")):
         os.utime(record, (0, record.stat().st_mtime + seconds))
         assert await host.faults() == expected
+    [step] = [layer["cure"] for stack in (await host.report())["layers"] for layer in stack["layers"] if layer["result"] != "returns"]
+    assert step.index(RELEASE) < step.index("udevadm trigger")
 
 
 @pytest.mark.parametrize(

@@ -104,6 +104,14 @@ async def test_a_label_must_still_be_on_the_device(host, status, label, expected
     assert await host.faults() == expected
 
 
+async def test_the_cure_for_a_new_label_leaves_the_old_link(host):
+    host.udev("253:0", "S:disk/by-label/old")
+    host.change({"etc/fstab": "LABEL=old /srv/data ext4 _netdev", "dev/disk/by-label/old": Path("dev/dm-0")})
+    host.signature = ProgramOutput(0, "ID_FS_LABEL_ENC=new\n", "")
+    [cure] = [layer["cure"] for stack in (await host.report())["layers"] for layer in stack["layers"] if layer["result"] != "returns"]
+    assert cure.startswith("Use /dev/disk/by-id/dm-uuid-mpath-") and "udevadm" not in cure
+
+
 async def test_nonsense_from_blkid_is_no_other_uuid(host):
     host.use("dm-0", FSTAB_LINE.replace("/dev/mapper/data", "UUID=u1"))
     host.signature = ProgramOutput(0, "nonsense\n", "")
