@@ -20,11 +20,11 @@ from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.names import host_names
-from apply.host.run_command import HostProgramRunner
+from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.host.sysfs import Sysfs
-from apply.host.udev import NoUdev, Udev
+from apply.host.udev import NoUdev, Udev, UdevNotifier
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.multipathd.facts import host_notes
@@ -37,7 +37,7 @@ from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.resize_inspection import inspect_with_resize_risks
 from apply.tasks.retire.stale_paths import stale_path_errors
-from apply.volumes.direct_use import direct_use
+from apply.volumes.direct_use import direct_use, paths_used_by_kernel
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from store.codes.finding import Finding
 
@@ -89,6 +89,11 @@ class HostAccess:
         timing = DaemonTiming(reconfigure=float(self._settings.multipath.reconfigure_timeout_seconds))
         return DaemonControl(self._client, timing, reply_cache=reply_cache, conversation=partial(self._client.conversation, patient=True))
 
+    def _udev(self, programs: ProgramRunner) -> UdevNotifier:
+        if self._settings.multipath.udev != "auto":
+            return NoUdev()
+        return Udev(programs, partial(paths_used_by_kernel, root=self.guarded_root))
+
     def reconcile_host(self, arriving: Callable[[], Collection[str]] = tuple) -> ReconcileHost:
         """Return the access for applies."""
         guarded = self.sysfs if self.guarded_root == self.device_root else _sysfs_of(self.guarded_root)
@@ -98,7 +103,7 @@ class HostAccess:
             in_use=self.in_use,
             attached=guarded.attached_wwids,
             arriving=arriving,
-            udev=Udev(self.programs) if self._settings.multipath.udev == "auto" else NoUdev(),
+            udev=self._udev(self.programs),
             facts=self.sysfs,
             sizes=_sysfs_of(self.guarded_root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
             direct_use=partial(direct_use, root=self.guarded_root),
@@ -124,7 +129,7 @@ class HostAccess:
             root=root,
             daemon=daemon,
             devices=devices,
-            udev=Udev(runner) if real and settings.multipath.udev == "auto" else NoUdev(),
+            udev=self._udev(runner) if real else NoUdev(),
             programs=programs,
             inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
             storage_cfg=settings.storage_cfg,

@@ -4,17 +4,20 @@ udev classifies a path (`DM_MULTIPATH_DEVICE_PATH`) when the path appears, and k
 event, LVM and other tools would keep treating the paths of a new LUN as plain disks, and those of a removed LUN as reserved for
 multipath.
 
+A path that the host uses directly gets no event. udev would mark it as not ready and delete its partitions, and systemd would then
+unmount it. The event follows with the first apply that writes after the use has ended, unless the agent has restarted.
+
 If the event fails, the apply reports `udev-not-told`, and the next apply tries again.
 """
 
 import contextlib
 import re
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import Protocol
 
 import structlog
 
-from apply.host.run_command import HostProgramRunner, ProgramRunner
+from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
 
 TRIGGER_SECONDS = 10.0
@@ -40,19 +43,27 @@ log = structlog.get_logger("host")
 
 
 class Udev:
-    """Notifies udev by running `udevadm`. A host without that program has no udev to notify."""
+    """Notifies udev by running `udevadm`. A host without that program has no udev to notify.
 
-    def __init__(self, programs: ProgramRunner | None = None) -> None:
-        self._programs = programs or HostProgramRunner()
+    `used_paths` returns those of its devices that must get no event, or raises UnavailableError.
+    """
+
+    def __init__(self, programs: ProgramRunner, used_paths: Callable[[Collection[str]], Awaitable[set[str]]]) -> None:
+        self._programs = programs
+        self._used_paths = used_paths
+        self._postponed: set[str] = set()
 
     async def trigger_change(self, devices: Iterable[str]) -> str:
-        """Send a change event for each existing device. A failure is returned and not raised, because multipathd works without it."""
-        names = sorted({name for name in devices if _DEVICE.fullmatch(name)})
-        batches = (
-            [names[first : first + TRIGGER_BATCH_SIZE] for first in range(0, len(names), TRIGGER_BATCH_SIZE)]
-            if self._programs.has("udevadm")
-            else []
-        )
+        """Send a change event for each unused device. A failure is returned and not raised, because multipathd works without it."""
+        wanted = self._postponed.union(filter(_DEVICE.fullmatch, devices))
+        if not wanted or not self._programs.has("udevadm"):
+            return ""
+        try:
+            self._postponed = await self._used_paths(wanted)
+        except UnavailableError as unknown:
+            return unknown.message
+        names = sorted(wanted - self._postponed)
+        batches = [names[first : first + TRIGGER_BATCH_SIZE] for first in range(0, len(names), TRIGGER_BATCH_SIZE)]
         errors = [error for batch in batches if (error := await self._trigger(batch))]
         if errors:
             log.warning("failed to trigger udev", why=errors[0], devices=len(names))
