@@ -214,9 +214,10 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     for error in purged["errors"] if purged else ():
         console.problem({"severity": "warning", **error})
     known_by = answer.get("known_by") or []
-    console.info(
-        f"{answer['left']} has left the cluster{f' (received by {format_value(known_by[:3])})' if known_by else ''}. Stop its agent now."
-    )
+    step = "Stop its agent now"
+    if purged and (purged["errors"] or purged["state"] in ("pending", "teardown")):
+        step = "Keep its agent running until `pathmesh apply` reports no postponed removal, and stop it then"
+    console.info(f"{answer['left']} has left the cluster{f' (received by {format_value(known_by[:3])})' if known_by else ''}. {step}.")
 
 
 @click.group(cls=CommandGroup)

@@ -85,8 +85,12 @@ def test_leaving(run: Run, fake_agent: Any) -> None:
         "warning: this is the only admin",
         "warning: LUN a is mounted",
         "  step: it goes when it is free",
-        "n1 has left the cluster (received by n2,n3). Stop its agent now.",
+        "n1 has left the cluster (received by n2,n3). "
+        "Keep its agent running until `pathmesh apply` reports no postponed removal, and stop it then.",
     ]
+    for finished in (None, {"state": "not-applicable", "errors": []}):
+        answers(fake_agent, "/v1/leave", {**answer, "purged": finished})
+        assert run("leave", "--purge").stderr.endswith("Stop its agent now.\n")
     assert json.loads(run("leave", "--json").stdout)["left"] == "n1"
     assert fake_agent.bodies[-1] == {"purge": False, "wait_seconds": 20}
     assert "would leave" in run("leave", "--dry-run").stderr and fake_agent.requests[-1] == ("POST", "/v1/leave?dry_run=true")
