@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CommandGroup, exit_with
-from agent.cli.client import TEXT, AgentClient
+from agent.cli.client import OVERRIDES_ROUTE, TEXT, AgentClient
 from agent.cli.commands.history import history, revert, rollout
 from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import EXIT_USAGE, ApiError, exit_status
@@ -87,11 +87,16 @@ def export(console: Console) -> None:
     """Write the configuration to standard output.
 
     You can keep the output in version control and load it again with `pathmesh config apply`.
+
+    The overrides are not included. If there are any, a note on standard error says so. Save them with `pathmesh overrides show`.
     """
+    has_overrides = bool(console.get(OVERRIDES_ROUTE)["text"])
     if console.output == "json":
         console.json(console.get(CONFIG_ROUTE))
-        return
-    console.text(_fetch_text(console.client())[0])
+    else:
+        console.text(_fetch_text(console.client())[0])
+    if has_overrides:
+        console.info("The export does not include the overrides. Save the output of `pathmesh overrides show` too.")
 
 
 @config.command("apply")

@@ -54,6 +54,14 @@ def test_show_raw_and_export_are_the_stored_text(run: Run, configured: Any) -> N
     assert run("config", "export").stdout == TEXT
 
 
+@pytest.mark.parametrize("options", [(), ("--json",)])
+def test_an_export_says_that_it_omits_the_overrides(run: Run, configured: Any, options: tuple[str, ...]) -> None:
+    assert run("config", "export", *options).stderr == ""
+    assert run("overrides", "set", "-", input="defaults {\n\tverbosity 3\n}\n").exit_code == 0
+    result = run("config", "export", *options)
+    assert result.exit_code == 0 and "overrides show" in result.stderr and "overrides show" not in result.stdout
+
+
 def test_show_puts_problems_and_conflicts_in_comments_that_apply_ignores(run: Run, configured: Any) -> None:
     configured.conflicts = [{"key": f"wwid/{LUN_A}", "siblings": []}]
     shown = run("config", "show").stdout
