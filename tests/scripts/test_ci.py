@@ -41,7 +41,9 @@ def selects(step, test):
     return test.startswith(included) and not test.startswith(excluded)
 
 
-@pytest.mark.parametrize("step", ["./scripts/lint", "./scripts/test", "./scripts/test --rest"])
+@pytest.mark.parametrize(
+    "step", ["./scripts/lint", "./scripts/test", "./scripts/test --rest", ".ci/newest-python .ci/as-user ./scripts/test"]
+)
 def test_the_ordinary_run_has_the_linters_the_quick_run_and_the_other_tests_once(step):
     assert steps().count(step.split()) == 1
 
