@@ -4,6 +4,7 @@ A demo that is ready has a socket bound in its directory. The kernel lists bound
 demo that was killed leaves no stale entry.
 """
 
+import hashlib
 import os
 import re
 import socket
@@ -13,6 +14,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from agent.base.settings.value_types import UNIX_PATH_BYTES
 from agent.cli.client import AgentClient
 from agent.cli.errors import AgentUnreachable
 from store.errors import UsageError, quote_for_message
@@ -22,6 +24,7 @@ MARKER = "pathmesh-demo.sock"
 DIRECTORY_VARIABLE = "PATHMESH_DEMO_DIR"
 SETUP_COMMANDS = frozenset({"agent", "init", "join", "restore", "simulate-host"})
 """These could connect a node of the demo to a real cluster, or leave a process that the demo does not stop."""
+_LONGEST_SOCKET = "n32/run/pathmesh.sock"
 _PROGRAM = re.compile(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)")
 _PLACE = re.compile(r"[^`\n]*` (?:on (?P<node>n[0-9]+)|there)\b")
 """The rest of a quoted command, if the text then says on which node to run it."""
@@ -30,7 +33,7 @@ _PLACE = re.compile(r"[^`\n]*` (?:on (?P<node>n[0-9]+)|there)\b")
 def find_demo(directory: Path | None = None) -> Path:
     """Return the directory of this user's running demo. Raises `AgentUnreachable` unless there is exactly one."""
     chosen = directory or os.environ.get(DIRECTORY_VARIABLE)
-    candidates = {Path(os.path.realpath(path)) for path in ([chosen] if chosen else _marked_directories())}
+    candidates = {short_path(Path(os.path.realpath(path))) for path in ([chosen] if chosen else _marked_directories())}
     running = sorted(filter(is_own_demo, candidates))
     if not running:
         where = f" in {chosen}" if chosen else ""
@@ -40,6 +43,17 @@ def find_demo(directory: Path | None = None) -> Path:
         hint = f"Set {DIRECTORY_VARIABLE} to one of these directories"
         raise AgentUnreachable(f"several demos are running: {', '.join(map(str, running))}", hint=hint)
     return running[0]
+
+
+def short_path(directory: Path) -> Path:
+    """Return the path by which a demo uses a resolved directory: the directory itself, or a link if it is too deep for sockets.
+
+    The link exists while the demo runs. It is not in TMPDIR, which may be deep too, and may differ between two terminals.
+    """
+    if len(bytes(directory / _LONGEST_SOCKET)) <= UNIX_PATH_BYTES:
+        return directory
+    digest = hashlib.sha256(bytes(directory)).hexdigest()[:16]
+    return Path(f"/tmp/pathmesh-demo-{os.geteuid()}-{digest}")
 
 
 def _marked_directories() -> list[str]:

@@ -64,6 +64,8 @@ def serve_until_stopped(listener: socket.socket, cluster: Cluster) -> None:
         # Neither a timeout nor a client that has gone must end the demo.
         with suppress(OSError):
             answer_request(listener, cluster)
+        with suppress(OSError):  # A log may have been removed.
+            cluster.report_exits()
 
 
 def answer_request(listener: socket.socket, cluster: Cluster) -> None:

@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple, TypeVar
 
 from agent.cli.client import AgentClient
-from agent.demo.stop_signals import raise_if_stop_requested
+from agent.demo.stop_signals import is_stop_requested, raise_if_stop_requested
 from store.errors import PathmeshError
 from store.shell import shell_command
 
@@ -47,7 +48,7 @@ def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every
 
 
 class Launcher(NamedTuple):
-    """How to run pathmesh. `before_exec` is called in each long-running child process."""
+    """How to run pathmesh. `before_exec` is called in each child process."""
 
     program: tuple[str, ...]
     environment: Mapping[str, str] = os.environ
@@ -56,7 +57,9 @@ class Launcher(NamedTuple):
     def run(self, arguments: Sequence[str], stdin: str | None, seconds: float) -> "subprocess.CompletedProcess[str]":
         """Run a command to its end."""
         command = [*self.program, *arguments]
-        return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, env=self.environment)
+        return subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=seconds, env=self.environment, preexec_fn=self.before_exec
+        )
 
     def start(self, arguments: Sequence[str], log: IO[bytes], env: Mapping[str, str], prefix: Sequence[str]) -> "subprocess.Popen[bytes]":
         """Start a long-running command, with the further variables `env` and the wrapper command `prefix`."""
@@ -172,7 +175,7 @@ class Node:
         """Start the simulated host and wait until it answers."""
         arguments = ["simulate-host", "--socket", self.host_socket, "--etc-dir", self.etc, "--luns", self.luns, "--program", self.program]
         self.host = self._start("host", arguments)
-        wait_for(f"{self.name}'s simulated host", self.host_socket.exists, START_SECONDS)
+        wait_for(f"{self.name}'s simulated host", lambda: self.alive("host") and self.host_socket.exists(), START_SECONDS)
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True, prefix: tuple[str, ...] = ()) -> None:
         """Start the agent and, with `wait`, wait until it has the cluster's state. `prefix` is a wrapper command."""
@@ -185,10 +188,11 @@ class Node:
         """Wait until the agent reports that it is ready."""
         wait_for(f"{self.name}'s agent is ready", lambda: self.alive() and self.get("/readyz"), seconds)
 
-    def alive(self) -> bool:
-        """Return True unless the agent has exited. If it has, raise NotReached with the end of its log."""
-        if self.agent is not None and self.agent.poll() is not None:
-            raise NotReached(f"{self.name}'s agent ended with {self.agent.returncode}: {self.log('agent')[-1500:]}")
+    def alive(self, what: str = "agent") -> bool:
+        """Return True unless the "agent" or "host" process has exited. If it has, raise NotReached with the end of its log."""
+        process = getattr(self, what)
+        if process is not None and process.poll() is not None:
+            raise NotReached(f"{self.name}'s {what} ended with {process.returncode}: {self.log(what)[-1500:]}")
         return True
 
     def log(self, what: str) -> str:
@@ -249,7 +253,22 @@ class Cluster:
     def wait_online(self, seconds: float = START_SECONDS) -> None:
         """Wait until every node sees all nodes online."""
         for node in self.nodes:
-            wait_for(f"{node.name} sees all nodes online", partial(self._sees_all_online, node), seconds)
+            self.wait_for(f"{node.name} sees all nodes online", partial(self._sees_all_online, node), seconds)
+
+    def wait_for(self, what: str, look: Callable[[], object], seconds: float = START_SECONDS) -> None:
+        """Wait for a condition that needs all processes. Raises NotReached as soon as one of them has exited."""
+        wait_for(what, lambda: all(node.alive("host") and node.alive() for node in self.nodes) and look(), seconds)
+
+    def report_exits(self) -> None:
+        """Print the end of the log of each process that has exited without being stopped, once."""
+        for node in self.nodes:
+            for process_name in ("agent", "host"):
+                try:
+                    node.alive(process_name)
+                except NotReached as error:
+                    node.stop(process_name)
+                    if not is_stop_requested():  # A terminal sends Ctrl-C to the children too.
+                        print(error, file=sys.stderr, flush=True)
 
     def _sees_all_online(self, node: Node) -> bool:
         states = [entry["state"] for entry in node.get("/v1/nodes")["nodes"]]

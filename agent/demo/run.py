@@ -27,6 +27,9 @@ _AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET")
 _SETTINGS = {"multipath": {"flap_failures": 10}}
 """People fail the same parts again and again in a demo. By default, the third time would leave them flapping for ten minutes."""
 
+end_with_parent = partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+"""Called in a child, this makes the kernel end it even if the demo is killed (prctl(2))."""
+
 
 def invalid_option(setup: str, nodes: int) -> str:
     """Return the error in the options --san and --nodes, or an empty string."""
@@ -59,8 +62,7 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
     """Write the files of all nodes."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_AGENT_VARIABLES)}
     environment[DEMO_AGENT_VARIABLE] = "1"
-    # The kernel ends the children even if the demo is killed (prctl(2)).
-    launcher = Launcher(program, environment, partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL)))
+    launcher = Launcher(program, environment, end_with_parent)
     nodes = []
     for name in san.node_names:
         listen, join, web = free_ports(3)
@@ -78,7 +80,7 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
 def until_interrupted(cluster: Cluster) -> Iterator[None]:
     """Leave the block after a stop signal, and always stop the cluster. The caller must have called `record_stop_signals`."""
     try:
-        print(f"starting the demo in {cluster.nodes[0].directory.parent} …", file=sys.stderr, flush=True)
+        print(f"starting the demo in {cluster.nodes[0].directory.parent.resolve()} …", file=sys.stderr, flush=True)
         yield
     except (KeyboardInterrupt, Exception):
         # A terminal signals the children too, so a step can fail before the demo checks for the signal.

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from agent.cli.client import AgentClient
-from agent.demo.nodes import START_SECONDS, Cluster, Node, wait_for
+from agent.demo.nodes import START_SECONDS, Cluster, Node
 from agent.demo.san import SimulatedSan
 
 
@@ -21,7 +21,7 @@ def add_luns(cluster: Cluster, san: SimulatedSan) -> None:
     """Configure the SAN's LUNs, and wait until every node reports all of them."""
     configure(cluster.nodes[0].run, san)
     for node in cluster.nodes:
-        wait_for(f"{node.name} reports that all hosts are in sync and have their paths", partial(_is_settled, node, san), START_SECONDS)
+        cluster.wait_for(f"{node.name} reports that all hosts are in sync and have their paths", partial(_is_settled, node, san))
 
 
 def label_ports(cluster: Cluster, san: SimulatedSan) -> None:

@@ -1,16 +1,15 @@
 """The demo: a loopback cluster with simulated hosts, for exploring or for running the acceptance scenario."""
 
 import argparse
-import math
 import sys
 import time
 from pathlib import Path
 
 from agent.demo.directory import demo_directory
-from agent.demo.run import announce, invalid_option, run_demo, until_interrupted
+from agent.demo.run import announce, end_with_parent, invalid_option, run_demo, until_interrupted
 from agent.demo.setups.catalogue import SETUPS
 from agent.demo.stop_signals import is_stop_requested, record_stop_signals
-from scripts.cluster.nodes import PATHMESH, Cluster, running, wait_for
+from scripts.cluster.nodes import PATHMESH, Cluster, running
 from scripts.cluster.scenario import Scenario, load_sample, write_sample_luns
 from store.errors import PathmeshError
 from store.shell import shell_command
@@ -48,6 +47,8 @@ def main() -> int:
                 run_demo(directory, args.nodes, args.san, (str(PATHMESH),))
             else:
                 cluster = Cluster(directory, args.nodes, relayed=args.check, web=not args.check)
+                for node in cluster.nodes:
+                    node.launcher = node.launcher._replace(before_exec=end_with_parent)
                 write_sample_luns(cluster, guests=args.guests)
                 (run_acceptance if args.check else run_sample)(cluster)
     except (AssertionError, OSError, PathmeshError) as error:
@@ -60,7 +61,7 @@ def main() -> int:
 
 def run_acceptance(cluster: Cluster) -> None:
     """Run the acceptance scenario. Raises AssertionError if it fails."""
-    began, directory = time.monotonic(), cluster.nodes[0].directory.parent
+    began, directory = time.monotonic(), cluster.nodes[0].directory.parent.resolve()
     with running(cluster):
         print(f"   {len(cluster.nodes)} nodes joined into one cluster in {directory}  ({time.monotonic() - began:.1f} s)", flush=True)
         if not Scenario(cluster).play(lambda line: print(line, flush=True)):
@@ -80,13 +81,16 @@ def run_sample(cluster: Cluster) -> None:
     with until_interrupted(cluster):
         cluster.start()
         load_sample(cluster)
+        cluster.report_exits()
         print(first.run("status").stdout)
         print(first.run("matrix").stdout)
         print("Sockets and web pages:")
         for node in cluster.nodes:
             print(f"  {node.name}  {node.socket}  http://127.0.0.1:{node.web_port}/")
         announce(cluster, "\n".join(hints))
-        wait_for("Ctrl-C", is_stop_requested, math.inf, every=0.2)
+        while not is_stop_requested():
+            cluster.report_exits()
+            time.sleep(0.2)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import signal
 from typing import Any
 
 from scripts.cluster.acceptance import AcceptanceScenario
-from scripts.cluster.nodes import Cluster, Node, NotReached, wait_for
+from scripts.cluster.nodes import Cluster, Node, NotReached
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B, device, write_luns
 
 
@@ -82,7 +82,7 @@ def load_sample(cluster: Cluster) -> None:
     first.run("storage", "add", "lvm", "san-lvm", f"base=san:{LUN_A}", "vgname=vg_san", f"nodes={names}")
     first.run("config", "rollout", "--wait", "30", check=False)
     with contextlib.suppress(NotReached):
-        wait_for("a healthy cluster whose hosts are in sync", lambda: _is_settled(first.get("/v1/status")), 30)
+        cluster.wait_for("a healthy cluster whose hosts are in sync", lambda: _is_settled(first.get("/v1/status")), 30)
 
 
 def _is_settled(status: dict[str, Any]) -> bool:

@@ -225,8 +225,8 @@ def test_a_newcomer_sees_every_step_and_can_type_it(page: Excerpt) -> None:
 
 @pytest.mark.slow
 def test_the_readme_and_then_the_tour_work_as_printed() -> None:
-    """No command is repeated, because the examples must work when they are pasted."""
-    with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
+    """No command is repeated, because the examples must work when they are pasted. The clone is too deep for the paths of sockets."""
+    with tempfile.TemporaryDirectory(prefix="deep" * 30) as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
         status, screen = terminals.run(LOCAL, first_commands_of_the_readme()[0])
         assert status == 0, screen
         for page in (README, TOUR):

@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 from unittest.mock import Mock
@@ -24,6 +25,9 @@ from apply.simulated.tree.host import HostTree
 from apply.tasks.inspection.stack import StackUsageCheck
 from scripts.cluster.nodes import PATHMESH, START_SECONDS, wait_for
 from store.errors import UsageError
+
+DEMO = (PATHMESH, "demo")
+DEMO_OF_A_CLONE = (sys.executable, "-m", "scripts.cluster.demo")
 
 
 @pytest.fixture
@@ -62,9 +66,7 @@ def test_a_node_has_only_its_simulated_ports(directory, setup):
     assert {port.removeprefix("0x") for port in access.ports()} == {port.address for port in san.host_ports("n1")}
 
 
-@pytest.mark.parametrize(
-    ("name", "error"), [(".", "not empty"), ("link", "not empty"), ("n1", "another user"), ("x" * 99, "too long"), ("a\nb", "unprintable")]
-)
+@pytest.mark.parametrize(("name", "error"), [(".", "not empty"), ("link", "not empty"), ("n1", "another user"), ("a\nb", "unprintable")])
 def test_an_unsuitable_directory_is_left_alone(directory, name, error):
     (directory / "n1").mkdir()
     (directory / "n1").chmod(0o777)
@@ -86,15 +88,17 @@ def test_a_refresh_that_timed_out_does_not_count():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP, signal.SIGKILL])
-def test_a_signal_during_the_start_leaves_no_process(directory, number):
+@pytest.mark.parametrize(
+    ("command", "number"), [(DEMO, signal.SIGINT), (DEMO, signal.SIGHUP), (DEMO, signal.SIGKILL), (DEMO_OF_A_CLONE, signal.SIGKILL)]
+)
+def test_a_signal_during_the_start_leaves_no_process(directory, command, number):
     def is_running(pid):
         try:
             return bool(Path(f"/proc/{pid}/cmdline").read_bytes())
         except OSError:
             return False
 
-    with subprocess.Popen([PATHMESH, "demo", "--dir", directory / "d"]) as demo:
+    with subprocess.Popen([*command, "--dir", directory / "d"]) as demo:
         try:
             host = int(wait_for("the first host", (directory / "d/n1/multipathd.sock.simulator").read_text, START_SECONDS))
         finally:
@@ -102,3 +106,5 @@ def test_a_signal_during_the_start_leaves_no_process(directory, number):
     wait_for("the host has ended", lambda: not is_running(host))
     if number != signal.SIGKILL:
         assert (demo.returncode, list(directory.iterdir())) == (0, [])
+    with demo_directory(directory / "d", 1, keep=False) as reused:
+        assert not list((reused / "n1").iterdir())
