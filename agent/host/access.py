@@ -10,6 +10,7 @@ Another socket may still lead to this machine's multipathd. Therefore the polls 
 exists when the agent starts, and the reconciler's guards read this machine unless that root has the `STANDALONE_FILE`, as in the demo.
 """
 
+import asyncio
 import os
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property, partial
@@ -53,6 +54,8 @@ class HostAccess:
         self._settings = settings
         self._client = client
         self._on_other_disk = on_other_disk
+        self.scanned = asyncio.Event()
+        """Set by a rescan, and cleared when the examination of the disks without a map is scheduled."""
         self.is_real = multipath.socket in ADDRESSES
         """Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks."""
         self.has_tools = multipath.storage_tools == "auto"
@@ -134,6 +137,7 @@ class HostAccess:
             inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
             storage_cfg=settings.storage_cfg,
             report_other_disk=self._on_other_disk,
+            request_examination=self.scanned.set,
         )
 
     async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:

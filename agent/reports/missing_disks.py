@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 
 from agent.cluster.diagnosis.absence import Absence, LackingNode, Route, explain_absence
-from agent.cluster.diagnosis.no_map import Entry, NoMap, explain_no_map
+from agent.cluster.diagnosis.no_map import Entry, NoMap, blacklist_reason, explain_no_map
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.ports import path_ends, port_name
 from agent.cluster.view.cluster_view import ClusterView
@@ -40,11 +40,15 @@ def wwids_without_map(view: ClusterView) -> list[str]:
 
 
 def no_map_json(view: ClusterView, luns: UnmappedLuns, wwid: str | None = None) -> list[NoMapJson]:
-    """Return the explanations for one LUN, or for all that have several paths. Nodes with the same explanation share an entry."""
+    """Return the explanations for one LUN, or for all that have several paths or are blacklisted.
+
+    Nodes with the same explanation share an entry.
+    """
     nodes: dict[tuple[str, NoMap], list[str]] = defaultdict(list)
     for node in view.fresh_nodes():
         for name, sighting in luns.by_node[node].items():
-            if name == wwid or (wwid is None and sighting.paths > 1):
+            is_listed = name == wwid if wwid is not None else sighting.paths > 1 or bool(blacklist_reason(sighting.group))
+            if is_listed:
                 nodes[name, explain_no_map(luns.lun(name, node))].append(node)
     return [
         {"wwid": name, "nodes": names, "causes": list(found.causes), "message": found.why, "hint": found.step}

@@ -59,6 +59,8 @@ class TaskHost:
     """Proxmox VE's storage.cfg, or None if it must not be read."""
     report_other_disk: Callable[[str], None] = lambda wwid: None
     """Tells the health poll that a path of this LUN's map has answered as another disk, which the kernel may not have noticed."""
+    request_examination: Callable[[], None] = lambda: None
+    """Makes the node examine its disks without a map soon after its next report."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +90,8 @@ class TaskContext:
     """Returns the links over which this node has or expects paths."""
     is_recent: Callable[[], bool | None] = lambda: None
     """Returns whether the task was requested less than `RECENT_SECONDS` ago, or None if this node cannot tell at present."""
+    explain_found: Callable[[Sequence[str]], Awaitable[list[str]]] | None = None
+    """Waits briefly until the node reports the LUNs with these WWIDs, and returns notes on those that are blacklisted."""
     booting: bool = False
     """Whether the host booted so recently that paths may still be coming up."""
 

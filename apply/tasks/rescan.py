@@ -24,6 +24,8 @@ from store.threads import run_in_thread
 MAX_FOUND_LUNS = 128
 """The number of LUNs that fit into a progress cell. New ones are listed first."""
 MAX_NOTES = 48
+MAX_BLACKLIST_NOTES = 4
+"""Each of these notes refers to `lun scan`, which lists all rules."""
 MAX_QUERIED_DEVICES = 256
 MAX_COMMAND_DEVICES = 16
 """The number of devices that fit into one displayed command."""
@@ -96,8 +98,11 @@ async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: Res
     if added and record.active_before is not None:
         activated = await activation_notes(context, record.active_before, added)
     progress = await _result(context, disks, record.paths_before, not_scanned)
+    addable = [lun.wwid for lun in progress.found if not lun.retired]
+    explanations = await context.explain_found(addable) if context.explain_found is not None else []
+    blacklisted = [sanitize(note) for note in explanations[:MAX_BLACKLIST_NOTES]]
     code = SCAN_INCOMPLETE if not_scanned else ""
-    return Outcome(StepState.DONE, msgspec.structs.replace(progress, code=code, notes=[*activated, *progress.notes]))
+    return Outcome(StepState.DONE, msgspec.structs.replace(progress, code=code, notes=[*activated, *blacklisted, *progress.notes]))
 
 
 def _added_paths(disks: Sequence[ScsiDevice], before: Mapping[str, int]) -> Counter[str]:
@@ -126,6 +131,8 @@ async def _result(context: TaskContext, disks: Sequence[ScsiDevice], before: Map
         notes[MAX_NOTES - 1 :] = [f"{len(notes) - MAX_NOTES + 1} more notes are omitted"]
     new = sum(lun.new and not lun.retired for lun in found)
     message = f"found {amount(new, 'new LUN')}" if new else "found no new LUN"
+    if not new and (earlier := sum(not lun.retired for lun in found)):
+        message = f"found {amount(earlier, 'unconfigured LUN')} that the host already had"
     repeat = shell_command("pathmesh", "lun", "rescan", "--node", context.host.node)
     commands = [delete_command(hiding), repeat] if 0 < len(hiding) <= MAX_COMMAND_DEVICES else []
     return TaskProgress(message=message, notes=[sanitize(note) for note in notes], commands=commands, found=found[:MAX_FOUND_LUNS])

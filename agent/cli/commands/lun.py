@@ -379,6 +379,8 @@ def scan(console: Console) -> None:
         )
     no_map = [entry for entry in body.get("no_map", ()) if entry["causes"] != ["retired"]]
     empty = "multipathd lists no LUN that is not configured" if no_map else "no node reports a LUN that is not configured"
+    if any("blacklist" in entry["causes"] for entry in no_map):
+        empty = "the blacklist hides LUNs from multipathd, which are listed under NO MAP"
     gaps = body.get("without_luns", [])
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty=empty)
     if console.output != "tsv":

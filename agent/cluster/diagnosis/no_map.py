@@ -76,6 +76,12 @@ def explain_no_map(lun: UnmappedLun) -> NoMap:
     return NoMap(tuple(dict.fromkeys(causes)), why, step)
 
 
+def blacklist_reason(group: UnmappedGroup | None) -> str:
+    """Return the blacklist rules that exclude a LUN in words, or an empty string."""
+    obstacles = group.obstacles if group is not None else ()
+    return ", and ".join(_describe(obstacle) for obstacle in obstacles if obstacle.cause == Cause.BLACKLIST)
+
+
 def _describe(obstacle: Obstacle) -> str:
     match obstacle.cause:
         case Cause.NO_DAEMON:

@@ -17,6 +17,7 @@ class AuditAccess:
         self.polled_root = access.polled_root
         self.sysfs = access.sysfs
         self.paths = access.paths
+        self.scanned = access.scanned
         self.notes = access.notes
         self.io_counters = access.io_counters
         self.daemon_control = access.daemon_control

@@ -5,7 +5,7 @@ in its own asyncio task, so a slow one delays neither the rounds nor the tasks o
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -22,6 +22,7 @@ from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.host.tasks.expected_links import expected_links
+from agent.host.tasks.found_luns import are_reported, blacklist_notes, wait_for_report
 from agent.host.tasks.gate import TaskGate
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
 from agent.host.tasks.inspections import InspectionExchange
@@ -329,9 +330,19 @@ class TaskLoop:
             nodes_without_agent=lambda: [node.name for node in agentless_users(self._view, task.wwid).certain],
             expected_links=partial(expected_links, self._view),
             is_recent=partial(self._is_recent, task.id),
+            explain_found=partial(self._explain_found, task.id),
             booting=self._is_booting(),
         )
         return await self._perform(context)
+
+    async def _explain_found(self, task_id: str, wwids: Sequence[str]) -> list[str]:
+        if not are_reported(self._view, wwids):
+            self._host.request_examination()
+            # This report starts the examination, so it is needed after a manual scan too, where `_show_step` publishes nothing.
+            self._report.shown[task_id] = Outcome(StepState.RUNNING, TaskProgress(step="examine"))
+            self._publish()
+            await wait_for_report(self._view, wwids)
+        return blacklist_notes(self._view, wwids)
 
     def _is_recent(self, task_id: str) -> bool | None:
         if (self._store.age(task_id) or 0.0) >= RECENT_SECONDS:  # a peer's report can reveal that this host's clocks stood still

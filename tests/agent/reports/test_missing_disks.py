@@ -67,6 +67,22 @@ def test_every_interface_says_why_there_is_no_map_until_there_is_one():
         assert "no_map" not in n1.get("/v1/luns/scan") and "without a map" not in output(n1, "status") + output(n1, "audit")
 
 
+@pytest.mark.parametrize(("mode", "devs"), [("manage", "sdc sdd"), ("manage", "sdc"), ("monitor", "sdc sdd")])
+def test_rescan_scan_and_show_name_the_blacklist_of_a_new_lun_at_once(mode, devs):
+    conf = f'blacklist {{\n wwid ".*"\n}}\nblacklist_exceptions {{\n wwid "{A}"\n}}\n'
+    with cluster_of(lun(A, "sda sdb"), mode=mode, conf=conf) as cluster:
+        [n1] = cluster.nodes
+        result = ("lun", "rescan")
+        if mode == "monitor":  # the task waits for the admin's own scan
+            result = ("task", "show", json.loads(output(n1, "lun", "rescan", "--json"))["task"]["id"])
+        n1.luns.write_text(lun(A, "sda sdb") + lun(B, devs))
+        if mode == "monitor":
+            cluster.wait(30)
+        for words in (result, ("lun", "scan"), ("lun", "show", B)):
+            shown = output(n1, *words)
+            assert B in shown and "blacklist rule" in shown and "local.conf:2" in shown, shown
+
+
 def test_a_managed_lun_is_offered_with_its_users_on_all_nodes():
     used = lun(A, "sda sdb", 'direct = "sda"\nmount = "/srv/a"') + lun(C, "sde sdf")
     with cluster_of(lun(A, "sda sdb") + lun(B, "sdc sdd"), used, mode="manage") as cluster:

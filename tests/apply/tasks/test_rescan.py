@@ -46,7 +46,8 @@ async def test_a_retired_lun_that_returns_is_marked(host):
 async def test_new_paths_and_sessions_that_were_not_scanned_are_noted(host):
     host.undiscovered, host.scan_messages = [exported("sdc", CONFIGURED)], ["iSCSI session2 was not scanned"]
     _, progress = await host.run(Operation.RESCAN)
-    assert (progress.message, list(progress.notes)) == ("found no new LUN", ["found new paths of pool", "iSCSI session2 was not scanned"])
+    assert progress.message == "found 1 unconfigured LUN that the host already had"
+    assert list(progress.notes) == ["found new paths of pool", "iSCSI session2 was not scanned"]
     assert progress.code == "scan-incomplete"
 
 

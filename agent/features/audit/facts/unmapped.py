@@ -3,6 +3,7 @@
 import contextlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import cast
 
 import msgspec
 from msgspec.structs import replace
@@ -50,6 +51,13 @@ class UnmappedReader:
         self._sysfs = self._root / "sys"
         self._disks = HostDisks(self._root, identify_path)
         self._programs = host.access.programs.sibling()
+
+    def is_due(self) -> bool:
+        """Return True once for each request of a rescan. A blacklisted LUN changes nothing in multipathd that would start a reading."""
+        scanned = self._host.access.scanned
+        is_requested = scanned.is_set()
+        scanned.clear()
+        return is_requested
 
     async def read(self, requested: bool) -> UnmappedFacts:
         """Return the current facts."""
@@ -187,4 +195,12 @@ def _bounded(groups: Mapping[UnmappedGroup, Sequence[UnmappedDisk]], *, is_local
     return UnmappedFacts(listed, omitted)
 
 
-SOURCES = (Source(UnmappedFacts, UnmappedReader, interval=READ_SECONDS, follows_maps=True),)
+SOURCES = (
+    Source(
+        UnmappedFacts,
+        UnmappedReader,
+        interval=READ_SECONDS,
+        follows_maps=True,
+        is_due=lambda reader: cast(UnmappedReader, reader).is_due(),
+    ),
+)
