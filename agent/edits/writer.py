@@ -39,6 +39,7 @@ from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
 from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL, STANDBY_PATHS_LEVEL, TASKS_LEVEL, TRIALS_LEVEL
+from store.replica.registers import Sibling
 from store.replica.trials import CONTINUED, OPEN, Hold, resolution_record, tokens_in
 from store.shell import shell_command
 from store.threads import run_in_worker
@@ -85,10 +86,13 @@ class ConflictOpen(ConflictError):
     """The write touches a key that has an unresolved conflict."""
 
     def __init__(self, key: str) -> None:
+        step = f"`{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`"
+        if is_config_key(key):
+            step = f"`{shell_command('pathmesh', 'resolve', key, '--merge')}` to keep all changes, or --take N to keep one version"
         super().__init__(
             f"cannot change {key}, because it has an open conflict",
             code="conflict-open",
-            hint=f"Run `pathmesh conflicts` to compare the versions, then `{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`",
+            hint=f"Run `pathmesh conflicts` to compare the versions, then {step}",
         )
         self.key = key
 
@@ -131,6 +135,27 @@ class EditWriter:
             command = shell_command("pathmesh", "cluster", "level", "--raise", required, "--dry-run")
             hint = f"Upgrade all nodes, then check the effects with `{command}`"
             raise UsageError(message, code="level-too-low", hint=hint)
+
+    def check_dots(self, key: str, dots: list[str]) -> dict[str, Sibling]:
+        """Raise an error unless `dots` are sides of an open conflict in the key. Return all of its sides, by change ID."""
+        siblings = {str(s.dot): s for s in self._engine.replica.registers.siblings(key)}
+        if not self._engine.replica.registers.in_conflict(key):
+            raise UsageError(f"{key} has no open conflict", code="no-conflict")
+        if not dots or len(set(dots)) != len(dots):
+            raise UsageError(
+                "a change ID is specified twice" if dots else "no change ID is specified",
+                code="bad-dots",
+                hint="Specify each change that `pathmesh conflicts` lists for this section exactly once",
+            )
+        for dot in dots:
+            _parse_user_dot(dot)
+            if dot not in siblings:
+                raise ConflictError(
+                    f"change {dot} is not one of the current versions of {key}",
+                    code="stale-digest",
+                    hint="Run `pathmesh conflicts` to see the current versions",
+                )
+        return siblings
 
     async def change(
         self,
@@ -255,23 +280,7 @@ class EditWriter:
 
     def _resolution_changes(self, key: str, dots: list[str], take: int | None, value: Options | None) -> Changes:
         """Check a conflict resolution against the current siblings and return its change."""
-        siblings = {str(s.dot): s for s in self._engine.replica.registers.siblings(key)}
-        if not self._engine.replica.registers.in_conflict(key):
-            raise UsageError(f"{key} has no open conflict", code="no-conflict")
-        if not dots or len(set(dots)) != len(dots):
-            raise UsageError(
-                "a change ID is specified twice" if dots else "no change ID is specified",
-                code="bad-dots",
-                hint="Specify each change that `pathmesh conflicts` lists for this section exactly once",
-            )
-        for dot in dots:
-            _parse_user_dot(dot)
-            if dot not in siblings:
-                raise ConflictError(
-                    f"change {dot} is not one of the current versions of {key}",
-                    code="stale-digest",
-                    hint="Run `pathmesh conflicts` to see the current versions",
-                )
+        siblings = self.check_dots(key, dots)
         if take is not None:
             if not 1 <= take <= len(dots):
                 raise UsageError(f"take: {take} is not between 1 and {len(dots)}", code="bad-take")

@@ -120,10 +120,17 @@ class SiblingJson(TypedDict):
 
 
 class AncestorJson(TypedDict):
-    """The value of a section before the conflicting changes."""
+    """The value of a section before the conflicting changes. It is `known` only if all sides have certainly started from it."""
 
     known: bool
     value: dict[str, str] | None
+
+
+class MergeJson(TypedDict):
+    """The merge of a conflict's versions. Without a `refusal`, `merge` writes `draft`. Otherwise `draft` may lack some changes."""
+
+    refusal: str | None
+    draft: dict[str, str] | None
 
 
 class ConflictJson(TypedDict):
@@ -133,6 +140,8 @@ class ConflictJson(TypedDict):
     siblings: list[SiblingJson]
     why_applied: str
     ancestor: AncestorJson
+    alias: NotRequired[str | None]
+    merge: NotRequired[MergeJson]
     trial_open: NotRequired[bool]
     """Only for the key `trial`: whether a trial still holds nodes. Otherwise all have ended, and only their records conflict."""
 

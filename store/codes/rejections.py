@@ -46,6 +46,7 @@ EDIT_ERRORS = described_codes(
         "conflict-open": "the section `key` has an unresolved conflict",
         "no-conflict": "the section has no unresolved conflict",
         "bad-dots": "the request does not list each conflicting version exactly once",
+        "not-mergeable": "the changes of all sides of the conflict cannot be kept together",
         "bad-take": "the conflict has no version with that number",
         "ambiguous-edit": "the ID matches more than one change",
         "canary-unsuitable": "a trial on these nodes could not show the effect of the change",

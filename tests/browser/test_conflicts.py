@@ -190,11 +190,24 @@ def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(create_confli
     expect(page.locator("[data-panel=conflicts]:focus-within")).to_be_visible()
 
 
+def test_changes_to_different_options_are_kept_with_one_click(create_conflict: Any, visit: Any, accessible: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, comment="of the left"), lambda n: edit(n, A, **{"min-paths": "1"}), {A})
+    page = visit(nodes[0], "#/conflicts").page
+    first = card(page, A).get_by_role("button").first
+    expect(first).to_have_text("Keep all changes")
+    accessible(page)
+    first.click()
+    expect(page.locator(".conflict")).to_have_count(0)
+    assert options_of(nodes[0], LUN_A) == {"alias": "vmpool-a", "comment": "of the left", "min-paths": "1"}
+
+
 def test_values_are_merged_option_by_option(create_conflict: Any, visit: Any, accessible: Any) -> None:
     nodes = create_conflict(
         lambda n: edit(n, A, alias="left", comment="of the left"), lambda n: edit(n, A, alias="right", **{"min-paths": "1"}), {A}
     )
     page = visit(nodes[1], "#/conflicts", allowed=(REFUSED,)).page
+    expect(card(page, A).get_by_text("changed alias in different ways")).to_be_visible()
+    expect(card(page, A).get_by_role("button", name="Keep all changes")).to_be_hidden()
     card(page, A).get_by_role("button", name="Merge").click()
     merged = card(page, A).locator(".merge")
     expect(merged.get_by_label("alias", exact=True)).to_be_focused()

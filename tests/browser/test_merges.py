@@ -42,10 +42,6 @@ WRITTEN = """async ([base, sent, later, theirs]) => {
   if (isIn || theirs === null) draft.markSaved(snapshot, map(theirs ?? sent), "1");
   return { isIn, digest: draft.digest, result: Object.fromEntries(draft.document()), touched: draft.touched };
 }"""
-BEGIN = """async ([values, winner, ancestor]) => {
-  const { initialMerge } = await import("/static/configuration/merge.js");
-  return initialMerge(values, winner, ancestor ?? undefined);
-}"""
 
 
 @pytest.fixture(scope="module")
@@ -149,19 +145,3 @@ def test_a_draft_counts_as_saved_only_if_the_remote_state_contains_all_sent_chan
     assert normalized(merged["result"]) == theirs  # nothing that was sent is wanted beyond theirs
     again = page.evaluate(MERGE, [sent, later, theirs, False])
     assert not again["clashes"] and normalized(found["result"]) == normalized(again["result"])
-
-
-@BROWSER
-@given(st.lists(st.none() | SECTION, min_size=2, max_size=3), st.none() | SECTION, st.integers(0, 2))
-def test_a_conflict_merge_starts_with_the_one_sided_changes(page: Page, values: Any, ancestor: Any, winner: int) -> None:
-    winner %= len(values)
-    found = page.evaluate(BEGIN, [values, winner, ancestor])
-    normalized = [value for value in values if value is not None]
-    for name in {name for value in normalized for name in value}:
-        output = [value.get(name) for value in normalized]
-        moved = set(output) if ancestor is None else {value for value in output if value != ancestor.get(name)}
-        if len(moved) == 1:
-            assert found.get(name) == moved.pop()
-        elif moved and values[winner] is not None:
-            assert found.get(name) == values[winner].get(name)
-    assert set(found) <= {name for value in normalized for name in value}

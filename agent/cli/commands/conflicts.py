@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
@@ -12,8 +12,9 @@ import click
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.errors import EXIT_CONFLICT, ApiError
+from agent.cli.screens.conflicts import conflict_lines
 from agent.cli.terminal.console import Console
-from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
+from agent.cli.terminal.output import format_edit
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,
@@ -27,7 +28,6 @@ from agent.cli.writes import (
 )
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.shell import shell_command
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, strip_punctuation
 
@@ -36,8 +36,6 @@ if TYPE_CHECKING:
     from agent.responses.writes import WriteJson
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
-_TRIAL_OPEN = "  No version applies: the nodes stay held until you resolve the conflict, or run `pathmesh config rollout --abort`."
-_TRIALS_ENDED = "  These trials have ended, and no node is held. Keep any version to clear the conflict. This changes no host."
 
 
 @click.command(cls=Command)
@@ -46,7 +44,8 @@ def conflicts(console: Console) -> None:
     """List conflicting changes to the configuration.
 
     A conflict occurs when two nodes change the same section before either has received the other's change. All nodes use the version marked
-    `applied` until you run `pathmesh resolve`. The reason is shown below the versions.
+    `applied` until you run `pathmesh resolve`. Each version lists its changes from the common version, or all of its options if that is
+    not known.
 
     The exit status is 4 if there is an open conflict.
     """
@@ -59,7 +58,7 @@ def conflicts(console: Console) -> None:
         console.table(header, [row for conflict in open_conflicts for row in _tsv_records(conflict)])
     else:
         for conflict in open_conflicts:
-            console.lines(_conflict_lines(console, conflict))
+            console.lines(conflict_lines(console, conflict))
         if not open_conflicts:
             console.info("no conflicts")
     if open_conflicts:
@@ -68,14 +67,18 @@ def conflicts(console: Console) -> None:
 
 @click.command(cls=Command)
 @click.argument("key")
+@click.option("--merge", is_flag=True, help="Keep the changes of all sides, or refuse and change nothing.")
 @click.option("--take", metavar="N", help="Keep this version. Specify its number in `pathmesh conflicts`, or its change ID.")
 @click.option("--value", "source", metavar="FILE|-", help="Use a new value from this file, as `option value` lines or as JSON.")
 @write_options
 @click.pass_obj
-def resolve(console: Console, key: str, take: str | None, source: str | None, write: WriteOptions) -> None:
-    """Resolve a conflict by keeping one version or setting a new value.
+def resolve(console: Console, key: str, merge: bool, take: str | None, source: str | None, write: WriteOptions) -> None:
+    """Resolve a conflict by merging, choosing or replacing its versions.
 
-    KEY is the section, as shown by `pathmesh conflicts`.
+    KEY is the section, as shown by `pathmesh conflicts`, or the alias of a LUN.
+
+    --merge works for the defaults, a LUN or a storage. It refuses if two sides have changed one option in different ways, if one has
+    removed the section, or if their common version is not certain.
 
     The file for --value contains either `option value` lines, as printed by `pathmesh config show`, or a JSON object. JSON `null` removes
     the section. For the section `overrides`, the file contains the text of the overrides.
@@ -85,13 +88,15 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
 
     \b
     Examples:
+      pathmesh resolve vm-01 --merge
       pathmesh resolve wwid/3624a9370e92ace0b12e941bf000cb4d5 --take 2
       pathmesh resolve defaults --take 9f3a21c0:17
       pathmesh resolve defaults --value merged.txt --reason "both changes"
     """
-    if (take is None) == (source is None):
-        problem = "--take and --value cannot be combined" if take is not None else "no version to keep is specified"
-        raise CliUsageError(f"{problem}: use either --take or --value")
+    choices = [name for name, is_given in (("--merge", merge), ("--take", take is not None), ("--value", source is not None)) if is_given]
+    if len(choices) != 1:
+        problem = f"{' and '.join(choices)} cannot be combined" if choices else "no version to keep is specified"
+        raise CliUsageError(f"{problem}: use either --take or --value, or --merge to keep all changes")
     client = checked_client(console, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
     listing: ConflictsJson = client.get("/v1/conflicts")
     open_conflicts = {entry["key"]: entry for entry in listing["conflicts"]}
@@ -101,7 +106,12 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
         raise PathmeshError(f"{key} has no conflict", code="no-conflict", hint="Run `pathmesh conflicts` to list the open conflicts")
     siblings = conflict["siblings"]
     body: dict[str, Any] = {"dots": [sibling["dot"] for sibling in siblings]}
-    if take is not None:
+    if merge:
+        if "merge" not in conflict:
+            message = "the agent on this node is too old for --merge, so nothing was changed"
+            raise PathmeshError(message, code="not-mergeable", hint="Upgrade and restart the agent, or run the command on an upgraded node")
+        body["merge"] = True
+    elif take is not None:
         body["take"] = _sibling_number(siblings, take)
     else:
         body["value"] = _read_value(key, siblings, str(source))
@@ -194,34 +204,6 @@ def _json_value(text: str) -> dict[str, str] | None:
         raise CliUsageError("the value must map options to strings")
     bool_names = {True: "yes", False: "no"}
     return {canonical_option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
-
-
-def _conflict_lines(console: Console, conflict: "ConflictJson") -> list[str]:
-    key = printable(str(conflict["key"]))
-    lines, explanation = [console.paint(key, "bold")], ""
-    if is_trial := key == "trial":
-        explanation = _TRIAL_OPEN if conflict.get("trial_open", True) else _TRIALS_ENDED
-    for number, sibling in enumerate(conflict["siblings"], start=1):
-        is_applied = sibling.get("winner") and not is_trial
-        applied = console.paint("  applied", "healthy") if is_applied else ""
-        author = format_edit_author(sibling)
-        lines.append(
-            f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{format_reason(sibling)}{applied}"
-        )
-        lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
-        if is_applied and conflict.get("why_applied"):
-            explanation = (
-                f"  All nodes use version {number} until you resolve the conflict, because {printable_line(str(conflict['why_applied']))}."
-            )
-    lines += [explanation] if explanation else []
-    lines.append(f"  To keep version N, run: {shell_command('pathmesh', 'resolve', conflict['key'], '--take', 'N')}")
-    return lines
-
-
-def _value_lines(value: Mapping[str, str] | None) -> list[str]:
-    if value is None:
-        return ["(removed)"]
-    return [f"{printable(name)} {printable(line)}" for name in sorted(value) for line in str(value[name]).splitlines()]
 
 
 def _tsv_records(conflict: "ConflictJson") -> list[tuple[str, ...]]:

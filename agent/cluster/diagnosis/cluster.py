@@ -218,10 +218,13 @@ def _config_findings(evidence: Evidence) -> Iterator[Finding]:
                 subject, name = kind, problem.key.removeprefix(prefix)
         yield problem._replace(about=subject, ids=(name,) if name else ())
     if evidence.conflicts:
-        count = len(evidence.conflicts)
-        noun = "section of the configuration has" if count == 1 else "sections of the configuration have"
-        message = f"{count} {noun} conflicting changes: {abbreviate_list(sorted(evidence.conflicts), 5)}"
+        names = sorted(_section_name(key, evidence) for key in evidence.conflicts)
+        message = f"conflicting changes to {abbreviate_list(names, 5)}"
         yield finding(CONFLICTS, message, about=Subject.CLUSTER)
+
+
+def _section_name(key: str, evidence: Evidence) -> str:
+    return f"LUN {evidence.name_of(key.removeprefix(WWID_PREFIX))}" if key.startswith(WWID_PREFIX) else key
 
 
 def _unreachable_findings(reporters: Mapping[str, Freshness]) -> Iterator[Finding]:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from agent.cluster.view.history.previous_values import KeyHistory
+from agent.edits.merge import Merge, common_ancestor, merge_sides
 from store.document import Options, in_document
 from store.replica.clocks import Dot, covers
 from store.replica.edits import CHANGE, RESOLVE, Edit
@@ -43,10 +44,11 @@ def _discarding_resolution(edit: Edit, key: str, past: KeyHistory) -> Edit | Non
         sides = [side for side in past.edits_of(key) if replaces(later, key, side.dot)]
         result = later.changes[key]
         if discarding is None:
-            discarding = later if _loses(edit, key, past, sides, result) else None
+            if _loses(edit, key, past, sides, result) and not _is_merge(key, past, sides, result):
+                discarding = later
         elif covers(later.context, discarding.dot):
             # Two nodes can resolve one conflict differently. The resolution of that new conflict has the last word.
-            keepers = _successors(edit, key, past) - _successors(discarding, key, past)
+            keepers = past.successors(edit.dot, key) - past.successors(discarding.dot, key)
             if any(side.dot in keepers for side in sides) and _keeps(edit, key, past, result):
                 discarding = None
     return discarding
@@ -54,7 +56,7 @@ def _discarding_resolution(edit: Edit, key: str, past: KeyHistory) -> Edit | Non
 
 def _loses(edit: Edit, key: str, past: KeyHistory, sides: Sequence[Edit], result: Options | None) -> bool:
     """Return whether the result of a conflict between `sides` prefers another side to something that the edit has changed."""
-    successors = _successors(edit, key, past)
+    successors = past.successors(edit.dot, key)
     own = [side.changes[key] for side in sides if side.dot in successors]
     rivals = [side.changes[key] for side in sides if side.dot not in successors]
     for option in _changed_options(edit, key, past):
@@ -87,10 +89,10 @@ def _part(value: Options | None, option: str | None) -> Options | str | None:
     return value.get(option, "")
 
 
-def _successors(edit: Edit, key: str, past: KeyHistory) -> set[Dot]:
-    """Return the edit and those that build on it. The context does not tell: that of a `late` edit also covers its rivals."""
-    dots = {edit.dot}
-    for later in past.edits_of(key):
-        if any(replaces(later, key, dot) for dot in dots):
-            dots.add(later.dot)
-    return dots
+def _is_merge(key: str, past: KeyHistory, sides: Sequence[Edit], result: Options | None) -> bool:
+    """Return whether the result combines all sides. It may lack the value of an edit that only returned to the common version."""
+    values = [side.changes[key] for side in sides]
+    if len(sides) < 2 or result is None or result in values:
+        return False
+    ancestor = common_ancestor(past, key, [side.dot for side in sides])
+    return merge_sides(key, ancestor, values, result) == Merge(result)

@@ -15,9 +15,10 @@ import structlog
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import history_entry_json, writer_of
-from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
+from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, edit_sort_key
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.history.discarded import LostSection, find_lost_sections
+from agent.edits.merge import Ancestor, common_ancestor
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
 from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests
@@ -30,6 +31,7 @@ from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector, short_edit_id
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
+from store.replica.registers import Siblings
 from store.replica.replica import Replica
 from store.replica.trials import ABORTED, CONTINUED, OPEN, tokens_in
 from store.shell import shell_command
@@ -215,18 +217,18 @@ class EditHistory:
             past = await self._key_history(replica, scan)
         return find_lost_sections(scan.selected[0].edit, past, replica.registers) if scan.selected else []
 
-    async def values_at(self, clocks: Mapping[str, Vector]) -> dict[str, PreviousValue]:
-        """Return each key's value at its clock. A clock must be an edit's context or the common part of several contexts."""
+    async def ancestors(self, conflicts: Mapping[str, Siblings]) -> dict[str, Ancestor]:
+        """Return the common version of each key's conflicting siblings."""
         async with self._lock:
             replica = self._engine.replica
             dots: list[Dot] = []
             edits: list[Edit] = []
             async for signed in self._iter_edits(replica):
                 dots.append(signed.dot)
-                if not clocks.keys().isdisjoint(signed.edit.changes) and not replica.is_void(signed):
+                if not conflicts.keys().isdisjoint(signed.edit.changes) and not replica.is_void(signed):
                     edits.append(signed.edit)
             past = KeyHistory(edits, DotRanges(dots), _checkpoint_state(replica), replica.level_at)
-            return {key: past.value_at(clock, key) for key, clock in clocks.items()}
+            return {key: common_ancestor(past, key, [sibling.dot for sibling in siblings]) for key, siblings in conflicts.items()}
 
     def resolve(self, text: str) -> Dot:
         """Resolve an edit id, whose actor may be abbreviated to a unique prefix. Raises UsageError: `not-found`, `ambiguous-edit`."""

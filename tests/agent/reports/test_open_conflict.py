@@ -9,11 +9,11 @@ from tests.agent.cluster.problems.site import running_site
 
 
 @pytest.mark.slow
-def test_a_conflict_has_an_id_and_is_not_called_healthy():
+def test_a_conflict_is_a_problem_until_it_is_merged():
     with running_site() as site:
         site.cluster.isolate("n2")
-        for node, retries in (("n1", 18), ("n2", 24)):
-            site.cluster.run("lun", "set", "vm-01", f"no-path-retry={retries}", on=node)
+        for node, option in (("n1", "no-path-retry=47"), ("n2", "comment=accounting")):
+            site.cluster.run("lun", "set", "vm-01", option, on=node)
         site.cluster.isolate(None)
         site.cluster.wait(30)
         status = site.json("status")
@@ -26,6 +26,17 @@ def test_a_conflict_has_an_id_and_is_not_called_healthy():
             ["conflicts"],
             [],
         ]
+        site.settle()
+        assert "LUN vm-01" in site.inbox[-1]["subject"]
+        screen = site.cluster.run("conflicts", check=False).stdout
+        assert screen.startswith("LUN vm-01 ") and screen.count("not in effect") == 1
+        assert screen.index("pathmesh resolve vm-01 --merge") < screen.index("--take")
+        sides = site.json("config", "history", "vm-01")["edits"][:2]
+        site.cluster.run("resolve", "vm-01", "--merge")
+        site.cluster.wait(30)
+        exported = site.cluster.run("config", "export", on="n2").stdout
+        assert "no-path-retry 47" in exported and "comment accounting" in exported
+        assert all(site.json("config", "rollout", side["edit"])["done"] for side in sides)
 
 
 @pytest.mark.parametrize(("state", "is_replaced"), [("healthy", True), ("unused", True), ("degraded", False), ("failed", False)])

@@ -101,21 +101,36 @@ class KeyHistory:
 
     def value_at(self, clock: Vector, key: str) -> PreviousValue:
         """Return the key's value at a clock, which must be an edit's context or the common part of several contexts."""
+        siblings = self.siblings_at(clock, key)
+        if siblings is None:
+            return PreviousValue(False)
+        winner = pick_winner(key, siblings, self._level_at(clock))
+        return PreviousValue(True, winner.value if winner else None)
+
+    def siblings_at(self, clock: Vector, key: str) -> list[Sibling] | None:
+        """Return the key's siblings at a causally closed clock, or None if they cannot be reconstructed."""
         touching = self.edits_of(key)
         in_past = [e for e in touching if covers(clock, e.dot)]
         relevant, covered = _surviving_edits(in_past, key)
         if any(self._known_dots.highest_missing(actor, counter) > covered.get(actor, 0) for actor, counter in clock.items()):
             checkpoint = self._checkpoint
             if checkpoint is None or not dominates(clock, checkpoint.stable_clock):
-                return PreviousValue(False)
+                return None
             if any(_is_unstable_in_checkpoint(checkpoint, e) and not covers(clock, e.dot) for e in touching):
-                return PreviousValue(False)  # this includes the edit itself: the value that it replaced may have been discarded
+                return None  # this includes the edit itself: the value that it replaced may have been discarded
             alive = {dot for dot in checkpoint.siblings.get(key, ()) if covers(checkpoint.stable_clock, dot)}
             if not alive <= {e.dot for e in touching}:
-                return PreviousValue(False)
+                return None
             relevant = [e for e in relevant if e.dot in alive or not covers(checkpoint.stable_clock, e.dot)]
-        winner = pick_winner(key, _replay(relevant, key), self._level_at(clock))
-        return PreviousValue(True, winner.value if winner else None)
+        return _replay(relevant, key)
+
+    def successors(self, dot: Dot, key: str) -> set[Dot]:
+        """Return the dot and the known edits that build on its value. A context does not tell: a late edit's also covers its rivals."""
+        dots = {dot}
+        for later in self.edits_of(key):
+            if any(replaces(later, key, earlier) for earlier in dots):
+                dots.add(later.dot)
+        return dots
 
     def newest_unseen(self, edit: Edit, key: str) -> Edit | None:
         """Return the newest known edit of the key that is not in the edit's causal past, or None if there is none."""

@@ -143,22 +143,3 @@ export function compareOptions(values) {
     return { name, siblingValues, agreed: siblingValues.every((other) => other === siblingValues[0]) };
   });
 }
-
-/**
- * Return the initial merge of a conflict's values.
- *
- * Each option gets the value that all siblings agree on, else the value of the only side that changed it from the ancestor, else the
- * winner's value. `winner` is an index into `values`. `ancestor` is null if the section did not exist, and undefined if it is unknown.
- */
-export function initialMerge(values, winner, ancestor) {
-  const merged = {};
-  const present = values.filter((value) => value !== null);
-  for (const { name } of compareOptions(present)) {
-    const siblingValues = present.map((value) => value[name] ?? "");
-    const before = ancestor?.[name] ?? "";
-    const changed = ancestor === undefined ? [...new Set(siblingValues)] : [...new Set(siblingValues.filter((other) => other !== before))];
-    const chosen = changed.length === 1 ? changed[0] : changed.length === 0 ? before : (values[winner] ?? present[0])[name] ?? "";
-    if (chosen !== "") merged[name] = chosen;
-  }
-  return merged;
-}

@@ -1,7 +1,8 @@
-// One conflict: each sibling value with its author, their common ancestor, and two ways to resolve it: choose one value, or merge them.
+// One conflict: each sibling value with its author, their common ancestor, and three ways to resolve it: accept the agent's merge,
+// choose one value, or merge them by hand.
 
 import { segment, write } from "../api.js";
-import { compareOptions, initialMerge, mergeText } from "../configuration/merge.js";
+import { compareOptions, mergeText } from "../configuration/merge.js";
 import { OptionForm } from "../configuration/option_form.js";
 import { textValue } from "../configuration/values.js";
 import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
@@ -40,13 +41,16 @@ export class ConflictCard {
     this.error = h("p", { class: "fault", role: "alert", hidden: true });
     this.changeNotice = h("p", { class: "told-moved", role: "status", hidden: true }, t("conflicts.moved"));
     this.reason = h("input", { id: reason, type: "text", maxlength: 4096, autocomplete: "off", placeholder: t("configuration.reason-why") });
+    this.keepAll = button(t("conflicts.keep-all"), () => this.#keepAll(), { class: "primary", "aria-describedby": heading });
+    this.offer = h("p", { hidden: true }, this.keepAll, " ", t("conflicts.keep-all-what"));
+    this.refusal = h("p", { class: "muted", hidden: true });
     this.open = button(t("conflicts.merge"), () => this.#startMerge(), { "aria-label": t("conflicts.merge-of", { name: key }) });
     this.resolve = button(t("conflicts.resolve"), () => this.#resolveMerge(), { class: "primary" });
     this.cancel = button(t("shell.cancel"), () => this.#closeMerge(), { class: "quiet" });
     this.editing = h("div", { class: "merge", hidden: true });
     this.element = h("li", { class: `card conflict${key === OVERRIDES ? " of-text" : ""}`, "aria-labelledby": heading, "data-key": key },
       h("header", {}, h("h2", {}, this.title), this.code, h("a", { href: app.address("history", { key }) }, t("conflicts.history"))),
-      this.trialState,
+      this.trialState, this.offer, this.refusal,
       h("div", { class: "scrolls" }, this.table), this.changeNotice, this.editing, this.error,
       h("div", { class: "row-of-controls" }, h("label", { class: "reason", for: reason }, t("configuration.reason"), this.reason), this.open, this.cancel, this.resolve));
   }
@@ -82,7 +86,7 @@ export class ConflictCard {
 
   focus() {
     this.element.scrollIntoView({ block: "start" });
-    this.table.querySelector("button")?.focus();
+    (this.offer.hidden ? this.table.querySelector("button") : this.keepAll)?.focus();
   }
 
   // -- the values ------------------------------------------------------------------------------------------------------
@@ -101,6 +105,7 @@ export class ConflictCard {
     const items = [...rows, ...removedRows].map((row) => ({ ...row, columns, before: ancestor.known ? (ancestor.value?.[row.name] ?? "") : null, values }));
     if (!items.length || values.includes(null)) items.unshift({ name: "", siblingValues: values.map((value) => (value === null ? "gone" : "there")), agreed: false, columns, before: ancestor.known ? (ancestor.value === null ? "gone" : "there") : null, values });
     syncChildren(body, items, ({ name }) => name, ({ name }) => h("tr", {}, h("th", { scope: "row", class: name ? "mono" : "" }, key === OVERRIDES ? t("conflicts.text") : name || t("conflicts.section"))), (row, item) => this.#paintRow(row, item));
+    this.#paintOffer();
     this.open.hidden = this.#merge !== null || !isMergeable(key) || this.locked || this.#ended;
     this.resolve.hidden = this.#merge === null || this.locked || this.#ended;
     this.cancel.hidden = this.#merge === null && !this.#ended;
@@ -109,6 +114,14 @@ export class ConflictCard {
     this.reason.disabled = this.locked;
     this.resolve.disabled = this.#busy;
     this.#merge?.update?.();
+  }
+
+  #paintOffer() {
+    const { merge } = this.#conflict;
+    this.offer.hidden = merge?.refusal !== null || this.#merge !== null || this.locked || this.#ended;
+    this.keepAll.disabled = this.#busy;
+    this.refusal.hidden = !merge?.refusal || !merge.draft || this.#ended;
+    text(this.refusal, t("conflicts.not-mergeable", { reason: merge?.refusal ?? "" }));
   }
 
   #head({ id, sibling }) {
@@ -152,6 +165,10 @@ export class ConflictCard {
   }
 
   // -- resolving -------------------------------------------------------------------------------------------------------
+
+  async #keepAll() {
+    await this.#resolve({ dots: this.#conflict.siblings.map(({ dot }) => dot), merge: true });
+  }
 
   async #choose(dot) {
     const dots = this.#conflict.siblings.map((sibling) => sibling.dot);
@@ -210,10 +227,9 @@ export class ConflictCard {
   }
 
   #mergeOptions() {
-    const { siblings, ancestor } = this.#conflict;
+    const { siblings, merge } = this.#conflict;
     const values = siblings.map(({ value }) => value);
-    const winner = siblings.findIndex((sibling) => sibling.winner);
-    const first = initialMerge(values, winner, ancestor.known ? ancestor.value : undefined);
+    const first = merge.draft;
     const scope = this.key.startsWith("wwid/") ? "wwid" : this.key.startsWith("storage/") ? first.type : "defaults";
     let merged = { ...first };
     let findings = [];

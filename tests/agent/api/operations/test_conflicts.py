@@ -165,3 +165,36 @@ def test_the_rollout_of_a_discarded_change_fails_on_every_node(conflicted: Any) 
         rollout = conflicted.get(f"/v1/rollout/{dot}")
         assert not rollout["done"]
         assert {(node["state"], node["code"]) for node in rollout["nodes"]} == {("failed", "change-discarded")}
+
+
+def test_a_refused_merge_changes_nothing(conflicted: Any) -> None:
+    before = conflicted.get("/v1/conflicts")
+    for found in before["conflicts"]:
+        body = {"dots": [sibling["dot"] for sibling in found["siblings"]], "merge": True}
+        answer = resolve(conflicted, body, found["key"])
+        assert answer.status == 422 and found["merge"]["refusal"] in str(answer)
+        assert resolve(conflicted, body | {"take": 1}, found["key"]).status == 400
+        assert resolve(conflicted, body | {"dots": body["dots"][1:]}, found["key"]).status == 412
+    assert conflicted.get("/v1/conflicts") == before
+
+
+def test_a_merge_is_one_validated_edit(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> None:
+    settings = settings_in(tmp_path)
+    init_cluster(settings, "n1", "san")
+    plant_edits(
+        settings,
+        {"n1": {KEY: {"alias": "defaults", "comment": "old"}}},
+        {
+            "n1": {KEY: {"alias": "defaults"}, "defaults": {"polling-interval": "20"}},
+            "n2": {KEY: {"alias": "defaults", "comment": "old", "min-paths": "1"}, "defaults": {"max-polling-interval": "10"}},
+            "n3": {KEY: {"alias": "defaults", "comment": "old", "no-path-retry": "47"}},
+        },
+    )
+    with live_node(settings) as node:
+        assert conflict(node)["alias"] is None, "a command with this alias would resolve the other conflict"
+        for key, status in (("defaults", 422), (KEY, 200)):
+            assert conflict(node, key)["merge"]["refusal"] is None
+            dots = [sibling["dot"] for sibling in conflict(node, key)["siblings"]]
+            assert resolve(node, {"dots": dots, "merge": True}, key).status == status
+        assert node.get("/v1/config")["conflicts"] == ["defaults"]
+        assert node.get(f"/v1/config/wwids/{A}")["options"] == {"alias": "defaults", "min-paths": "1", "no-path-retry": "47"}

@@ -216,3 +216,29 @@ def test_a_deeply_nested_value_is_refused_with_the_line(tmp_path: Path) -> None:
     file.write_text('{\n"alias": ' + "[" * 5000)
     with pytest.raises(CliUsageError, match="line 2: values are nested too deeply"):
         _read_value("defaults", [], str(file))
+
+
+def test_an_older_agent_is_not_asked_to_merge(run: Run, conflicting: Any) -> None:
+    result = run("resolve", KEY, "--merge")
+    assert result.exit_code == 1 and "too old for --merge" in result.stderr
+    assert run("resolve", KEY, "--merge", "--take", "1").exit_code == 2
+    assert conflicting.writes() == []
+
+
+def test_each_side_shows_its_changes_and_a_refused_merge_is_not_offered(run: Run, conflicting: Any) -> None:
+    ancestors = ({"alias": "old", "comment": "c"}, {"type": "lvm", "vgname": "v"}, {"text": "x\n"})
+    for conflict, ancestor in zip(conflicting.conflicts, ancestors, strict=True):
+        conflict |= {"ancestor": {"known": True, "value": ancestor}, "merge": {"refusal": "of this", "draft": None}}
+        conflict["siblings"][0]["winner"] = conflict["key"] != KEY
+    screen = run("conflicts").stdout
+    assert [line[7:] for line in screen.splitlines() if line.startswith(7 * " ")] == [
+        "alias: old -> a  (not in effect)",
+        "comment: c -> (not set)",
+        "alias: old -> b",
+        "comment: c -> (not set)",
+        "vgname: v -> w",
+        "removed the section  (not in effect)",
+        *("changed the text", "@@ -1 +1,2 @@", " x", "+y"),
+        "removed the section  (not in effect)",
+    ]
+    assert "--merge" not in screen and screen.count("because of this") == 3
