@@ -42,6 +42,7 @@ from agent.cluster.events.alarms import Alarms
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
 from agent.cluster.problems.collector import Problems
+from agent.cluster.problems.needed_names import needed_names
 from agent.cluster.problems.sources import ProblemSource
 from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
@@ -68,6 +69,7 @@ from agent.host.loops import Host
 from agent.host.readers.source import Source
 from agent.node import Node
 from agent.reports.own_node.node_findings import own_findings
+from agent.reports.used_names import refresh_names
 from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
 from apply.cells.audit.repairs import RepairFacts
@@ -254,7 +256,7 @@ class _NodeBuilder:
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
         runner = self._runner = self._open_runner(transport, dispatcher)
-        writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached())
+        writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached(), lambda: refresh_names(self._node))
         problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
         repairs = RepairReader(problems, writer, engine, self._records, self._skew.offsets)
         host = Host(
@@ -352,7 +354,7 @@ class _NodeBuilder:
 
 def problem_sources() -> list[ProblemSource]:
     """Return the features' sources of problems for one agent. Every interface shows what they find."""
-    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns()]
+    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns(), needed_names]
 
 
 def _build_engine(settings: Settings, state: OpenedState, writing_checkpoint: Callable[[], bool]) -> tuple[Engine, Recording]:

@@ -274,6 +274,15 @@ LIMITS: dict[str, Limit] = {
     "people": Limit(256, "users", "user names are cached so that edits do not wait for a lookup", "the oldest is dropped"),
     "search_characters": Limit(512, "characters", "the text of a LUN search", "the search is rejected"),
     "history_answer_bytes": Limit(4 * MIB, "bytes", "one response with edits from the history", "the rest is on the next page"),
+    "kept_names": Limit(
+        48, "maps", "the kept names in a node's apply cell", "the others are counted, and are found by the names of the node's maps"
+    ),
+    "local_values": Limit(
+        128, "values", "the values from a host's own files in its apply cell, counted for each listed LUN", "the others are not shown"
+    ),
+    "map_name_facts": Limit(
+        256, "maps", "the obstacles to a rename, and the local aliases, that a node reports", "only mounts are known for the other maps"
+    ),
     "applied_clock": Limit(
         256, "actors", "the clock of applied edits in a node's apply cell", "the clock is omitted and digests are compared instead"
     ),

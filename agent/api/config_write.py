@@ -10,7 +10,7 @@ from agent.edits.draft_preview import affected_guests, prepare_preview
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
 from agent.node import Node
-from agent.reports.used_names import used_name_warnings
+from agent.reports.used_names import add_name_warnings
 from agent.responses.writes import PreviewJson, WriteJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -59,7 +59,7 @@ class ConfigWrite:
             }
         elif self._node.runner.engine.replica.hold is not None and any(map(in_document, result.changed)):
             body["warnings"].append(self._hold_warning(result.after).problem_json())
-        body["warnings"] += await used_name_warnings(self._node, result)
+        await add_name_warnings(self._node, result, body)
         if self.dry_run:
             await view.prepare_diagnosis()
             if affects := affected_guests(view, result.after, result.changed):

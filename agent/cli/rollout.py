@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from agent.cli.client import section_path
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     MISSING,
@@ -66,6 +67,8 @@ def show_rollout(console: Console, body: "RolloutJson") -> None:
     author = f"  {format_edit_author(body)}, {body.get('wall')}" if body.get("author") else ""
     console.lines([f"change {format_edit(body['edit'])}{author}{format_reason(body)}"])
     console.lines(console.table_lines(("NODE", "STATE", "REPORT", "AGE", "DETAILS"), [_rollout_row(node) for node in body["nodes"]]))
+    hints = dict.fromkeys(node["hint"] for node in body["nodes"] if node.get("hint"))
+    console.lines(wrap_lines(console, (f"step: {printable_line(hint)}" for hint in hints)))
 
 
 def _rollout_row(node: "NodeRolloutJson") -> Sequence[TableCell]:

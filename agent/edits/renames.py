@@ -5,12 +5,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.cluster.view.reported_cells import ReportedCells
+from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts
+from apply.cells.map_names import MapNameFacts
 from apply.cells.node_maps import NodeMaps
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import WWID_PREFIX, Changes, Document, Options
 from store.errors import abbreviate_list
+from store.health.cells import AUDIT_FACTS
 
 _MAX_USERS_LISTED, _MAX_NODES_LISTED = 50, 8
 
@@ -28,14 +31,31 @@ class Renames(NamedTuple):
 
     changes: Sequence[NameChange] = ()
     maps: Mapping[str, NodeMaps] = {}
+    local_aliases: Mapping[str, Mapping[str, str]] = {}
+    """The aliases in each node's own files, by WWID."""
+
+    def with_local_aliases(self, cells: ReportedCells) -> "Renames":
+        """Return a copy that knows which names take over where the write leaves a LUN without an alias."""
+        if all(change.new != change.wwid for change in self.changes):
+            return self
+        return self._replace(local_aliases={node: name_facts(cells, node).local_aliases for node in self.maps})
+
+    def next_name(self, change: NameChange, node: str) -> str:
+        """Return the name that the LUN's map is to have on a node."""
+        return self.local_aliases.get(node, {}).get(change.wwid, change.new) if change.new == change.wwid else change.new
+
+    def leaves_all_names(self, change: NameChange) -> bool:
+        """Return whether the LUN has maps, and each of them already has its next name."""
+        names = {node: name for node, maps in self.maps.items() if (name := map_name(maps, change.wwid))}
+        return bool(names) and all(name == self.next_name(change, node) for node, name in names.items())
 
     def lost_names(self, change: NameChange, node: str) -> set[str]:
         """Return the names that no longer lead to the LUN on a node. An unconfigured map can have another name on each node."""
-        return {change.old, _map_name(self.maps[node], change.wwid)} - {change.new, ""}
+        return {change.old, map_name(self.maps[node], change.wwid)} - {self.next_name(change, node), ""}
 
     def given_name(self, change: NameChange, node: str) -> str:
         """Return the alias that the LUN gets on a node, or an empty string. A WWID can never have meant another LUN."""
-        return "" if change.new in (change.wwid, _map_name(self.maps[node], change.wwid)) else change.new
+        return "" if change.new in (change.wwid, map_name(self.maps[node], change.wwid)) else change.new
 
     @property
     def renames_a_map(self) -> bool:
@@ -53,19 +73,25 @@ def find_renames(before: Document, changes: Changes, cells: ReportedCells) -> Re
     for key, options in changes.items():
         if key.startswith(WWID_PREFIX):
             wwid = key.removeprefix(WWID_PREFIX)
-            old, new = _configured_name(wwid, before.get(key)), _configured_name(wwid, options)
+            old, new = configured_name(wwid, before.get(key)), configured_name(wwid, options)
             if old != new:
                 changed.append(NameChange(wwid, old, new))
     return Renames(sorted(changed), {node: cells.maps(node) for node in cells.node_names()}) if changed else Renames()
 
 
-def _map_name(maps: NodeMaps, wwid: str) -> str:
+def name_facts(cells: ReportedCells, node: str) -> MapNameFacts:
+    """Return the facts that a node last reported, or none."""
+    return read_facts(cells.cell(node, AUDIT_FACTS, MapNameFacts.SUBJECT), MapNameFacts).facts or MapNameFacts()
+
+
+def map_name(maps: NodeMaps, wwid: str) -> str:
     """Return the name that a LUN's map has on a node, or an empty string if there is no map."""
     cell = maps.cells.get(wwid)
-    return "" if cell is None or cell.state == "missing" else cell.inventory.alias or wwid
+    return "" if cell is None or cell.state == "missing" else cell.inventory.map_name or wwid
 
 
-def _configured_name(wwid: str, options: Options | None) -> str:
+def configured_name(wwid: str, options: Options | None) -> str:
+    """Return the name that a LUN's section gives it, or an empty string if the LUN is not configured or is disabled."""
     return "" if options is None or "disable" in options else options.get("alias", wwid)
 
 

@@ -11,7 +11,7 @@ are made together, on the same state and in one transaction.
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -22,6 +22,7 @@ from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
+from agent.edits.rename_checks import moves_a_name, rename_errors
 from agent.edits.renames import find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_result import WriteResult
@@ -109,8 +110,15 @@ class EditWriter:
     """Validates and submits this node's writes, one at a time."""
 
     def __init__(
-        self, engine: Engine, runner: Runner, view: ClusterView, portals: Callable[[], PortalPolicy | None] = lambda: None
+        self,
+        engine: Engine,
+        runner: Runner,
+        view: ClusterView,
+        portals: Callable[[], PortalPolicy | None] = lambda: None,
+        refresh_names: Callable[[], Awaitable[object]] | None = None,
     ) -> None:
+        """Create the writer. `refresh_names()` waits until the nodes have read the users of their maps' names again."""
+        self._refresh_names = refresh_names
         self._portals = portals
         self._engine = engine
         self._runner = runner
@@ -315,6 +323,30 @@ class EditWriter:
         trial: TrialRequest | None = None,
     ) -> WriteResult:
         """Validate and submit the changes that `prepare` computes. `prepare` is called again for each attempt."""
+        validate = partial(self._validate, prepare, reason=reason, covers=covers, stored=stored, whole=whole, trial=trial)
+        validated, context, large = await validate()
+        renames = find_renames(self._view.config.document, validated.changes, self._view)
+        if self._refresh_names is not None and moves_a_name(renames, self._view):
+            await self._refresh_names()
+            validated, context, large = await validate()  # edits may have arrived in the meantime
+            renames = find_renames(self._view.config.document, validated.changes, self._view)
+        before = self._view.config.document
+        if errors := rename_errors(renames, self._view, validated.after):
+            raise EditRejected([*findings_with_aliases(errors, before)])
+        hold = self._engine.replica.hold
+        if trial is not None and any(map(in_document, validated.changes)):
+            trial.check(before, validated.after)
+            validated = start_draft(validated, trial, self._max_bytes(reason))
+        elif hold is not None and covers is None:
+            check_independent(hold, before, validated)
+        elif covers is not None and (record := resolution_record(hold, *covers)):
+            validated, covers = replace(validated, parts=({**validated.changes, **record},)), {**covers, TRIAL_KEY: ()}
+        return await self._submit(validated, context, reason, covers, dry_run=dry_run, large=large)
+
+    async def _validate(
+        self, prepare: Callable[[], Changes], *, reason: str, covers: Covers | None, stored: bool, whole: bool, trial: TrialRequest | None
+    ) -> tuple[Draft, ValidationContext, bool]:
+        """Return a valid draft, its context, and whether it is large. The draft is current only until the caller yields."""
         for may_yield in (True, True, False):  # the last attempt does not yield, so that constant remote edits cannot starve it
             if trial is not None:
                 check_may_start(self._view)
@@ -340,15 +372,7 @@ class EditWriter:
         assert validated is not None, "the last attempt always returns a result"
         if validated.errors:
             raise EditRejected([*findings_with_aliases(validated.errors, before)])
-        hold = self._engine.replica.hold
-        if trial is not None and any(map(in_document, validated.changes)):
-            trial.check(before, validated.after)
-            validated = start_draft(validated, trial, self._max_bytes(reason))
-        elif hold is not None and covers is None:
-            check_independent(hold, before, validated)
-        elif covers is not None and (record := resolution_record(hold, *covers)):
-            validated, covers = replace(validated, parts=({**validated.changes, **record},)), {**covers, TRIAL_KEY: ()}
-        return await self._submit(validated, context, reason, covers, dry_run=dry_run, large=large)
+        return validated, context, large
 
     async def _submit_draft(self, draft: Draft, reason: str, *, dry_run: bool) -> WriteResult:
         """Submit a draft that needs no validation."""

@@ -40,6 +40,7 @@ from apply.tasks.resize_inspection import inspect_with_resize_risks
 from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.volumes.direct_use import direct_use, paths_used_by_kernel
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
+from apply.volumes.names.obstacles import HostRenameCheck
 from store.codes.finding import Finding
 
 
@@ -104,6 +105,7 @@ class HostAccess:
             node=self._node,
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
+            renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None),
             attached=guarded.attached_wwids,
             arriving=arriving,
             udev=self._udev(self.programs),

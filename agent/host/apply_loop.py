@@ -57,6 +57,8 @@ HOLD_RECHECK_SECONDS = 10.0
 """How often a host whose changes are on hold checks whether the hold has ended."""
 AT_RISK_RECHECK_SECONDS = 5.0
 """How often an apply that waits for a map checks it again."""
+FREE_MAP_RECHECK_SECONDS = 10.0
+"""How often a map with a kept name is checked while it is free."""
 _HOST = "host"
 _PURGE = "purge"
 
@@ -124,6 +126,11 @@ class ApplyLoop:
             self._state.apply.set()
             self._config_changed = True
         elif behind is not self._behind:
+            self._state.apply.set()
+
+    def on_mounts_changed(self) -> None:
+        """Wake the loop if a map keeps its name, because the time for which the map has been free begins or ends."""
+        if self._state.outcome is not None and self._state.outcome.kept:
             self._state.apply.set()
 
     def on_stop(self) -> None:
@@ -200,6 +207,8 @@ class ApplyLoop:
                 self._state.apply.clear()
                 await self._view.prepare_config()
                 wait = await self._apply_once()
+            if self._state.outcome is not None and self._state.outcome.kept and self._reconciler.has_free_maps:
+                wait = min(wait, FREE_MAP_RECHECK_SECONDS)
 
     async def _debounce(self) -> None:
         """Report the apply as pending while waiting for further edits.

@@ -32,6 +32,7 @@ from agent.host.monitor_loop import MonitorLoop
 from agent.host.mount_watcher import MountWatcher
 from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
+from agent.host.readers.map_names import MAP_NAMES
 from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
@@ -126,7 +127,7 @@ class Host:
         # Slow readers.
         self._storage_readers = self._create_storage_readers(records)
         audit_host = self._create_audit_host(records)
-        self._subjects = subject_readers((*readers, CONNECTIONS), audit_host, self._state.poll.set)
+        self._subjects = subject_readers((*readers, CONNECTIONS, MAP_NAMES), audit_host, self._state.poll.set)
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
@@ -271,6 +272,7 @@ class Host:
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()
         self._readers.on_mounts_changed()
+        self.apply_loop.on_mounts_changed()
 
     def _read_again_after_apply(self) -> None:
         for subject in self._subjects:

@@ -4,10 +4,12 @@ from collections.abc import Collection
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
+from agent.edits.rename_checks import rename_warnings
 from agent.edits.renames import Renames, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
 from agent.host.new_polls import poll_all_nodes
 from agent.node import Node
+from agent.responses.writes import WriteJson
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts
 from apply.config.message_aliases import findings_with_aliases
@@ -23,6 +25,15 @@ NO_REPORT = "the node has no current report"
 OLD_REPORT = "the node's report can be several minutes old"
 
 
+async def add_name_warnings(node: Node, result: WriteResult, body: WriteJson) -> None:
+    """Add the warnings about names to the response of a write, and drop those that announce a rename which no node will make."""
+    warnings = await used_name_warnings(node, result)
+    renames = result.renames.with_local_aliases(node.view)
+    unchanged = {WWID_PREFIX + change.wwid for change in renames.changes if renames.leaves_all_names(change)}
+    valid = [warning for warning in body["warnings"] if warning["code"] != "alias-changed" or warning["key"] not in unchanged]
+    body["warnings"] = [*valid, *warnings]
+
+
 async def used_name_warnings(node: Node, result: WriteResult) -> list[ProblemJson]:
     """Return the warnings for a write or a dry run. The write is already complete, so only its client waits for the nodes.
 
@@ -33,8 +44,11 @@ async def used_name_warnings(node: Node, result: WriteResult) -> list[ProblemJso
         return []
     current: Collection[str] = view.fresh_nodes()
     if renames.renames_a_map or any(_is_starting(view, name) for name in current):
-        current = await _refresh(node)
-    findings = await run_in_worker(findings_for, renames, CellsSnapshot(view), view.fresh_nodes(), current)
+        current = await refresh_names(node)
+    cells = CellsSnapshot(view)
+    fresh = view.fresh_nodes()
+    renames = renames.with_local_aliases(cells)
+    findings = await run_in_worker(lambda: [*rename_warnings(renames, cells), *findings_for(renames, cells, fresh, current)])
     before = {WWID_PREFIX + lun.wwid: {"alias": lun.alias} for lun in result.luns if lun.alias}
     return [finding.problem_json() for finding in findings_with_aliases(findings, before, result.after)]
 
@@ -44,7 +58,7 @@ def _is_starting(view: ClusterView, name: str) -> bool:
     return cell is not None and cell.detail.get("facts") is None
 
 
-async def _refresh(node: Node) -> Collection[str]:
+async def refresh_names(node: Node) -> Collection[str]:
     """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
     from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS  # imported lazily, because renames are rare
 

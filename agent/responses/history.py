@@ -70,6 +70,7 @@ class NodeRolloutJson(TypedDict):
     message: str | None
     reporter: str
     age_seconds: float | None
+    hint: NotRequired[str]
 
 
 class RolloutJson(TypedDict):

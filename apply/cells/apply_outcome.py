@@ -7,6 +7,8 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from apply.cells.local_values import LocalValue
+from apply.cells.map_names import KeptName
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, WWID_BLACKLISTED, WWID_CREATE_FAILED
@@ -18,7 +20,8 @@ from store.replica.clocks import Vector
 
 APPLY_ID = "config"
 APPLIED_CLOCK = "applied_clock"
-"""The name of a field that only nodes use. It is never shown to users."""
+INTERNAL_FIELDS = frozenset({APPLIED_CLOCK, "kept", "kept_omitted", "local_values"})
+"""The names of the fields that only nodes use. They are never shown to users."""
 BEHIND_SECONDS = 60.0
 """How long an apply may stay pending before the host is reported as behind."""
 MAP_GRACE_SECONDS = 20.0
@@ -69,7 +72,8 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
 
     `notes` are informational and are not errors. `added` and `removed` are the allow-list lines that this reconcile changed.
     `differing` has the WWIDs of configured maps that do not match their configuration. `keeps_names` is False in outcomes of the
-    first released version, which refused changes that would rename unconfigured maps.
+    first released version, which refused changes that would rename unconfigured maps. `kept` has the maps whose rename waits, by WWID.
+    Unlike the notes, it and `local_values` outlast an attempt that could not examine the maps.
     """
 
     state: ApplyState
@@ -85,6 +89,8 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     applied_clock: Mapping[str, int] = {}
     differing: frozenset[str] = frozenset()
     keeps_names: bool = False
+    kept: Mapping[str, KeptName] = {}
+    local_values: tuple[LocalValue, ...] = ()
 
 
 class ReportedError(Detail, frozen=True):
@@ -109,6 +115,10 @@ class ApplyDetail(Detail, frozen=True):
     notes: Sequence[ReportedError] = []
     applied_clock: Mapping[str, int] | UnsetType = UNSET
     """The vector clock of the edits that this host has applied, keyed by actor in hex."""
+    kept: Sequence[KeptName] | UnsetType = UNSET
+    kept_omitted: int | UnsetType = UNSET
+    """The number of further maps whose rename waits."""
+    local_values: Sequence[LocalValue] | UnsetType = UNSET
 
 
 def reported_clock(clock: Vector) -> Mapping[str, int]:
@@ -153,6 +163,7 @@ def _is_within_grace(error: ApplyError, now: float) -> bool:
 
 def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
     """Convert the outcome to the detail that its cell reports."""
+    kept = sorted(outcome.kept.values(), key=lambda item: (not item.needed_by, item.wwid))[: limit("kept_names")]
     return ApplyDetail(
         state=outcome.state.value,
         desired=outcome.desired,
@@ -161,6 +172,9 @@ def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
         errors=[_reported_error(error) for error in outcome.errors],
         notes=[_reported_error(note) for note in outcome.notes],
         applied_clock=outcome.applied_clock or UNSET,
+        kept=kept or UNSET,
+        kept_omitted=len(outcome.kept) - len(kept) or UNSET,
+        local_values=list(outcome.local_values) or UNSET,
     )
 
 

@@ -1,6 +1,7 @@
 """The locations of multipath's files, and of related files, on this host."""
 
 import hashlib
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -66,6 +67,12 @@ class HostPaths:
     def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
         return {str(path): read_or_empty(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
+
+    def texts_with(self, managed: Mapping[str, str]) -> dict[str, str]:
+        """Return the foreign files and these managed ones, which are given by name, by path and in reading order."""
+        texts = self.foreign_files() | {str(self.conf_dir / name): text for name, text in managed.items()}
+        first = str(self.main_conf)
+        return {path: texts[path] for path in sorted(texts, key=lambda path: (path != first, path))}
 
     def read_all(self) -> tuple[dict[str, str], list[str]]:
         """Return the text, by path, of every file that multipathd reads, and a message for each one that cannot be read."""

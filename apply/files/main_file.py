@@ -39,6 +39,11 @@ class MainFile:
         bare = {wwid: {keyword: value for keyword, value in self.luns[wwid].items() if keyword != "alias"} for wwid in affected}
         return replace(self, luns={**self.luns, **bare}) if bare else self
 
+    def with_names(self, names: Mapping[str, str]) -> "MainFile":
+        """Return a copy in which these LUNs have these names, by WWID."""
+        named = {wwid: {**self.luns[wwid], "alias": name} for wwid, name in names.items() if name != wwid}
+        return replace(self, luns={**self.without_aliases(names).luns, **named})
+
     def text(self, cache: PerKeyCache[Mapping[str, str], str] | None = None) -> str:
         """Return the text of the file, without the header. `cache` is a cache of `lun_section_text`."""
         lines = _section("defaults", self.defaults, "") if self.defaults else []

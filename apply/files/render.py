@@ -27,7 +27,7 @@ from apply.config import recheck_wwid
 from apply.config.backports import usable_backports
 from apply.config.defaults_placement import PlacedDefaults, place_defaults
 from apply.config.model import Lun, Model
-from apply.files.header import has_marker, strip_header, with_header
+from apply.files.header import has_marker, strip_header, with_body, with_header
 from apply.files.main_file import MainFile, lun_section_text
 from apply.memo import PerKeyCache, cache_last_call
 from apply.options.lookup import spelling_for_version
@@ -75,6 +75,11 @@ class Rendered:
     main: MainFile = field(default_factory=MainFile)
     overrides: Statement = EMPTY_CONF
     with_overrides: "Callable[[str], Rendered] | None" = field(default=None, compare=False)
+
+    def with_main(self, main: MainFile) -> "Rendered":
+        """Return a copy whose main file has these settings. The file keeps its header and its permissions."""
+        file = self.files[MAIN_DROP_IN]
+        return replace(self, main=main, files={**self.files, MAIN_DROP_IN: replace(file, content=with_body(file.content, main.text()))})
 
 
 class RenderCache:

@@ -7,6 +7,7 @@ from functools import cached_property
 import msgspec
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState, merge_error_history
+from apply.cells.map_names import KeptName
 from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import MainFile, read_main_file
@@ -26,6 +27,7 @@ from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
 from apply.reconcile.verify import RESTART_NOTE, VerifyResult
 from apply.syntax.reader import Statement, read_conf
+from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED
 from store.document import keys_not_in
@@ -44,6 +46,7 @@ class Attempt:
     - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
     - `sacrificed`: the maps that a forced apply may damage.
     - `forced_with_stale_paths`: those among them whose writes may reach another disk.
+    - `renames`, `kept`: the renames that are to happen, and those that wait, by WWID. `kept` is None until they have been examined.
     """
 
     desired: DesiredState
@@ -65,9 +68,13 @@ class Attempt:
     deferred: tuple[Finding, ...] = ()
     notes: list[Finding] = field(default_factory=list)
     changed: bool = False
+    has_foreign_settings: bool = False
+    has_reconfigured: bool = False
     reassigned: Mapping[str, str] = field(default_factory=dict)
     sacrificed: frozenset[str] = frozenset()
     forced_with_stale_paths: frozenset[str] = frozenset()
+    renames: Mapping[str, Rename] = field(default_factory=dict)
+    kept: Mapping[str, KeptName] | None = None
 
     @property
     def open_journal(self) -> Journal:
@@ -204,7 +211,10 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
 def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Finding], now: float, *, applied: bool = False) -> ApplyOutcome:
     """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
     outcome = next_outcome(attempt.desired, attempt.records, state, errors, attempt.notes, applied=applied, now=now)
-    return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed)
+    kept = outcome.kept if attempt.kept is None else attempt.kept
+    if state is not ApplyState.IN_SYNC:  # a rename that was due may not have happened
+        kept = {**{wwid: item for wwid, item in outcome.kept.items() if wwid in attempt.renames}, **kept}
+    return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed, kept=kept)
 
 
 def next_outcome(
@@ -229,6 +239,8 @@ def next_outcome(
         merge_error_history(notes, last.notes, now, counted=False),
         since=last.since if last.state is state and records.outcome else now,
         keeps_names=True,
+        kept=last.kept,
+        local_values=last.local_values,
     )
 
 
@@ -237,14 +249,14 @@ class ApplyPreview:
     """The changes that a reconcile would make.
 
     - `append`, `disable`: the allow-list lines to add and remove, by WWID.
-    - `deferred`: the lines that stay, with the reason.
+    - `deferred`: the lines and names that stay, with the reason.
     - `renamed`: the maps that get another name, as WWID to (old, new).
     - `made`: the visible LUNs that get a map.
     - `released`: the maps that may disappear once they are unused.
     - `refused`: the reasons why nothing would be written.
     - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
     - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
-    - `main`: the main file, if it keeps the sections of such LUNs.
+    - `main`: the main file, if it keeps the sections of such LUNs, or the old name of a configured one.
     - `friendly_names`: the file with the names of maps that were never configured.
     - `unchanged_files`: the managed files that stay unchanged, even if their headers are outdated.
     - `overrides`: the last verified overrides file.
@@ -272,15 +284,15 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
     return ApplyPreview(
         append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
         disable=attempt.prunable,
-        deferred=attempt.postponed,
-        renamed={wwid: (present[wwid], name) for wwid, name in sorted(names.items()) if present.get(wwid, name) != name},
+        deferred=(*attempt.postponed, *(item.to_finding() for item in (attempt.kept or {}).values())),
+        renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present},
         made=tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
         released=tuple(wwid for wwid in attempt.prunable if wwid in present and not attempt.desired.find_multipaths.maps_every_lun),
         refused=tuple(refused),
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns}
         | attempt.retiring_names,
-        main=attempt.main if attempt.retained_names or attempt.retiring_names else None,
+        main=attempt.main if attempt.retained_names or attempt.retiring_names or attempt.kept else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
         unchanged_files=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
         overrides=attempt.saved.get(OVERRIDES_DROP_IN),

@@ -8,6 +8,7 @@ from apply.host.udev import NoUdev, UdevNotifier
 from apply.reconcile.maps.missing import DirectUse
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
 from apply.volumes.in_use import NullUsageCheck, UsageCheck
+from apply.volumes.names.model import NullRenameCheck, RenameCheck
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,6 +19,7 @@ class ReconcileHost:
     """The name of the host in hints."""
     read_only: bool = False
     in_use: UsageCheck = field(default_factory=NullUsageCheck)
+    renames: RenameCheck = field(default_factory=NullRenameCheck)
     attached: Callable[[], Collection[str]] = frozenset
     """Returns the WWIDs that the kernel has."""
     arriving: Callable[[], Collection[str]] = frozenset

@@ -34,6 +34,7 @@ from apply.syntax.reader import Statement, read_conf
 from apply.volumes.boot.entries import read_entries
 from apply.volumes.in_use import UsageCheck, entry_with_name
 from apply.volumes.inventory.reader import describe_unread
+from apply.volumes.names.model import Rename, RenameCheck
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 from store.threads import run_in_thread
@@ -59,7 +60,8 @@ async def preflight_errors(
     taken_over = renamed_luns(attempt.names, attempt.saved_main.luns, live, attempt.unmanaged_names)
     if accept_renames:
         given_up = {wwid: name for wwid, name in attempt.unmanaged_names.items() if wwid not in attempt.names}
-        lost = {**names_of_absent_luns(attempt, live, paths), **renamed, **given_up, **taken_over}
+        waiting = {wwid: item.name for wwid, item in (attempt.kept or {}).items() if wwid not in attempt.saved_main.luns}
+        lost = {**names_of_absent_luns(attempt, live, paths), **renamed, **given_up, **taken_over, **waiting}
         return [*errors, *await run_in_thread(check_boot_names, lost, paths.root)]
     errors.extend([*_affected_errors(renamed, "renamed to their WWIDs"), *_affected_errors(dropped, "removed as soon as they are unused")])
     for wwid, name in taken_over.items():
@@ -164,7 +166,8 @@ def renamed_in_use_error(wwid: str, present: str, wanted: str, use: str) -> Find
     """Return the error for a map that would be renamed while it is in use."""
     message = f"the map {present!r} of {wwid} would be renamed to {wanted!r} while it is in use: {use}"
     hint = (
-        f"{keep_name_hint(wwid, present, wanted)}. To rename the map while it is in use, set multipath.accept_renames = true on this node"
+        f"{keep_name_hint(wwid, present, wanted)}. To rename the map while it is in use, set multipath.accept_renames = true on this node. "
+        "A mounted map then keeps its name until it is unmounted"
     )
     return Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,))
 
@@ -225,7 +228,7 @@ def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> Finding:
 
 
 async def with_names_in_use(
-    desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str], in_use: UsageCheck
+    desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str], in_use: UsageCheck, renames: RenameCheck
 ) -> tuple[DesiredState, Mapping[str, tuple[str, str]]]:
     """Return the desired state with the map names that must stay, and the name and user of each such map by WWID.
 
@@ -233,7 +236,12 @@ async def with_names_in_use(
     """
     if desired.rendering is None:
         return desired, {}
-    names = await names_in_use(await run_in_thread(leaving_names, desired, verified, owned), in_use)
+    leaving = await run_in_thread(leaving_names, desired, verified, owned)
+    names = await names_in_use(leaving, in_use)
+    verdicts = await renames.verdicts([Rename(wwid, name, "") for wwid, name in leaving.items() if wwid not in names])
+    obstacles = {wwid: verdict.obstacle for wwid, verdict in verdicts.items() if verdict.obstacle}
+    names |= {wwid: (leaving[wwid], obstacle) for wwid, obstacle in obstacles.items()}
     if not names:
         return desired, {}
-    return replace(desired, rendered=desired.rendering({wwid: name for wwid, (name, _) in names.items()})), names
+    rendered = desired.rendering({wwid: name for wwid, (name, _) in names.items()})
+    return replace(desired, rendered=rendered, retained={**obstacles, **desired.retained}), names

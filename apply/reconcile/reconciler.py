@@ -3,6 +3,7 @@
 An attempt is a transaction with a write-ahead journal:
 
     names        retain the settings of maps in use whose LUNs were removed, and record the names of unmanaged maps
+    renames      keep the old name of each map that must not be renamed now (`apply.reconcile.names.keeper`)
     preflight    check that no unmanaged map is renamed, dropped or hidden, and that every name is free
     sizes        wait if a `reconfigure` would damage a map (`apply.reconcile.maps.reconfigure_guard`)
     stage        write every file that may be needed under a temporary name, so that a full disk is detected before any change
@@ -26,17 +27,19 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Callable, Collection, Sequence
+from copy import copy
 from dataclasses import replace
+from itertools import islice
 
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, merge_error_history
+from apply.cells.local_values import local_value_findings
 from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
-from apply.files.header import with_body
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
-from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
+from apply.files.render import OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
 from apply.memo import PerKeyCache
 from apply.multipathd.client import AgentOverloaded, MultipathdError, NotInstalled
 from apply.multipathd.control import DaemonControl, ReconfigurePending
@@ -48,13 +51,15 @@ from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps import queued_io
+from apply.reconcile.maps.local_values import find_local_values
 from apply.reconcile.maps.missing import MissingMaps
-from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk
+from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
 from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_sections
 from apply.reconcile.maps.side_effects import is_undone
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
+from apply.reconcile.names.keeper import NameKeeper
 from apply.reconcile.plan import (
     DesiredState,
     PlanHold,
@@ -88,6 +93,8 @@ from store.threads import run_in_thread
 
 SIDE_EFFECT_SECONDS = 900.0
 """How long the side effects of an apply stay among the notes, unless an admin applies again."""
+MAX_NAME_NOTES = 10
+"""The number of kept names that get a note. Each note repeats a long hint, and all must fit into one cell."""
 
 
 class Reconciler:
@@ -118,6 +125,8 @@ class Reconciler:
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, self._in_use, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
         self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
+        self._renames = host.renames
+        self._names = NameKeeper(paths, host.renames, clock, accept_renames=accept_renames)
         self._steps = ReconcileSteps(
             paths,
             self._dropins,
@@ -125,6 +134,7 @@ class Reconciler:
             self._ownership,
             self._daemon,
             self._map_guard,
+            self._names,
             host.attached,
             host.udev,
             failpoint,
@@ -173,14 +183,11 @@ class Reconciler:
             records, side_effects = JournalState(), []
             try:
                 records = await self._ownership.recover()
-                attempt = await self._begin(desired, records, force=force)
-                try:
-                    outcome = await self._attempt(attempt)
-                except MapsAtRisk as risk:
-                    outcome = self._postponed(attempt, risk.errors)
+                attempt, outcome = await self._run(desired, records, force=force)
                 side_effects = await self._map_guard.finish(attempt)
                 outcome = self._with_drift(attempt, outcome, *await self._repairer.repair(attempt))
-                outcome = self._with_find_multipaths(attempt, outcome)
+                outcome = await self._with_local_values(attempt, outcome)
+                outcome = self._with_last_notes(attempt, outcome)
             except PathmeshError as error:
                 cause = error.__cause__ if isinstance(error.__cause__, AgentOverloaded) else error
                 state = ApplyState.PENDING if isinstance(error, ReconfigurePending | AgentOverloaded) else ApplyState.FAILED
@@ -189,6 +196,23 @@ class Reconciler:
             if outcome != records.outcome:
                 await self._store.record(outcome)
             return outcome
+
+    async def _run(
+        self, desired: DesiredState, records: JournalState, *, force: bool, may_repeat: bool = True
+    ) -> tuple[Attempt, ApplyOutcome]:
+        attempt = await self._begin(desired, records, force=force)
+        try:
+            return attempt, await self._attempt(attempt)
+        except MapsAtRisk as risk:
+            if not (may_repeat and isinstance(risk, NamesAtRisk)):
+                return attempt, self._postponed(attempt, risk.errors)
+        # A map has got a user during the attempt. The next attempt keeps its name, and applies the rest.
+        return await self._run(desired, await self._ownership.recover(), force=force, may_repeat=False)
+
+    @property
+    def has_free_maps(self) -> bool:
+        """Whether a map with a kept name may be free, and must be checked often. See `NameKeeper`."""
+        return self._names.has_free_maps
 
     @property
     def awaiting_paths(self) -> frozenset[str]:
@@ -205,12 +229,22 @@ class Reconciler:
         drift_notes = merge_error_history(truncate_errors(notes), before, self._clock(), counted=False)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *drift_notes), differing=differing)
 
-    def _with_find_multipaths(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
-        """Return the outcome with the notes on `find_multipaths`. They come last, because the first note explains a delayed apply."""
+    async def _with_local_values(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+        """Return the outcome with the values that the host's own files contribute, if the desired files are in effect."""
+        live = self._daemon.last
+        if live is None or attempt.before is None or outcome.applied != attempt.desired.digest:
+            return outcome
+        values = await run_in_thread(find_local_values, live, attempt.desired.rendered, self._paths) if attempt.has_foreign_settings else ()
+        return msgspec.structs.replace(outcome, local_values=values)
+
+    def _with_last_notes(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+        """Return the outcome with the notes that delay no apply. They come last, because the first note explains a delay."""
         if attempt.before is None:
             return outcome
         before = attempt.records.outcome.notes if attempt.records.outcome else ()
-        notes = find_multipaths_notes(attempt.desired, self._daemon.last or attempt.before)
+        notes = list(find_multipaths_notes(attempt.desired, self._daemon.last or attempt.before))
+        notes += [item.to_finding() for item in islice(outcome.kept.values(), MAX_NAME_NOTES)]
+        notes += local_value_findings(outcome.local_values)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *merge_error_history(notes, before, self._clock(), counted=False)))
 
     def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[Finding], previous: ApplyOutcome | None) -> ApplyOutcome:
@@ -244,8 +278,8 @@ class Reconciler:
             blocked = self._blocked_outcome(attempt)
             refused = [error.to_finding() for error in (*blocked.errors, *blocked.notes)]
         elif attempt.before is not None:
-            await preserve_unmanaged_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
-            refused = await self._preflight(attempt, attempt.before)
+            name_errors = await self._protect_names(attempt, attempt.before, copy(self._names))  # a preview must not move the timers
+            refused = await self._preflight(attempt, attempt.before) or name_errors
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
         return build_preview(attempt, refused)
@@ -257,7 +291,7 @@ class Reconciler:
         if desired.empty and records.inherited and not force:
             desired = replace(desired, may_remove=False)
         saved = rollback_files(records, backups, present)
-        desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use)
+        desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use, self._renames)
         if desired.rendered.with_overrides is not None:
             desired = replace(desired, rendered=await run_in_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES_DROP_IN)))
         if names and desired.may_remove:  # otherwise the LUN may only be missing from a restored database, and the plan must wait
@@ -273,7 +307,9 @@ class Reconciler:
         reassigned = reassigned_names(desired, attempt.saved_main)
         attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
         attempt.notes.extend(Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
-        attempt.notes.extend(check_foreign_files(self._paths.foreign_files()))
+        foreign = self._paths.foreign_files()
+        attempt.has_foreign_settings = any(foreign.values())
+        attempt.notes.extend(check_foreign_files(foreign))
         if self._store.mirror_error:
             attempt.notes.append(
                 Finding(
@@ -295,19 +331,39 @@ class Reconciler:
         attempt.restart_pid = self._restart_pid(attempt, attempt.before)
         await self._steps.retry_triggers(attempt, attempt.before)
         await self._steps.check_prunable(attempt)
-        if lost := await self._retain_queueing(attempt, attempt.before):
+        return await self._check_and_write(attempt, attempt.before)
+
+    async def _check_and_write(self, attempt: Attempt, live: DaemonSnapshot) -> ApplyOutcome:
+        attempt.kept = {}
+        is_written = self._is_written(attempt)
+        name_errors = [] if is_written else await self._protect_names(attempt, live, self._names)
+        if lost := await self._retain_queueing(attempt, live):
             return self._postponed(attempt, lost)
-        if not attempt.reconfigures and self._is_verified(attempt):
-            return await self._transaction.check(attempt)
-        await preserve_unmanaged_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
-        refusals = await self._preflight(attempt, attempt.before)
-        if refusals:
+        if attempt.kept or attempt.queueing:  # both have changed the desired files
+            is_written = self._is_written(attempt)
+        needs_preflight = bool(attempt.kept) or not is_written
+        if needs_preflight and (refusals := await self._preflight(attempt, live) or name_errors):
             return final_outcome(attempt, ApplyState.FAILED, refusals, self._clock())
+        if is_written:
+            return await self._transaction.check(attempt)
         if (refused_earlier := legacy_refusal(attempt)) is not None:
             return refused_earlier
         if attempt.reconfigures and (risks := await self._map_guard.check(attempt)):
             return self._postponed(attempt, risks)
         return await self._transaction.write(attempt)
+
+    async def _protect_names(self, attempt: Attempt, live: DaemonSnapshot, keeper: NameKeeper) -> list[Finding]:
+        """Extend the attempt so that no map loses a name that it needs. Return errors for the names that no file can protect."""
+        await preserve_unmanaged_maps(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
+        errors = await keeper.keep(attempt, live)
+        if attempt.kept:
+            self._plan_again(attempt, attempt.desired)
+        return errors
+
+    def _plan_again(self, attempt: Attempt, desired: DesiredState) -> None:
+        present = self._dropins.installed_bytes()
+        attempt.desired = ignore_header_changes(desired, present, attempt.records)
+        attempt.plan = make_plan(attempt.desired, present, read_allow_list(self._paths.wwids), attempt.records)
 
     async def _retain_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Retain `no_path_retry` for LUNs with queued I/O. Return errors for the maps that the managed file cannot protect.
@@ -323,11 +379,7 @@ class Reconciler:
         attempt.queueing = {wwid: value for wwid, value in values.items() if main is not None and wwid in rendered.main.luns}
         if main is not None and attempt.queueing:
             retained = queued_io.with_retained_queueing(rendered.main, attempt.queueing)
-            files = {**rendered.files, MAIN_DROP_IN: replace(main, content=with_body(main.content, retained.text()))}
-            present = {name: file.content for name, file in self._dropins.installed().items()}
-            wanted = replace(attempt.desired, rendered=replace(rendered, main=retained, files=files))
-            attempt.desired = ignore_header_changes(wanted, present, attempt.records)
-            attempt.plan = make_plan(attempt.desired, present, read_allow_list(self._paths.wwids), attempt.records)
+            self._plan_again(attempt, replace(attempt.desired, rendered=rendered.with_main(retained)))
         if not attempt.reconfigures:
             return []
         unprotected = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
@@ -351,6 +403,9 @@ class Reconciler:
             )
         attempt.notes.append(Finding(PRUNE_DEFERRED, message, hint))
         return final_outcome(attempt, ApplyState.PENDING, [], self._clock())
+
+    def _is_written(self, attempt: Attempt) -> bool:
+        return not attempt.reconfigures and self._is_verified(attempt)
 
     def _is_verified(self, attempt: Attempt) -> bool:
         """Return whether the wanted files are the verified ones. A file that merely has the right content must be verified first."""

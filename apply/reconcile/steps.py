@@ -24,7 +24,8 @@ from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.maps.reconfigure_guard import MapGuard
+from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
+from apply.reconcile.names.keeper import NameKeeper
 from apply.reconcile.verify import VerifyResult, WantedState, verify_host, working_maps
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
@@ -41,6 +42,7 @@ class ReconcileSteps:
     ownership: AllowListOwnership
     daemon: DaemonControl
     map_guard: MapGuard
+    names: NameKeeper
     attached: Callable[[], Collection[str]]
     udev: UdevNotifier
     failpoint: FailpointHook
@@ -114,6 +116,11 @@ class ReconcileSteps:
         self.failpoint("apply.rollback.restored")
         await self.reload(attempt)
 
+    async def withdraw_names(self, attempt: Attempt) -> None:
+        """Restore the verified files if multipathd has not read the new ones, so that nobody else's `reconfigure` renames a map."""
+        if not attempt.has_reconfigured and attempt.records.journal is None:
+            await run_uninterrupted(self.dropins.restore, attempt.saved)
+
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
     async def reconfigure_once(self, attempt: Attempt) -> None:
@@ -134,7 +141,11 @@ class ReconcileSteps:
 
     async def _reconfigure(self, attempt: Attempt) -> None:
         """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
-        await self.map_guard.before(attempt)
+        states = await self.map_guard.before(attempt)
+        present = {wwid: state.name for wwid, state in states.maps.items()}
+        if errors := await self.names.last_check(attempt, present, self.dropins.installed()):
+            raise NamesAtRisk(errors)
+        attempt.has_reconfigured = True
         await self.daemon.reconfigure()
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: DaemonSnapshot | None = None) -> VerifyResult:

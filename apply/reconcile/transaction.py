@@ -24,7 +24,7 @@ from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.queued_io import queued_io_at_risk, queued_io_errors
-from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk
+from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.unmanaged_maps import allows_luns_automatically
@@ -108,7 +108,11 @@ class ApplyTransaction:
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
         async with self.steps.stage_files(attempt):
-            return await self._write(attempt)
+            try:
+                return await self._write(attempt)
+            except NamesAtRisk:
+                await self.steps.withdraw_names(attempt)
+                raise
 
     async def _write(self, attempt: Attempt) -> ApplyOutcome:
         attempt.changed = True

@@ -63,9 +63,9 @@ async def with_preserved_names(
         taken = set(wanted_names(desired).values()) if preserved else ()
         preserves = not accept_renames
         names = {wwid: name for wwid, name in preserved.items() if preserves and wwid not in desired.allow_list and name not in taken}
-        return _with_names(desired, names), {}
+        return with_names_file(desired, names), {}
     retained = await names_in_use(_names_lost_on_teardown(preserved, paths), in_use)
-    return _with_names(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained
+    return with_names_file(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained
 
 
 async def preserve_unmanaged_maps(
@@ -96,7 +96,7 @@ async def names_in_use(names: Mapping[str, str], in_use: UsageCheck) -> dict[str
 def _add_names(attempt: Attempt, names: Mapping[str, str]) -> None:
     before = names_in_drop_in(attempt.desired.rendered.files)
     if names.keys() - before.keys():
-        attempt.desired = _with_names(attempt.desired, {**names, **before})
+        attempt.desired = with_names_file(attempt.desired, {**names, **before})
         install = {NAMES_DROP_IN: attempt.desired.rendered.files[NAMES_DROP_IN], **attempt.plan.install}
         remove = tuple(name for name in attempt.plan.remove if name != NAMES_DROP_IN)
         attempt.plan = replace(attempt.plan, install=install, remove=remove)
@@ -164,7 +164,8 @@ def _foreign_defaults(paths: HostPaths) -> dict[str, str]:
     return {key: value for name in ("defaults", "overrides") for root in roots for key, value in root.merged(name).items()}
 
 
-def _with_names(desired: DesiredState, names: Mapping[str, str]) -> DesiredState:
+def with_names_file(desired: DesiredState, names: Mapping[str, str]) -> DesiredState:
+    """Return the desired state with exactly these names, by WWID, in the file for unconfigured maps."""
     files = {name: file for name, file in desired.rendered.files.items() if name != NAMES_DROP_IN}
     if names:
         files[NAMES_DROP_IN] = friendly_names_file(names)

@@ -118,10 +118,10 @@ def refers_to_lun(device: str, wwid: str, name: str) -> bool:
     directory, _, last = device.rpartition("/")
     if directory == "/dev/disk/by-id" and (wwid in last or f"wwn-0x{wwid[1:]}" in last):
         return True
-    return _refers_to_name(device, {wwid, name} - {""})
+    return refers_to_name(device, {wwid, name} - {""})
 
 
-def _refers_to_name(device: str, names: Collection[str]) -> bool:
+def refers_to_name(device: str, names: Collection[str]) -> bool:
     """Return whether a path refers to a map with one of these names, or to a partition of it."""
     directory, _, last = device.rpartition("/")
     if directory not in ("/dev/mapper", "/dev/disk/by-id"):
@@ -134,6 +134,6 @@ def _refers_to_name(device: str, names: Collection[str]) -> bool:
 def entry_with_name(entries: Sequence[BootEntry], name: str) -> BootEntry | None:
     """Return the first entry that refers to a map, or to a partition of it, by this name."""
     for entry in entries:
-        if any(_refers_to_name(device, {name}) for device in (entry.device, *entry.other_devices)):
+        if any(refers_to_name(device, {name}) for device in (entry.device, *entry.other_devices)):
             return entry
     return None

@@ -128,6 +128,13 @@ OVERRIDDEN_LOCALLY = APPLY_CODES.error(
     "Remove the option from the other file, which is usually in /etc/multipath/conf.d. "
     "If a program such as Proxmox VE generates that file, change the option in that program instead",
 )
+LOCAL_VALUE = APPLY_CODES.info(
+    "local-value",
+    "a value from the host's own files applies, because the configuration does not set the option",
+    "ein Wert aus den eigenen Dateien des Hosts gilt, weil die Konfiguration die Option nicht setzt",
+    "Pathmesh never edits that file. To use another value, set the option in Pathmesh",
+    harmless_in_trial=True,
+)
 LOCAL_FILE_BROKEN = APPLY_CODES.warning(
     "local-file-broken",
     "another multipath configuration file on the host has errors",
@@ -153,6 +160,23 @@ ALIAS_CONFLICT = APPLY_CODES.error(
     "the alias is already in use on the host",
     "der Alias wird auf dem Host bereits verwendet",
     "Choose another alias",
+)
+NAME_KEPT = APPLY_CODES.info(
+    "name-kept",
+    "a map keeps its old name, because a rename could stop a mount or break an entry",
+    "eine Map behält ihren alten Namen, weil eine Umbenennung einen Mount beenden oder einen Eintrag ungültig machen könnte",
+    "Do not use the new name in any file yet. A reboot renames nothing. Replace the old name in fstab, crypttab and units with UUID= "
+    "or the map's dm-uuid link, and stop the map's mounts, automounts and encrypted volumes. "
+    "Then run `pathmesh apply --now` on that node, or wait two minutes. If the map is never free, undo the change of the alias or setting",
+    not_in_effect=True,
+)
+NAME_NEEDED = APPLY_CODES.warning(
+    "name-needed",
+    "a guest or an entry uses the new name of a map that still keeps its old one",
+    "ein Gast oder ein Eintrag verwendet den neuen Namen einer Map, die noch ihren alten behält",
+    "Change the guest or the entry to the map's dm-uuid link in /dev/disk/by-id before the guest or the host starts again. "
+    "To complete the rename instead, follow the step in `pathmesh apply` on that node",
+    no_incident=True,
 )
 KEY_REGISTERED = APPLY_CODES.error(
     "key-registered",

@@ -10,7 +10,7 @@ from agent.cluster.view.queries.lun_names import lun_names
 from agent.cluster.view.time_format import format_timestamp
 from agent.edits.merge import merge_sides
 from agent.node import Node
-from agent.reports.used_names import used_name_warnings
+from agent.reports.used_names import add_name_warnings
 from agent.responses.config import ConflictJson, ConflictsJson, SiblingJson
 from agent.responses.writes import WriteJson
 from apply.options.normalize import option_texts
@@ -131,7 +131,7 @@ async def post_resolve(node: Node, request: Request) -> JsonResponse[WriteJson]:
         dry_run=query_flag(request, "dry_run"),
     )
     response = result.json()
-    response["warnings"] += await used_name_warnings(node, result)
+    await add_name_warnings(node, result, response)
     return json_response(response)
 
 

@@ -125,7 +125,7 @@ async def _rollout(node: Node) -> RolloutJson | None:
         edit = await newest_config_edit(node.history)
     except UsageError:  # nothing was ever configured
         return None
-    return rollout_json(node.runner.engine, node.view, edit)
+    return rollout_json(node.runner.engine, node.view, edit, effects=await node.history.effects_of(edit))
 
 
 def _findings(node: Node) -> list[FindingJson]:

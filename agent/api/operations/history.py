@@ -48,7 +48,8 @@ async def get_rollout(node: Node, request: Request) -> JsonResponse[RolloutJson]
     name = request.path_params.get("edit")
     edit = await newest_config_edit(node.history) if name is None else node.history.resolve(name)
     lost = await node.history.lost_sections(edit)
-    rollout = rollout_json(node.runner.engine, node.view, edit, lost)
+    effects = await node.history.effects_of(edit)
+    rollout = rollout_json(node.runner.engine, node.view, edit, lost, effects)
     await node.history.check_not_aborted(edit)  # afterwards, so that an abort in between cannot pass for a finished rollout
     return json_response(rollout)
 

@@ -20,6 +20,7 @@ from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
 from agent.cluster.view.queries.lun_names import find_namespace, lun_names, resolve_lun
+from agent.cluster.view.queries.unapplied import unapplied_findings
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.cluster.view.san.reasons import current_reasons
 from agent.edits.accept.adapter import accept_adapter
@@ -163,6 +164,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()
     findings = problem_list(whole).with_reasons(evidence.with_problem_ids(findings))
+    findings += unapplied_findings(view, wwid)
     findings += _conflicts_of(view.config.conflicts, wwid) if kind == MULTIPATH_MAP else ()
     problems = [item.json() for item in with_path_labels(findings, evidence.label_paths)]
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))

@@ -189,7 +189,8 @@ class MultipathSettings:
     accept_renames: bool = _setting(
         False,
         BoolType(),
-        "Whether an apply may replace names that multipathd assigned to existing maps. Names that the boot needs are always kept.",
+        "Whether a take-over may rename maps that are in use, and unmanaged maps such as mpatha.",
+        "A map still keeps its name while it is mounted or below an encrypted volume, or while the boot needs that name.",
     )
     find_multipaths: str | None = _setting(
         None,

@@ -142,6 +142,9 @@ USUAL_CAUSES: Mapping[str, str] = {
         "`multipathd reconfigure` rebuilds all maps of the host. It can damage a map whose LUN is being resized, as in a forced apply."
     ),
     "reconfigure-pending": "A `reconfigure` checks every path again, which takes a long time with many paths or with paths that time out.",
+    "name-kept": "The alias was changed while the map was mounted or encrypted, or while fstab, crypttab or a unit had the old name.",
+    "name-needed": "A guest or a file was changed to the new alias before the rollout of that alias had finished.",
+    "local-value": "An option was imported from multipath.conf and unset later, or was never imported.",
     "reconfigure-failed": "A new option or blacklist rule made multipathd drop or rename a map that was working.",
     "apply-behind": "multipathd is busy, or the apply is postponed because it would damage a map.",
     "wwid-blacklisted": "A blacklist rule matches by something other than the WWID, such as the device node or the vendor.",

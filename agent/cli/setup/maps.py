@@ -34,11 +34,12 @@ def preview_map_changes(settings: MultipathSettings, *, joined: bool) -> Iterato
         yield "The agent does not change any map while the configuration is empty. After you add to the configuration:"
     yield "- The map of each configured LUN gets its name and options from the configuration."
     if settings.accept_renames:
-        yield "- Maps that are in use are renamed too, because multipath.accept_renames is set."
+        yield "- Existing maps are renamed even if they are in use, because multipath.accept_renames is set."
         yield "- Unmanaged maps lose names such as mpatha, and may be removed when they are no longer in use."
     else:
-        yield "- A map that is in use is not renamed. The apply stops before it writes any file, and `pathmesh status` shows why."
+        yield "- If adding a LUN would rename a map that is in use, the apply writes no file, and `pathmesh status` shows why."
         yield "- Unmanaged maps remain and keep their names."
+    yield "- A map always keeps its name while it is mounted or encrypted, or while fstab, crypttab or a unit has that name."
     yield "- Overrides and some defaults apply to the whole host, so they also affect unmanaged maps."
 
 

@@ -18,6 +18,7 @@ from agent.cluster.view.history.edit_json import history_entry_json, writer_of
 from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, edit_sort_key
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.history.discarded import LostSection, find_lost_sections
+from agent.edits.history.effects import EditEffects, needs_history
 from agent.edits.merge import Ancestor, common_ancestor
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
@@ -203,6 +204,19 @@ class EditHistory:
             if tokens.intersection(tokens_in(edit.changes[TRIAL_KEY], ABORTED)):
                 message = f"change {short_edit_id(dot)} was a trial, and change {short_edit_id(edit.dot)} has aborted it"
                 raise UsageError(message, code="trial-aborted", hint="Run `pathmesh config history` to see the reason")
+
+    async def effects_of(self, dot: Dot) -> EditEffects | None:
+        """Return the means to tell where an applied edit is not fully in effect, or None if no node reports such a case."""
+        if not needs_history(self._view):
+            return None
+        async with self._lock:
+            replica = self._engine.replica
+            scan = await self._select(replica, lambda signed: signed.dot == dot, 1)
+            past = await self._key_history(replica, scan)
+        if not scan.selected:
+            return EditEffects(self._view, None, {})
+        edit = scan.selected[0].edit
+        return EditEffects(self._view, edit, {key: past.value_before(edit, key) for key in edit.changes})
 
     async def lost_sections(self, dot: Dot) -> list[LostSection]:
         """Return the sections in which a conflict or its resolution has put the edit out of effect, as far as the history shows."""

@@ -6,6 +6,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.trials import trials_json
 from agent.cluster.view.time_format import approximate_duration, format_timestamp
 from agent.edits.history.discarded import LostSection
+from agent.edits.history.effects import EditEffects
 from agent.edits.history.log import EditHistory
 from agent.responses.history import NodeRolloutJson, RolloutJson
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
@@ -35,12 +36,14 @@ ROLLOUT_HELD = "held"
 _MAX_LISTED = 3
 
 
-def rollout_json(engine: Engine, view: ClusterView, dot: Dot, lost: Sequence[LostSection] = ()) -> RolloutJson:
+def rollout_json(
+    engine: Engine, view: ClusterView, dot: Dot, lost: Sequence[LostSection] = (), effects: EditEffects | None = None
+) -> RolloutJson:
     """Return the rollout status of an edit as JSON.
 
     For an edit that affects hosts (the configuration or the overrides), `done` means that every member has applied it. For any
     other edit, `done` means that every member has committed it. `lost` comes from `EditHistory.lost_sections`, and is
-    not needed for the newest edit.
+    not needed for the newest edit. `effects` comes from `EditHistory.effects_of`, with no pause in between.
     """
     signed = engine.replica.signed(dot)
     # Assume that a compacted edit affects hosts.
@@ -52,6 +55,8 @@ def rollout_json(engine: Engine, view: ClusterView, dot: Dot, lost: Sequence[Los
         for member in engine.replica.registry.active
     ]
     _mark_lost(nodes, engine.replica.registers, dot, lost)
+    if effects is not None:
+        _mark_effects(nodes, effects)
     final_states = {ROLLOUT_APPLIED, ROLLOUT_NOT_APPLICABLE} if hosts else {ROLLOUT_COMMITTED}
     rollout: RolloutJson = {
         "edit": str(dot),
@@ -80,6 +85,18 @@ async def newest_config_edit(history: EditHistory) -> Dot:
             "the configuration has not been changed yet", code="not-found", hint="Specify a change ID from `pathmesh config history`"
         )
     return dot
+
+
+def _mark_effects(nodes: list[NodeRolloutJson], effects: EditEffects) -> None:
+    """Mark the members on which a rename waits as failed, and note where the host's own value replaces an unset option."""
+    for node in nodes:
+        if node["state"] != ROLLOUT_APPLIED:
+            continue
+        kept = effects.kept_name(node["node"])
+        if kept is not None:
+            node["state"] = ROLLOUT_FAILED
+        if note := kept or effects.local_value(node["node"]):
+            node.update({"code": note.code, "message": note.message, "hint": note.hint})
 
 
 def _mark_lost(nodes: list[NodeRolloutJson], registers: RegisterMap, dot: Dot, lost: Sequence[LostSection]) -> None:

@@ -7,17 +7,18 @@ from agent.cluster.diagnosis.cluster import all_findings
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.unapplied import apply_detail
 from agent.features.audit.report.path_groups import path_group_findings
 from agent.features.trials.coverage import Coverage, unsuitable_reason
 from agent.features.trials.verdict import Observation, ProblemKey
-from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState, ReportedError
+from apply.cells.apply_outcome import ApplyState, ReportedError
 from apply.cells.node_maps import NodeMaps
 from store.codes import host, maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.published import advice_from_text
 from store.codes.table import HARMLESS_IN_TRIAL, NOT_IN_EFFECT
-from store.health.cells import MULTIPATH_APPLY, STORAGE
+from store.health.cells import STORAGE
 from store.health.matrix import CellState
 
 DEFAULT_CHECK_SECONDS, MAX_CHECK_SECONDS = 20, 60
@@ -89,21 +90,16 @@ def _lost_paths(view: ClusterView, before: HealthSnapshot, now: HealthSnapshot) 
                 yield ProblemKey(name, maps.PATH_LOST, wwid), finding(maps.PATH_LOST, message, about=Subject.LUN, ids=[wwid], nodes=[name])
 
 
-def _apply_detail(view: ClusterView, name: str) -> ApplyDetail:
-    cell = view.cell(name, MULTIPATH_APPLY, APPLY_ID)
-    return cell.read(ApplyDetail) if cell is not None else ApplyDetail()
-
-
 def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, ReportedError]:
     """Return the parts of the configuration that an apply has left out. A postponed removal is an error of a host that is in sync."""
-    apply = _apply_detail(view, name)
+    apply = apply_detail(view, name)
     reports = [report for report in (*apply.errors, *apply.notes) if report.code in NOT_IN_EFFECT]
     return {ProblemKey(name, Code(report.code), report.wwid or report.message): report for report in reports}
 
 
 def _apply_failures(view: ClusterView, name: str) -> Iterator[Finding]:
     """Yield the errors of a failed apply of the current configuration. Those of multipathd itself count only if they last."""
-    apply = _apply_detail(view, name)
+    apply = apply_detail(view, name)
     if apply.state != ApplyState.FAILED or apply.desired != view.config.apply_digest:
         return
     for error in apply.errors:
@@ -115,7 +111,7 @@ def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: Healt
     """Return why the configuration is not known to be in effect on a node, as a clause that follows its name, or an empty string."""
     if reason := unsuitable_reason(view, name):
         return reason
-    apply = _apply_detail(view, name)
+    apply = apply_detail(view, name)
     if apply.state not in (ApplyState.IN_SYNC, ApplyState.TEARDOWN) or apply.applied != view.config.apply_digest:
         causes = [f" ({error.code}: {error.message})" for error in apply.errors if error.code != host.PRUNE_DEFERRED]
         return "has not applied the change yet" + "".join(causes[:1])

@@ -9,10 +9,9 @@ from apply.config.checks.blacklist import blacklisted_unmanaged_maps
 from apply.config.host_facts import ReportedLun
 from apply.files.allow_list_file import read_allow_list
 from apply.files.find_multipaths import host_value
-from apply.files.friendly_names import parse_bindings, uses_friendly_names
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot, sanitize
-from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.reconcile.names.prediction import NextMaps
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
@@ -31,9 +30,9 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     statements = {file: read_conf(text).children for file, text in files.items()}
     everything = [statement for of_file in statements.values() for statement in of_file]
     merged = Statement("", None, children=everything)
-    settings = _settings_by_lun(snapshot, merged)
-    obstacles = {wwid: NO_PARTITIONS for wwid, of_lun in settings.items() if of_lun.get("skip_kpartx") in ("yes", "1")}
-    obstacles |= dict.fromkeys(_renamed_maps(snapshot, merged, settings, paths), RENAMED)
+    maps = NextMaps(snapshot, files, paths)
+    obstacles = {wwid: NO_PARTITIONS for wwid in snapshot.maps if maps.settings(wwid).get("skip_kpartx") in ("yes", "1")}
+    obstacles |= dict.fromkeys(_renamed_maps(snapshot, merged, maps, paths), RENAMED)
     if dependent := {wwid for wwid, [report] in reports.items() if needs_allow_list(mode, len(report.devnodes))}:
         obstacles |= dict.fromkeys(dependent.difference(read_allow_list(paths.wwids).active), NOT_ALLOWED)
     for file, of_file in statements.items():
@@ -54,42 +53,15 @@ def next_find_multipaths(snapshot: DaemonSnapshot, files: Mapping[str, str]) -> 
     return host_value(files)[0] or snapshot.config.merged("defaults").get("find_multipaths", "strict")
 
 
-def _settings_by_lun(snapshot: DaemonSnapshot, files: Statement) -> dict[str, Mapping[str, str]]:
-    """Return the settings that each map gets after a reboot. `files` has the sections of all files."""
-    by_model, sections = {}, files.luns()
-    for model in {mpath.device for mpath in snapshot.maps.values()}:
-        # Only multipathd knows the built-in entries, some of which turn friendly names off.
-        by_model[model] = effective_lun_settings(files, array_settings(snapshot.config, *model) | array_settings(files, *model), {})
-    return {wwid: {**by_model[mpath.device], **sections.get(wwid, {})} for wwid, mpath in snapshot.maps.items()}
-
-
-def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, settings: Mapping[str, Mapping[str, str]], paths: HostPaths) -> Iterator[str]:
-    """Yield the WWIDs of the maps whose current names the files do not assign."""
-    defaults, sections = files.merged("defaults"), files.luns()
+def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, maps: NextMaps, paths: HostPaths) -> Iterator[str]:
+    """Yield the WWIDs of the maps whose current names the files do not assign. `files` has the sections of all files."""
+    defaults = files.merged("defaults")
     if Path(defaults.get("config_dir") or paths.conf_dir) != paths.conf_dir:
         raise OSError(errno.ENOTSUP, "the audit does not read a custom config_dir", defaults["config_dir"])
-    bindings: dict[str, str] | None = None
-    for wwid in snapshot.maps:
-        own, name = sections.get(wwid, {}), snapshot.names[wwid]
-        if "alias" in own:
-            # If multipathd has read the alias and could not use it, the same happens after a reboot.
-            keeps_name = own["alias"] in (name, snapshot.luns.get(wwid, {}).get("alias"))
-        elif uses_friendly_names(settings[wwid]):
-            if bindings is None:
-                bindings = _read_bindings(paths, snapshot.config.merged("defaults").get("bindings_file", ""))
-            keeps_name = bindings.get(wwid) == name
-        else:
-            keeps_name = name == wwid or "\\x" in name  # device-mapper escapes the unusual characters of a WWID
-        if not keeps_name:
+    for wwid, name in snapshot.names.items():
+        # If multipathd has read the alias and could not use it, the same happens after a reboot.
+        if maps.name(wwid) not in (name, snapshot.luns.get(wwid, {}).get("alias")):
             yield wwid
-
-
-def _read_bindings(paths: HostPaths, configured: str) -> dict[str, str]:
-    file = paths.bindings if configured in ("", "/etc/multipath/bindings") else Path(configured)
-    try:
-        return parse_bindings(file.read_text("utf-8", "surrogateescape"))
-    except FileNotFoundError:
-        return {}
 
 
 def read_files(paths: HostPaths) -> dict[str, str]:

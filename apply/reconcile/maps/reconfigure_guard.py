@@ -63,6 +63,10 @@ class MapsAtRisk(UnavailableError):
         self.errors = errors
 
 
+class NamesAtRisk(MapsAtRisk):
+    """A `reconfigure` was not run because it would rename maps that must keep their names."""
+
+
 class LastReconfigure(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored record of the last `reconfigure`, which began at `at` (unix seconds).
 
@@ -106,8 +110,8 @@ class MapGuard:
         snapshot = await self.snapshot()
         return await self._risks(attempt, snapshot, maps_at_risk(snapshot, self._node))
 
-    async def before(self, attempt: Attempt) -> None:
-        """Record the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
+    async def before(self, attempt: Attempt) -> MapStates:
+        """Record and return the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
         self._unqueued &= attempt.desired.dead
         try:
             await self._repeat_disabling()
@@ -124,6 +128,7 @@ class MapGuard:
         if self._first is None or not self._is_recent(self._first[0]):
             self._first = (self._clock(), snapshot)
         self._completed = False
+        return snapshot
 
     async def after(self) -> None:
         """Repair what the `reconfigure` has undone. If that fails, `finish` tries again."""

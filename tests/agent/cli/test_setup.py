@@ -166,8 +166,8 @@ def test_maps_are_listed_with_their_planned_changes(file, monkeypatch):
     assert "has no maps" in next(preview_map_changes(settings, joined=True))
     letters = "abcdefghij"
     output = "\n".join(preview_map_changes(settings, joined=True))
-    assert "mpathh and 2 more\nWhen the agent starts" in output and "not renamed" in output
-    assert "not renamed" not in "\n".join(preview_map_changes(replace(settings, accept_renames=True), joined=True))
+    assert "mpathh and 2 more\nWhen the agent starts" in output and "the apply writes no file" in output
+    assert "the apply writes no file" not in "\n".join(preview_map_changes(replace(settings, accept_renames=True), joined=True))
 
 
 @pytest.mark.parametrize("marked", ['[t] # mine<\na = "1">\n#a = 2\n[u]\n', '[ t ]<\r\na = "1">\r\n', '#[t]<\n[t]\na = "1"\n>'])

@@ -122,7 +122,7 @@ async def test_a_new_lun_waits_only_for_a_node_that_has_just_started(memory_clus
         node.runner.observe([using("files")])
         return {"n1"}
 
-    monkeypatch.setattr("agent.reports.used_names._refresh", poll)
+    monkeypatch.setattr("agent.reports.used_names.refresh_names", poll)
     result = await node.writer.change({f"wwid/{A}": {"alias": "files"}}, ExpectedDigests())
     assert [warning["code"] for warning in await used_name_warnings(node, result)] == ([GIVEN] if asks else [])
 

@@ -15,6 +15,7 @@ from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
+from apply.volumes.names.model import RenameVerdict
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
@@ -28,6 +29,8 @@ class OldHost(SimulatedHost):
         super().__init__(root)
         (self.etc / "conf.d").mkdir(parents=True)
         self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "host", root / "machine-id")
+        self.now = 1_000_000.0
+        self.obstacles: dict[str, RenameVerdict] = {}
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
         self.write("10-local.conf", FRIENDLY_HOST)
@@ -44,6 +47,10 @@ class OldHost(SimulatedHost):
             rows.append(f"{head}open = {json.dumps(wwid in held)}\n{paths}")
         self.luns.write_text("".join(rows))
 
+    async def verdicts(self, renames):
+        """Return the `obstacles`. This makes the host its own check of renames."""
+        return {rename.wwid: self.obstacles.get(rename.wwid, RenameVerdict()) for rename in renames}
+
     def write(self, name: str, text: str) -> None:
         (self.paths.conf_dir / name).write_text(text)
 
@@ -52,10 +59,10 @@ class OldHost(SimulatedHost):
             self.paths,
             DaemonControl(self, DaemonTiming(reconfigure=10.0, settle=settle, poll=0.005)),
             self.records,
-            lambda: 1_000_000.0,
+            lambda: self.now,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            host=ReconcileHost(in_use=self),
+            host=ReconcileHost(in_use=self, renames=self),
         )
 
     async def converge(self, *luns: Lun, accept_renames: bool = False, **wanted: object) -> ApplyOutcome:

@@ -10,6 +10,7 @@ from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.preflight import hidden_by_overrides, with_names_in_use
 from apply.syntax.reader import EMPTY_CONF, read_conf
+from apply.volumes.names.model import NullRenameCheck
 
 pytestmark = pytest.mark.anyio
 
@@ -40,17 +41,17 @@ A, B, C = Lun("w1", "a"), Lun("w2", "b"), Lun("w3")
 async def test_only_aliases_in_use_are_retained() -> None:
     guard = FakeInUse(w1="swap", w3="mounted on /srv")
     verified = desired(A, B, C).rendered.files
-    found, names = await with_names_in_use(desired(B), verified, {"w3"}, guard)
+    found, names = await with_names_in_use(desired(B), verified, {"w3"}, guard, NullRenameCheck())
     assert (guard.asked, names) == ({"w1": "a", "w3": "w3"}, {"w1": ("a", "swap"), "w3": ("w3", "mounted on /srv")})
     assert found.rendered.main.luns == {"w1": {"wwid": "w1", "alias": "a"}, "w2": {"wwid": "w2", "alias": "b"}, "w3": {"wwid": "w3"}}
-    again = await with_names_in_use(desired(B), found.rendered.files, {"w3"}, guard)
+    again = await with_names_in_use(desired(B), found.rendered.files, {"w3"}, guard, NullRenameCheck())
     assert again[0].rendered == found.rendered, "retained aliases remain retained"
 
 
 async def test_unused_and_configured_luns_are_not_retained() -> None:
     verified = desired(A, B).rendered.files
     for wanted, guard in ((desired(B), FakeInUse(w2="swap")), (desired(A, B), FakeInUse(w1="swap")), (desired(), FakeInUse())):
-        assert await with_names_in_use(wanted, verified, (), guard) == (wanted, {})
+        assert await with_names_in_use(wanted, verified, (), guard, NullRenameCheck()) == (wanted, {})
 
 
 def hidden(rules: str, found: Map, listed: str = "") -> list[str]:

@@ -12,7 +12,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.impact.collect import guests_json
 from agent.cluster.view.time_format import format_timestamp
 from agent.responses.cells import AcceptanceJson, CellJson
-from apply.cells.apply_outcome import APPLIED_CLOCK
+from apply.cells.apply_outcome import INTERNAL_FIELDS
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths
 from apply.health.classify import PathClass
 from store.codes.table import HANGS_IO
@@ -50,7 +50,7 @@ def cell_json(effective: EffectiveCell, seq: int) -> dict[str, Any]:
     cell = effective.cell
     if cell is None or cell.kind == MULTIPATH_MAP:
         return dict(map_cell_json(effective, seq))
-    document = {name: value for name, value in cell.detail.items() if name != APPLIED_CLOCK}
+    document = {name: value for name, value in cell.detail.items() if name not in INTERNAL_FIELDS}
     document |= {"state": effective.state.value, "reasons": list(effective.reasons)}
     if cell.kind == NVME_SUBSYSTEM:
         document["acked"] = acceptance_json(cell.read(MapDetail).acked)

@@ -7,7 +7,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from agent.features.audit.facts.path_timeouts import TimeoutReader
-from agent.features.audit.facts.setting_origins import SettingOrigins
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
 from apply.files.host_paths import HostPaths
@@ -15,6 +14,7 @@ from apply.host.kernel import disks
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.reconcile.maps.setting_origins import SettingOrigins
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.inventory.removed_disks import volumes_on_removed_disks
 from store.errors import PathmeshError, abbreviate_list

@@ -1,4 +1,4 @@
-"""The failover settings that are in effect for a map, each with its origin.
+"""The settings that are in effect for a map, each with its origin.
 
 multipathd prints its built-in entries merged with the local ones, so a value is built in if no file sets the keyword at that level.
 The order is that of libmultipath/propsel.c: detection, `multipaths`, `overrides`, `devices`, `defaults`.
@@ -22,6 +22,14 @@ _DEFAULTS = {"path_grouping_policy": "failover", "prio": "const", "failback": "m
 
 _Written = Mapping[str, tuple[str, str]]
 """The value and the place of each keyword that the files set."""
+
+
+class FileValue(NamedTuple):
+    """A value that multipathd has loaded from a file."""
+
+    file: str
+    keyword: str
+    value: str
 
 
 class _Level(NamedTuple):
@@ -68,6 +76,25 @@ class SettingOrigins:
             retry = Setting(retry.keyword, "queue", features.origin)
         vendor, product = map(array_name, mpath.device)
         return ArraySettings(vendor, product, bool(devices.loaded), (grouping, prio, detect_prio, failback, retry))
+
+    def from_files(self, model: tuple[str, str]) -> list[FileValue]:
+        """Return the values that files give to the LUNs of an array model, unless a LUN has its own."""
+        return self._file_values(self._shared_levels(model))
+
+    def from_own_section(self, wwid: str) -> list[FileValue]:
+        """Return the values that files give to one LUN in `multipaths`."""
+        if wwid not in self._by_lun:
+            return []
+        return self._file_values([_Level(self._daemon.luns.get(wwid, {}), self._by_lun[wwid], UNKNOWN)])
+
+    def _file_values(self, levels: list[_Level]) -> list[FileValue]:
+        values = []
+        for keyword in sorted({keyword for level in levels for keyword in level.written}):
+            setting = self._select(keyword, levels)
+            file = setting.origin.rpartition(", ")[0]
+            if file in self._files:
+                values.append(FileValue(file, keyword, setting.value))
+        return values
 
     def _shared_levels(self, model: tuple[str, str]) -> list[_Level]:
         config, files = self._daemon.config, self._files.items()

@@ -1,0 +1,65 @@
+"""The parts of the configuration that have no effect on a node although it has applied them: kept names, and the host's own values."""
+
+from collections.abc import Iterator
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.reported_cells import ReportedCells
+from apply.cells.apply_outcome import APPLY_ID, ApplyDetail
+from apply.cells.local_values import LocalValue, local_value_findings
+from apply.cells.map_names import KeptName
+from apply.options.multipath import PER_MAP
+from store.codes.finding import Finding, Subject
+from store.errors import abbreviate_list
+from store.health.cells import MULTIPATH_APPLY
+
+_OF_ONE_MAP = frozenset({"alias", *(name.replace("-", "_") for name in PER_MAP)})
+
+
+def apply_detail(cells: ReportedCells, node: str) -> ApplyDetail:
+    """Return the outcome of the last apply that a node has reported."""
+    cell = cells.cell(node, MULTIPATH_APPLY, APPLY_ID)
+    return cell.read(ApplyDetail) if cell is not None else ApplyDetail()
+
+
+def kept_names(view: ClusterView, node: str) -> dict[str, KeptName]:
+    """Return the names that a node keeps according to its last report, by WWID."""
+    apply = apply_detail(view, node)
+    kept = {item.wwid: item for item in apply.kept or ()}
+    if not apply.kept_omitted:
+        return kept
+    model = view.config.for_node(node).model
+    for wwid, cell in view.maps(node).cells.items():
+        name = cell.inventory.map_name or wwid
+        if wwid in model.enabled_wwids and name != model.name_of(wwid):
+            kept.setdefault(wwid, KeptName(wwid, name, model.name_of(wwid), "the map or its name is in use"))
+    return kept
+
+
+def local_values_of(view: ClusterView, node: str, wwid: str) -> list[LocalValue]:
+    """Return the values that a configured LUN gets from a node's own files."""
+    lun = view.config.for_node(node).model.luns.get(wwid)
+    if lun is None or not lun.enabled or wwid not in view.maps(node).cells:
+        return []
+    reported = apply_detail(view, node).local_values or ()
+    shared = {value.keyword: value for value in reported if not value.wwids and value.keyword not in lun.options}
+    own = {value.keyword: value for value in reported if wwid in value.wwids}
+    return [value for keyword, value in (shared | own).items() if keyword in _OF_ONE_MAP]
+
+
+def unapplied_findings(view: ClusterView, wwid: str) -> list[Finding]:
+    """Return the notes about one LUN. Nodes that report the same share a note."""
+    nodes_by_note: dict[Finding, list[str]] = {}
+    for node in view.node_names():
+        for note in _notes_of(view, node, wwid):
+            nodes_by_note.setdefault(note, []).append(node)
+    return [_on_nodes(note, wwid, nodes) for note, nodes in nodes_by_note.items()]
+
+
+def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
+    if kept := kept_names(view, node).get(wwid):
+        yield kept.to_finding()
+    yield from local_value_findings(local_values_of(view, node, wwid))
+
+
+def _on_nodes(note: Finding, wwid: str, nodes: list[str]) -> Finding:
+    return note._replace(message=f"on {abbreviate_list(nodes, 8)}: {note.message}", about=Subject.LUN, ids=(wwid,), nodes=tuple(nodes))

@@ -1,0 +1,74 @@
+"""The effect of an edit on a node that has applied it: a rename may be waiting, and the host's own files may replace an unset option."""
+
+from collections.abc import Iterator, Mapping
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.history.previous_values import PreviousValue
+from agent.cluster.view.queries.unapplied import apply_detail, kept_names, local_values_of
+from agent.edits.renames import configured_name
+from apply.cells.local_values import LocalValue, local_value_findings
+from apply.cells.map_names import KeptName
+from apply.config.defaults_placement import overridden_keywords
+from apply.syntax.reader import read_conf
+from store.codes.finding import Finding
+from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Options
+from store.errors import amount
+from store.replica.edits import RESOLVE, Edit
+
+
+def needs_history(view: ClusterView) -> bool:
+    """Return whether the effect of any edit can be incomplete. Usually it cannot, and a rollout need not read the history."""
+    details = (apply_detail(view, node) for node in view.node_names())
+    return any(detail.kept or detail.local_values for detail in details)
+
+
+class EditEffects:
+    """The effects of one edit. `before` has its keys' previous values. If the edit is no longer known, it may have changed any name."""
+
+    def __init__(self, view: ClusterView, edit: Edit | None, before: Mapping[str, PreviousValue]) -> None:
+        self._view = view
+        self._edit = edit
+        self._before = before
+
+    def kept_name(self, node: str) -> Finding | None:
+        """Return a note if a rename of this edit waits on the node."""
+        waiting = [item for item in kept_names(self._view, node).values() if self._renames(item)]
+        if not waiting:
+            return None
+        note = waiting[0].to_finding()
+        return note._replace(message=f"{note.message} (and {amount(len(waiting) - 1, 'more map')})") if waiting[1:] else note
+
+    def local_value(self, node: str) -> Finding | None:
+        """Return a note if the node's own files set an option that this edit has unset."""
+        notes = list(local_value_findings(self._replacements(node)))
+        return notes[0]._replace(message="; ".join(note.message for note in notes)) if notes else None
+
+    def _renames(self, kept: KeptName) -> bool:
+        key = WWID_PREFIX + kept.wwid
+        if self._edit is None:
+            return True
+        if key not in self._edit.changes:
+            return False
+        name = configured_name(kept.wwid, self._edit.changes[key])
+        if name != configured_name(kept.wwid, self._view.config.document.get(key)):  # a later change has replaced this name
+            return False
+        before = self._before[key]
+        return self._edit.kind == RESOLVE or not before.known or configured_name(kept.wwid, before.value) != name
+
+    def _replacements(self, node: str) -> Iterator[LocalValue]:
+        for key, after in self._edit.changes.items() if self._edit is not None else ():
+            unset = _keywords(key, self._before[key].value) - _keywords(key, after)
+            if unset and key.startswith(WWID_PREFIX):
+                yield from (value for value in local_values_of(self._view, node, key.removeprefix(WWID_PREFIX)) if value.keyword in unset)
+            elif key in (DEFAULTS, OVERRIDES):
+                yield from (value for value in apply_detail(self._view, node).local_values or () if value.keyword in unset)
+
+
+def _keywords(key: str, options: Options | None) -> set[str]:
+    """Return the keywords of multipath.conf that a section sets."""
+    if options is None:
+        return set()
+    if key == OVERRIDES:
+        root = read_conf(options.get("text", ""))
+        return {*overridden_keywords(root), *root.merged("defaults")}
+    return {name.replace("-", "_") for name in options}

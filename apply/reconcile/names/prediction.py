@@ -1,0 +1,55 @@
+"""The names and settings that multipathd gives to its maps when it next reads its files (`select_alias` in libmultipath/propsel.c)."""
+
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+
+from apply.files.friendly_names import parse_bindings, uses_friendly_names
+from apply.files.host_paths import HostPaths
+from apply.multipathd.topology import DaemonSnapshot
+from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.incremental_reader import read_incrementally
+from apply.syntax.reader import Statement
+
+
+class NextMaps:
+    """The effect of a set of files on the maps of a snapshot. `texts` has the files by path, in reading order."""
+
+    def __init__(self, live: DaemonSnapshot, texts: Mapping[str, str], paths: HostPaths) -> None:
+        self._live = live
+        self._paths = paths
+        roots = [read_incrementally(text) for text in texts.values()]
+        self._files = Statement("", None, children=[section for root in roots for section in root.children])
+        self._luns_by_file = [root.luns() for root in roots]
+        self._by_model: dict[tuple[str, str], Mapping[str, str]] = {}
+
+    def settings(self, wwid: str) -> dict[str, str]:
+        """Return the settings of a LUN. Those of its array are left out if it has no map."""
+        model = self._live.maps[wwid].device if wwid in self._live.maps else ("", "")
+        if model not in self._by_model:
+            # Only multipathd knows the built-in entries, some of which turn friendly names off.
+            array = array_settings(self._live.config, *model) | array_settings(self._files, *model)
+            self._by_model[model] = effective_lun_settings(self._files, array, {})
+        settings = dict(self._by_model[model])
+        for luns in self._luns_by_file:
+            settings.update(luns.get(wwid, {}))
+        return settings
+
+    def name(self, wwid: str) -> str:
+        """Return the name of a LUN's map, or an empty string if multipathd would generate a new one. Raises OSError."""
+        for luns in reversed(self._luns_by_file):
+            if alias := luns.get(wwid, {}).get("alias"):
+                return alias
+        if uses_friendly_names(self.settings(wwid)):
+            return self._bindings.get(wwid, "")
+        present = self._live.names.get(wwid, "")
+        return present if "\\x" in present else wwid  # device-mapper escapes the unusual characters of a WWID
+
+    @cached_property
+    def _bindings(self) -> dict[str, str]:
+        configured = self._live.config.merged("defaults").get("bindings_file", "")
+        file = self._paths.bindings if configured in ("", "/etc/multipath/bindings") else Path(configured)
+        try:
+            return parse_bindings(file.read_text("utf-8", "surrogateescape"))
+        except FileNotFoundError:
+            return {}

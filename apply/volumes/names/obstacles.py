@@ -1,0 +1,74 @@
+"""The rule that decides whether a map may lose its name now.
+
+systemd ties a mount from fstab to the name in /dev/mapper that the kernel's mount table shows, whatever name fstab has. When that name
+disappears, systemd stops the mount and its services. It does the same to an encrypted volume. Logical volumes, swap areas and processes
+that have the map open do not notice a rename, and are no obstacle.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from apply.host.run_command import ProgramRunner
+from apply.volumes.inventory.reader import describe_unread
+from apply.volumes.names.model import Rename, RenameVerdict
+from apply.volumes.names.systemd import SystemdState, read_systemd
+from apply.volumes.names.users import NameUsers
+from store.errors import UnavailableError
+from store.threads import run_in_thread
+
+
+@dataclass(frozen=True)
+class HostRenameCheck:
+    """The check of the host below `root`. Without `programs`, as on a simulated host, systemd is not asked."""
+
+    root: Path
+    programs: ProgramRunner | None
+
+    async def verdicts(self, renames: Collection[Rename]) -> Mapping[str, RenameVerdict]:
+        if not renames:
+            return {}
+        verdicts, users = await run_in_thread(self._judge_all, renames, SystemdState())
+        # A name can be kept for months, and its checks should start no program.
+        undecided = [wwid for wwid, verdict in verdicts.items() if not verdict.may_stop_user]
+        if self.programs is None or not undecided:
+            return verdicts
+        if not await run_in_thread((self.root / "run/systemd/system").is_dir):  # the test of sd_booted(3)
+            return verdicts
+        names = [name for wwid in undecided for name in users.device_names(wwid)]
+        try:
+            systemd = await read_systemd(self.programs, names, await run_in_thread(users.automount_points))
+        except UnavailableError as error:
+            reason = _unknown(error.message)
+            return {wwid: old._replace(obstacle=old.obstacle or reason, may_stop_user=True) for wwid, old in verdicts.items()}
+        # systemd can take seconds to answer, so the mounts are read again afterwards.
+        final, _ = await run_in_thread(self._judge_all, renames, systemd)
+        return verdicts | {wwid: final[wwid] for wwid in undecided}
+
+    def _judge_all(self, renames: Collection[Rename], systemd: SystemdState) -> tuple[dict[str, RenameVerdict], NameUsers]:
+        users = NameUsers(self.root, systemd)
+        return {rename.wwid: judge_rename(rename, users, systemd) for rename in renames}, users
+
+
+def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> RenameVerdict:
+    """Return the verdict on one rename. This call blocks."""
+    needed_by = users.file_with(rename.new, rename.old) if rename.new else ""
+    verdict = RenameVerdict(needed_by=needed_by, is_awaited=systemd.is_booting and bool(needed_by))
+    if user := users.running_user(rename.wwid, rename.old):
+        return verdict._replace(obstacle=user, may_stop_user=True)
+    file = users.file_with(rename.old, rename.new)
+    if users.unread:
+        return verdict._replace(obstacle=_unknown(describe_unread(users.unread)[0]), may_stop_user=True)
+    if file:
+        return verdict._replace(obstacle=file)
+    if systemd.is_stopping:
+        return verdict._replace(obstacle="the host is shutting down")
+    # A pending mount may lead to any map, because its device or its link may not exist yet.
+    may_get_user = systemd.has_mount_jobs or users.has_mount_entry(rename.wwid)
+    if systemd.is_booting and may_get_user and not verdict.is_awaited:
+        return verdict._replace(obstacle="the host is still booting, and may be about to mount it")
+    return verdict
+
+
+def _unknown(cause: str) -> str:
+    return f"its users are unknown ({cause})"

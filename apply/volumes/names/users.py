@@ -1,0 +1,138 @@
+"""One scan of the users that would notice the rename of a map: those that systemd would stop, and the files that contain the name."""
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+from pathlib import Path
+
+from apply.host.kernel.files import KernelFiles
+from apply.volumes.boot.entries import device_path, present_device, read_entries
+from apply.volumes.boot.units import path_of
+from apply.volumes.in_use import refers_to_name
+from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.model import BlockDevice, UseKind
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.names.systemd import SystemdState
+
+_UNIT_DIRECTORY = "etc/systemd/system"
+_UNIT_SUFFIXES = (".mount", ".automount", ".swap", ".service", ".socket", ".target", ".path")
+_NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
+_DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
+_COMMENT = re.compile(r"^\s*(?:[#;]|Description\s*=).*", re.MULTILINE)
+
+
+class NameUsers:
+    """The users on the host below `root`. Facts are read on first use, so create an instance for each check. All calls block."""
+
+    def __init__(self, root: Path, systemd: SystemdState, cache: DeviceCache | None = None) -> None:
+        self._root = root
+        self._systemd = systemd
+        self._inventory = Inventory(root, cache)
+        self._files = KernelFiles(root)
+        self._entries, self._unread_entries = read_entries(root)
+
+    @property
+    def unread(self) -> list[str]:
+        """The sources that the calls so far needed and could not read."""
+        return [*self._inventory.unread, *self._unread_entries, *sorted(self._files.unread)]
+
+    def map_names(self) -> dict[str, str]:
+        """Return the kernel's name of each map, by WWID."""
+        return {device.wwid: device.name for devices in self._devices.values() for device in devices if device.is_map}
+
+    def device_names(self, wwid: str) -> list[str]:
+        """Return the names of a LUN's map and of its partitions."""
+        return [device.name for device in self._devices.get(wwid, ())]
+
+    def automount_points(self) -> list[str]:
+        """Return the mount points of the armed automounts."""
+        return [mount.where for mount in self._inventory.mounts if mount.kind == "autofs"]
+
+    def running_user(self, wwid: str, name: str) -> str:
+        """Describe a user of the map or of its partitions that a rename may stop, or return an empty string."""
+        for device in self._devices.get(wwid, ()):
+            if use := self._use_of(device):
+                return f"its partition {device.name} is {use}" if device.partition else f"it is {use}"
+        for path, unit in self._systemd.bindings:
+            if self._has_name(path, name):
+                return f"the unit {unit} is bound to {path}"
+        return ""
+
+    def file_with(self, name: str, other_map: str = "") -> str:
+        """Describe an entry or a unit that has the name of a map or of one of its partitions, or return an empty string.
+
+        `other_map` is a name that is known to mean no partition, although no map may have it.
+        """
+        for path, file in self._written_names:
+            if self._has_name(path, name, other_map):
+                return f"{file} uses {path}"
+        return ""
+
+    def has_mount_entry(self, wwid: str) -> bool:
+        """Return whether an entry other than swap may lead to the map or to one of its partitions, by any name."""
+        if "" in self._automounts:  # systemd arms an automount long before udev has created the link to its device
+            return True
+        return any(device.kernel in self._entry_devices for device in self._devices.get(wwid, ()))
+
+    def _use_of(self, device: BlockDevice) -> str:
+        for use in self._inventory.uses(device, ()):
+            if use.kind in (UseKind.MOUNT, UseKind.FOREIGN_MOUNT):
+                return use.description
+        for holder in self._inventory.holders(device):
+            # The unit of a volume outlasts its line in crypttab, so every encrypted volume counts.
+            if holder.uuid.startswith("CRYPT-"):
+                return f"below the encrypted volume {holder.name}"
+        if where := self._automounts.get(device.kernel):
+            return f"mounted on demand on {where}"
+        return ""
+
+    def _has_name(self, path: str, name: str, other_map: str = "") -> bool:
+        if not refers_to_name(path, {name}):
+            return False
+        # `data2` can be a partition of `data`, unless it is a map itself.
+        written = path.rpartition("/")[2].removeprefix("dm-name-")
+        return written == name or written not in (other_map, *self.map_names().values())
+
+    @cached_property
+    def _devices(self) -> Mapping[str, list[BlockDevice]]:
+        """Each LUN's map and partitions, by WWID."""
+        devices: dict[str, list[BlockDevice]] = {}
+        for device in self._inventory.mapper_devices():
+            if device.wwid:
+                devices.setdefault(device.wwid, []).append(device)
+        return devices
+
+    @cached_property
+    def _entry_devices(self) -> set[str]:
+        return {present_device(entry.device, self._root) for entry in self._entries if entry.kind != "swap"}
+
+    @cached_property
+    def _automounts(self) -> dict[str, str]:
+        """The mount point of each armed automount, by the kernel name of its device, which is empty if that is absent."""
+        armed = self.automount_points()
+        sources = [*((entry.target, entry.source) for entry in self._entries), *self._systemd.mount_sources.items()]
+        paths = [(where, device_path(source)) for where, source in sources if where in armed]
+        return {present_device(path, self._root): where for where, path in paths if path.startswith("/dev/")}
+
+    @cached_property
+    def _written_names(self) -> list[tuple[str, str]]:
+        """Each path of a device that a file contains, with that file."""
+        written = [(path, entry.file) for entry in self._entries for path in (entry.device, *entry.other_devices)]
+        for entry in self._entries:  # such as `x-systemd.requires=` and `header=`
+            written += [(path, entry.file) for path in _devices_in(" ".join(sorted(entry.options)))]
+        for file in self._unit_files():
+            written += [(path, f"/{file}") for path in _devices_in(_COMMENT.sub("", self._files.text(file)))]
+        return written
+
+    def _unit_files(self) -> Iterator[str]:
+        """Yield the admin's units and drop-ins, whether or not they are enabled."""
+        for name in self._files.names(_UNIT_DIRECTORY):
+            path = f"{_UNIT_DIRECTORY}/{name}"
+            if name.endswith(_UNIT_SUFFIXES):
+                yield path
+            elif name.endswith(".d"):
+                yield from (f"{path}/{drop_in}" for drop_in in self._files.names(path) if drop_in.endswith(".conf"))
+
+
+def _devices_in(text: str) -> list[str]:
+    return [*_NAMED_DEVICE.findall(text), *map(path_of, _DEVICE_UNIT.findall(text))]

@@ -1,0 +1,26 @@
+"""The kept names and local values in an apply's record and cell, and the cell with the obstacles to renames."""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState, apply_cell
+from apply.cells.audit.facts import facts_cell
+from apply.cells.local_values import LocalValue
+from apply.cells.map_names import KeptName, MapNameFacts
+
+OUTCOME = ApplyOutcome(
+    ApplyState.IN_SYNC,
+    "d",
+    "d",
+    kept={"36001": KeptName("36001", "old", "new", "it is mounted on /srv", "/etc/fstab uses /dev/mapper/new")},
+    local_values=(LocalValue("/etc/multipath.conf", "no_path_retry", "queue", ("36001",)),),
+)
+MAP_NAMES = MapNameFacts({"36001": "it is mounted on /srv"}, {"36001": "old"})
+
+
+def kept_name_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    yield "outcome.record", msgspec.msgpack.encode(OUTCOME, order="deterministic")
+    yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME, 0.0))
+    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(MAP_NAMES.SUBJECT, MAP_NAMES))

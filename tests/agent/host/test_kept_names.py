@@ -1,0 +1,187 @@
+"""Renames and unset options as an admin sees them, on two complete agents in virtual time."""
+
+import json
+
+import pytest
+
+from agent.host.readers import map_names
+from store.limits import limit
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+
+pytestmark = pytest.mark.slow
+
+A = "3600140500000000a0000000000000001"
+B = "3600140500000000b0000000000000002"
+
+
+def write_luns(node, *mounted):
+    lines = []
+    for number, wwid in enumerate((A, B)):
+        lines += ["[[lun]]", f'wwid = "{wwid}"', 'vendor = "LAB"', 'product = "SAN"', 'rev = "1"', "size_bytes = 67108864"]
+        lines += [f'mount = "/srv/{number}"' if wwid in mounted else 'volume_group = "vg"']
+        for host, letter in enumerate("ab"):
+            lines += ["[[lun.path]]", f'dev = "sd{letter}{"ab"[number]}"', f'hcil = "{host}:0:0:{number}"']
+    node.luns.write_text("\n".join(lines) + "\n")
+
+
+def write_on_host(node, name, text):
+    file = node._settings.simulated_root / name
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+
+
+def name_on(node):
+    return next(mpath["name"] for mpath in json.loads(node.ask_host("show maps json"))["maps"] if mpath["uuid"] == A)
+
+
+def ask(node, *arguments):
+    return json.loads(node.run(*arguments, "--json", check=False).stdout)
+
+
+def warnings(node, *arguments):
+    return {warning["code"]: warning["message"] for warning in ask(node, *arguments)["warnings"]}
+
+
+def rollout(cluster, *edit):
+    cluster.wait(5)
+    return {node["node"]: (node["state"], node["code"]) for node in ask(cluster.nodes[0], "config", "rollout", *edit)["nodes"]}
+
+
+def findings(node, code):
+    return [finding for finding in ask(node, "lun", "show", A)["health"]["findings"] if finding["code"] == code]
+
+
+APPLIED = {"n1": ("applied", None), "n2": ("applied", None)}
+KEPT = {**APPLIED, "n2": ("failed", "name-kept")}
+
+
+@pytest.fixture
+def cluster():
+    """Yield two nodes with the LUNs `ledger` and `spare`. n2 has mounted the first."""
+    with virtual_nodes(2) as cluster:
+        for node in cluster.nodes:
+            write_luns(node)
+        with cluster.running():
+            n1, n2 = cluster.nodes
+            n1.run("lun", "add", A, "--alias", "ledger")
+            n1.run("lun", "add", B, "--alias", "spare")
+            n1.run("config", "rollout", "--wait")
+            write_luns(n2, A)
+            cluster.wait(40)
+            yield cluster
+
+
+def test_a_rename_waits_on_the_node_with_the_mount_and_every_command_says_so(cluster):
+    n1, n2 = cluster.nodes
+    waits = warnings(n1, "lun", "set", "ledger", "alias=books", "--dry-run")["rename-waits"]
+    assert "n2" in waits and "/srv/0" in waits and "n1" not in waits
+    edit = ask(n1, "lun", "set", "ledger", "alias=books")["edit"]
+    assert rollout(cluster) == KEPT
+    assert (name_on(n1), name_on(n2)) == ("books", "ledger")
+    for command in (("config", "rollout", "--wait"), ("lun", "show", "books")):
+        text = " ".join(n1.run(*command, check=False).stdout.split())
+        assert "'ledger'" in text and "/srv/0" in text and "A reboot renames nothing" in text
+    assert n1.run("config", "rollout", "--wait", check=False).returncode == 1
+    assert [finding["nodes"] for finding in findings(n1, "name-kept")] == [["n2"]]
+    assert n1.run("check", check=False).returncode == 0
+
+    n1.run("lun", "set", "books", "no-path-retry=9")
+    assert rollout(cluster) == APPLIED
+    n2.stop()
+    assert rollout(cluster, edit) == KEPT
+    n2.start_agent()
+
+    write_luns(n2)
+    cluster.wait(100)
+    assert rollout(cluster, edit) == KEPT
+    cluster.wait_for("the map is renamed", lambda: name_on(n2) == "books", 100)
+    assert rollout(cluster, edit) == APPLIED
+
+
+def test_a_name_that_is_or_would_be_kept_is_refused_for_another_lun(cluster):
+    n1, n2 = cluster.nodes
+    swapped = f"wwid: {A}\n\talias spare\n\nwwid: {B}\n\talias ledger\n"
+
+    def is_refused(*arguments, **options):
+        done = n1.run(*arguments, check=False, **options)
+        return done.returncode != 0 and "two disks" in done.stderr
+
+    assert is_refused("config", "apply", "-", stdin=swapped)
+    write_luns(n2)
+    cluster.wait(40)
+    assert not is_refused("config", "apply", "-", "--dry-run", stdin=swapped)
+    write_on_host(n2, "etc/fstab", "/dev/mapper/ledger /srv ext4 noauto\n")
+    assert is_refused("config", "apply", "-", stdin=swapped), "the nodes read their files again"
+
+    n1.run("lun", "set", "ledger", "alias=books")
+    assert rollout(cluster) == KEPT
+    write_on_host(n2, "etc/fstab", "")
+    assert is_refused("lun", "set", "spare", "alias=ledger")
+    n2.run("apply", "--now")
+    n1.run("lun", "set", "spare", "alias=ledger")
+    assert rollout(cluster) == APPLIED
+
+
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        ("etc/systemd/system/db.service", "[Service]\nExecStart=/bin/db /dev/mapper/books\n"),
+        ("etc/libvirt/qemu/db.xml", "<domain><name>db</name><devices><disk><source dev='/dev/mapper/books'/></disk></devices></domain>"),
+    ],
+)
+def test_a_kept_name_is_a_warning_if_something_needs_the_new_one(cluster, file, text):
+    n1, n2 = cluster.nodes
+    write_on_host(n2, file, text)
+    n1.run("lun", "set", "ledger", "alias=books")
+    cluster.wait(30)
+    assert [finding["nodes"] for finding in findings(n1, "name-needed")] == [["n2"]]
+    assert n1.run("check", check=False).returncode == 1
+
+
+def test_names_that_do_not_fit_into_the_report_still_fail_their_rollout(cluster, monkeypatch):
+    monkeypatch.setattr("apply.cells.apply_outcome.limit", lambda name: 1 if name == "kept_names" else limit(name))
+    n1, n2 = cluster.nodes
+    write_luns(n2, A, B)
+    n1.run("lun", "set", "ledger", "alias=books")
+    n1.run("lun", "set", "spare", "alias=extra")
+    assert rollout(cluster) == KEPT
+
+
+def test_an_older_agent_is_not_allowed_to_rename_a_mounted_map(cluster, monkeypatch):
+    n1, n2 = cluster.nodes
+
+    class OtherFacts(map_names.MapNameFacts, frozen=True):
+        SUBJECT = "other"
+
+    monkeypatch.setattr("agent.host.loops.MAP_NAMES", map_names.MAP_NAMES._replace(facts=OtherFacts))
+    n2.stop()
+    n2.start_agent()
+    cluster.wait(40)
+    refused = n1.run("lun", "set", "ledger", "alias=books", check=False)
+    assert refused.returncode != 0 and "older agent on n2" in refused.stderr
+    assert "n2" in warnings(n1, "lun", "set", "spare", "alias=extra")["rename-unguarded"]
+
+
+def test_the_value_that_takes_over_after_an_unset_is_named_with_its_file(cluster):
+    n1, n2 = cluster.nodes
+    own = f"multipaths {{\n multipath {{\n wwid {A}\n alias ledger\n no_path_retry queue\n reservation_key 0x5ec2e7\n }}\n}}\n"
+    for node in cluster.nodes:
+        (node.etc / "conf.d/10-old.conf").write_text(own + ("defaults {\n failback immediate\n}\n" if node.name == "n2" else ""))
+    n1.run("defaults", "set", "failback=manual")
+    n1.run("lun", "set", "ledger", "no-path-retry=5")
+    assert rollout(cluster) == APPLIED
+    assert "no_path_retry" not in findings(n1, "local-value")[0]["message"]
+
+    n1.run("lun", "unset", "ledger", "no-path-retry")
+    assert rollout(cluster) == dict.fromkeys(APPLIED, ("applied", "local-value"))
+    for command in (("config", "rollout"), ("lun", "show", "ledger"), ("apply",)):
+        assert "10-old.conf: no_path_retry queue" in " ".join(n1.run(*command).stdout.split())
+    assert "5ec2e7" not in n1.run("dump").stdout + n1.run("lun", "show", "ledger").stdout
+    assert "10-old.conf" not in n1.run("lun", "show", "spare").stdout
+
+    n1.run("defaults", "unset", "failback")
+    assert rollout(cluster) == {**APPLIED, "n2": ("applied", "local-value")}
+    assert not warnings(n1, "lun", "unset", "ledger", "alias").keys() & {"alias-changed", "rename-waits"}
+    assert rollout(cluster) == dict.fromkeys(APPLIED, ("applied", "local-value"))
+    assert name_on(n1) == name_on(n2) == "ledger"
+    assert "alias-changed" in warnings(n1, "lun", "unset", "spare", "alias")
