@@ -80,7 +80,8 @@ def written_choice(paths: HostPaths) -> bool | None:
         text = read_or_empty(directory / MAIN_DROP_IN, "replace")
         if text.startswith(MARKER):
             defaults = read_main_file(text).defaults
-            return FIND_MULTIPATHS in defaults if defaults else None
+            # The file of an emptied configuration pins nothing, but can keep `recheck_wwid` for the maps that are still in use.
+            return FIND_MULTIPATHS in defaults if "user_friendly_names" in defaults else None
     return None
 
 
