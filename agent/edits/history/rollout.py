@@ -190,6 +190,8 @@ def _committed_status(apply: ApplyDetail | None, dot: Dot, digest: str, *, reach
     if reachable and apply.state == ApplyState.FAILED and apply.desired == digest:
         error = next(iter(apply.errors), ReportedError())
         return ROLLOUT_FAILED, error.code or "failed", error.message
+    if reachable and apply.state == ApplyState.TEARDOWN and apply.desired == digest and apply.errors:
+        return ROLLOUT_COMMITTED, apply.errors[0].code, apply.errors[0].message
     return ROLLOUT_COMMITTED, "", ""
 
 

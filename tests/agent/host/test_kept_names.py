@@ -185,3 +185,11 @@ def test_the_value_that_takes_over_after_an_unset_is_named_with_its_file(cluster
     assert rollout(cluster) == dict.fromkeys(APPLIED, ("applied", "local-value"))
     assert name_on(n1) == name_on(n2) == "ledger"
     assert "alias-changed" in warnings(n1, "lun", "unset", "spare", "alias")
+
+
+def test_the_rollout_of_an_emptied_configuration_says_which_map_remains(cluster):
+    n1, n2 = cluster.nodes
+    n1.run("config", "apply", "/dev/null")
+    assert rollout(cluster) == {**APPLIED, "n2": ("committed", "prune-deferred")}
+    assert name_on(n2) == "ledger"
+    assert "two disks" in n1.run("lun", "add", B, "--alias", "ledger", check=False).stderr
