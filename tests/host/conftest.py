@@ -24,6 +24,7 @@ LONGEST_FIRST = (
     "test_tasks.py",
     "test_manual.py",
     "test_reboots.py",
+    "test_bystanders.py",
     "test_lun_writes.py",
     "test_iscsi.py",
     "test_dead_lun.py",

@@ -124,6 +124,13 @@ class Array:
         run("truncate", f"--size=>{LUN_MIB}M", disk)
         self._admin("logicalunit", "new", f"--tid={target.number}", f"--lun={lun}", f"--backing-store={disk}")
 
+    def grow(self, target: Target, lun: int, mebibytes: int) -> None:
+        """Grow a LUN. It is offline for a moment, because tgt reads a file's size only when it opens the file."""
+        disk = self.directory / f"{target.wwid(lun)}.raw"
+        run("truncate", f"--size=>{mebibytes}M", disk)
+        for parameter in ("online=0", f"path={disk.name}"):
+            self._admin("logicalunit", "update", f"--tid={target.number}", f"--lun={lun}", f"--params={parameter}")
+
     def unmap(self, target: Target, lun: int) -> None:
         """Stop exporting a LUN. The initiators keep its devices."""
         self._admin("logicalunit", "delete", f"--tid={target.number}", f"--lun={lun}")
