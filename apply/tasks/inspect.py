@@ -43,6 +43,8 @@ from apply.volumes.devices_file import devices_file_lacks
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import describe_unread
+from apply.volumes.names.model import Rename
+from apply.volumes.names.obstacles import HostRenameCheck
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError, abbreviate_list
@@ -131,6 +133,10 @@ class LunInspector:
         own_names, own_stack = _lun_names(wwid, map_names, contents, LunVolumes()), replace(stack, above=())
         guest_entries = await run_in_thread(references_to, [entry for entry in listed if entry.guest], own_names, own_stack)
         unread = [reason for reason in (volumes.unknown, hypervisors.unknown, *describe_unread(unread_files)) if reason]
+        tied: list[str] = []
+        if stack.map is not None and not (users.named or listed or unknown or unread_files):
+            tied, unread_ties = await self._tied_users(wwid, stack.map.name)
+            unread += unread_ties
         described = _describe_contents(contents, volumes)
         targets = {name for disk in disks if disk.name in usable for name in disk.target_port.lower().split(",")}
         return LunInspection(
@@ -138,7 +144,7 @@ class LunInspector:
             unknown=_texts([*unknown, *unread]),
             map_name=sanitize(mpath.name if mpath else stack.map.name if stack.map else ""),
             devices=_texts(devices),
-            users=_texts(users.named),
+            users=_texts([*users.named, *tied]),
             boot=_texts([*system_mounts(stack), *(f"it is listed in {entry.text}" for entry in listed if entry.boot)]),
             listed_in=_texts(entry.text for entry in listed if not entry.boot),
             lvm_known=not unread,
@@ -156,6 +162,12 @@ class LunInspector:
             map_restored_by=_texts(storage for target, storage in hypervisors.managed_targets.items() if live and target in targets),
             lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root),
         )
+
+    async def _tied_users(self, wwid: str, name: str) -> tuple[list[str], list[str]]:
+        """Return the users that systemd would stop with the map although they do not have it open, and why they are unknown."""
+        tie = (await HostRenameCheck(self._root, self._programs).verdicts([Rename(wwid, name, "")]))[wwid]
+        reasons = [tie.obstacle] if tie.may_stop_user else []
+        return ([], reasons) if tie.is_unknown else (reasons, [])
 
     def _disk_users(
         self,

@@ -19,6 +19,8 @@ class RenameVerdict(NamedTuple):
     """Why the map must keep its name, as a clause that follows "because"."""
     may_stop_user: bool = False
     """Whether the obstacle is a running user, or may hide one."""
+    is_unknown: bool = False
+    """Whether a source of the users could not be read."""
     needed_by: str = ""
     """The description of a file that already has the new name."""
     is_awaited: bool = False

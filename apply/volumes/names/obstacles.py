@@ -39,8 +39,7 @@ class HostRenameCheck:
         try:
             systemd = await read_systemd(self.programs, names, await run_in_thread(users.automount_points))
         except UnavailableError as error:
-            reason = _unknown(error.message)
-            return {wwid: old._replace(obstacle=old.obstacle or reason, may_stop_user=True) for wwid, old in verdicts.items()}
+            return verdicts | {wwid: _unknown(verdicts[wwid], error.message) for wwid in undecided}
         # systemd can take seconds to answer, so the mounts are read again afterwards.
         final, _ = await run_in_thread(self._judge_all, renames, systemd)
         return verdicts | {wwid: final[wwid] for wwid in undecided}
@@ -58,7 +57,7 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
         return verdict._replace(obstacle=user, may_stop_user=True)
     file = users.file_with(rename.old, rename.new)
     if users.unread:
-        return verdict._replace(obstacle=_unknown(describe_unread(users.unread)[0]), may_stop_user=True)
+        return _unknown(verdict, describe_unread(users.unread)[0])
     if file:
         return verdict._replace(obstacle=file)
     if systemd.is_stopping:
@@ -70,5 +69,5 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
     return verdict
 
 
-def _unknown(cause: str) -> str:
-    return f"its users are unknown ({cause})"
+def _unknown(verdict: RenameVerdict, cause: str) -> RenameVerdict:
+    return verdict._replace(obstacle=f"its users are unknown ({cause})", may_stop_user=True, is_unknown=True)

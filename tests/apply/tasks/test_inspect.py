@@ -342,3 +342,16 @@ async def test_a_failure_permits_nothing(host: Host, operation: Operation) -> No
     inspection = await host.inspect()
     assert inspection.unknown == ("dmsetup is not installed on this host",)
     assert codes(inspection, operation, lose_queued_writes=True) == codes(LunInspection(), operation) == ["retire-unknown"]
+
+
+@pytest.mark.parametrize(("bound", "status", "expected"), [("", 0, []), ("db.service", 0, ["retire-in-use"]), ("", 1, ["retire-unknown"])])
+async def test_a_unit_that_would_stop_with_the_map_is_a_user(tmp_path, bound, status, expected):
+    class WithSystemd(Host):
+        async def run(self, *argv, seconds, directory=None):
+            if argv[0] != "systemctl":
+                return await super().run(*argv, seconds=seconds)
+            return ProgramOutput(status, "\n\n".join(f"Id={unit}\nBoundBy={bound}" for unit in argv[4:]) or "running", "")
+
+    host = WithSystemd(tmp_path)
+    host.write("run/systemd/system/other.service", "")
+    assert codes(await host.inspect()) == expected

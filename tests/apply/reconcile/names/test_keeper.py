@@ -221,3 +221,11 @@ async def test_an_unset_alias_that_the_hosts_own_file_repeats_is_no_rename(host)
     assert not (await host.preview(lun(A))).renamed
     outcome = await host.converge(lun(A))
     assert outcome.state is ApplyState.IN_SYNC and not outcome.kept
+
+
+async def test_an_alias_that_somebody_writes_just_before_the_reload_renames_no_mounted_map(host):
+    await host.converge(lun(B, "b"))
+    host.obstacles[A] = MOUNTED
+    agent = host.agent(lambda point: host.write("20-names.conf", local_alias(A, "by-hand")))
+    assert codes(await agent.converge(host.desired(lun(B, "c")))) == ["foreign-map-affected"]
+    assert (await host.names())[A] == "mpatha"
