@@ -58,7 +58,12 @@ def character_seen_at(number: str, root: Path, started: float) -> float | None:
 
 def udev_links(number: str, root: Path) -> list[str]:
     """Return the paths of the links that udev has created for a block device."""
-    return [f"/dev/{line[2:]}" for line in udev_record(number, root).splitlines() if line.startswith("S:")]
+    return record_links(udev_record(number, root))
+
+
+def record_links(record: str) -> list[str]:
+    """Return the paths of the links in a record."""
+    return [f"/dev/{line[2:]}" for line in record.splitlines() if line.startswith("S:")]
 
 
 def udev_record_time(number: str, root: Path) -> float:

@@ -166,7 +166,7 @@ NAME_KEPT = APPLY_CODES.info(
     "a map keeps its old name, because a rename could stop a mount or break an entry",
     "eine Map behält ihren alten Namen, weil eine Umbenennung einen Mount beenden oder einen Eintrag ungültig machen könnte",
     "Do not use the new name in any file yet. A reboot renames nothing. Replace the old name in fstab, crypttab and units with UUID= "
-    "or the map's dm-uuid link, and stop the map's mounts, automounts and encrypted volumes. "
+    "or the map's dm-uuid link, and stop the map's mounts, automounts, encrypted volumes and bound units. "
     "Then run `pathmesh apply --now` on that node, or wait two minutes. If the map is never free, undo the change of the alias or setting",
     not_in_effect=True,
 )

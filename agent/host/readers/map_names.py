@@ -29,7 +29,7 @@ class MapNameReader:
         users = NameUsers(root_of(self._host), SystemdState(), self._host.devices)
         obstacles = {}
         for wwid, name in sorted(users.map_names().items()):
-            if obstacle := users.running_user(wwid, name) or users.file_with(name):
+            if obstacle := users.running_user(wwid) or users.file_with(name):
                 obstacles[sanitize(wwid)] = sanitize(obstacle)
         written = aliases_in(*self._host.access.paths.foreign_files().values())
         aliases = {sanitize(wwid): alias for wwid, alias in written.items() if can_preserve_name(wwid, alias)}

@@ -30,19 +30,19 @@ class HostRenameCheck:
             return {}
         verdicts, users = await run_in_thread(self._judge_all, renames, SystemdState())
         # A name can be kept for months, and its checks should start no program.
-        undecided = [wwid for wwid, verdict in verdicts.items() if not verdict.may_stop_user]
+        undecided = {rename.wwid: rename for rename in renames if not verdicts[rename.wwid].may_stop_user}
         if self.programs is None or not undecided:
             return verdicts
         if not await run_in_thread((self.root / "run/systemd/system").is_dir):  # the test of sd_booted(3)
             return verdicts
-        names = [name for wwid in undecided for name in users.device_names(wwid)]
+        paths = await run_in_thread(lambda: [path for rename in undecided.values() for path in users.endangered_paths(rename)])
         try:
-            systemd = await read_systemd(self.programs, names, await run_in_thread(users.automount_points))
+            systemd = await read_systemd(self.programs, paths, await run_in_thread(users.automount_points))
         except UnavailableError as error:
             return verdicts | {wwid: _unknown(verdicts[wwid], error.message) for wwid in undecided}
         # systemd can take seconds to answer, so the mounts are read again afterwards.
-        final, _ = await run_in_thread(self._judge_all, renames, systemd)
-        return verdicts | {wwid: final[wwid] for wwid in undecided}
+        final, _ = await run_in_thread(self._judge_all, undecided.values(), systemd)
+        return verdicts | final
 
     def _judge_all(self, renames: Collection[Rename], systemd: SystemdState) -> tuple[dict[str, RenameVerdict], NameUsers]:
         users = NameUsers(self.root, systemd)
@@ -53,7 +53,7 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
     """Return the verdict on one rename. This call blocks."""
     needed_by = users.file_with(rename.new, rename.old) if rename.new else ""
     verdict = RenameVerdict(needed_by=needed_by, is_awaited=systemd.is_booting and bool(needed_by))
-    if user := users.running_user(rename.wwid, rename.old):
+    if user := users.running_user(rename.wwid) or users.bound_unit(rename):
         return verdict._replace(obstacle=user, may_stop_user=True)
     file = users.file_with(rename.old, rename.new)
     if users.unread:

@@ -14,9 +14,10 @@ _STATES = _BOOTING | {"running", "degraded", "maintenance", "stopping"}
 _STOPPING_DEPENDENCIES = ("BoundBy", "PropagatesStopTo")
 """The dependencies through which the loss of a device stops a unit. `Requires` does not (systemd.unit(5))."""
 _PROPERTIES = ",".join(("Id", "What", *_STOPPING_DEPENDENCIES))
-_NAME_PREFIXES = ("/dev/mapper/", "/dev/disk/by-id/dm-name-")
 _UNITS_PER_CALL = 100
-_PREPARATIONS = ("systemd-fsck@", "systemd-makefs@", "systemd-mkswap@")
+_MAX_UNIT_NAME = 255
+"""systemctl rejects a longer name, and no unit file can refer to one."""
+_PREPARATIONS = ("systemd-fsck@", "systemd-makefs@", "systemd-mkswap@", "lvm2-pvscan@")
 """Services that stay bound to a device after their work, and after its entry has been changed."""
 
 
@@ -29,25 +30,26 @@ class SystemdState(NamedTuple):
     """Whether the boot has yet to start a mount, an automount or an encrypted volume."""
     mount_sources: Mapping[str, str] = {}
     """The source of each armed automount, by its mount point."""
-    bindings: Sequence[tuple[str, str]] = ()
-    """The path of a device, and a unit that stops with it. Mounts and swap are left out, because the kernel knows them better."""
+    bindings: Mapping[str, str] = {}
+    """A unit that stops with a device, by the device's path. Mounts and swap are left out, because the kernel knows them better."""
 
 
-async def read_systemd(programs: ProgramRunner, device_names: Iterable[str], automounts: Iterable[str]) -> SystemdState:
-    """Ask systemd about these names in /dev/mapper and these mount points. Raises UnavailableError.
+async def read_systemd(programs: ProgramRunner, devices: Iterable[str], automounts: Iterable[str]) -> SystemdState:
+    """Ask systemd about these paths in /dev and these mount points. Raises UnavailableError.
 
     Only their units are read, because `systemctl show` takes seconds for all units of a busy host.
     """
-    units = [unit_name(prefix + name, "device") for name in device_names for prefix in _NAME_PREFIXES]
+    units = [unit_name(path, "device") for path in devices]
     units += [unit_name(where, "mount") for where in automounts]
+    units = [unit for unit in units if len(unit) <= _MAX_UNIT_NAME]
     mount_sources = {}
-    bindings = []
+    bindings = {}
     for values in await _show(programs, units):
         path = path_of(values["Id"])
         if values["Id"].endswith(".mount"):
             mount_sources[path] = values.get("What", "")
-        else:
-            bindings += [(path, unit) for unit in _bound_units(values)]
+        elif unit := min(_bound_units(values), default=""):
+            bindings[path] = unit
     state = (await run_tool(programs, "systemctl", "is-system-running")).stdout.strip()
     if state not in _STATES:
         raise UnavailableError("systemctl does not show the state of the system", code=PROGRAM_FAILED)

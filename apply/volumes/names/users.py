@@ -6,18 +6,21 @@ from functools import cached_property
 from pathlib import Path
 
 from apply.host.kernel.files import KernelFiles
+from apply.host.udev_database import record_links
 from apply.volumes.boot.entries import device_path, present_device, read_entries
 from apply.volumes.boot.units import path_of
 from apply.volumes.in_use import refers_to_name
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import BlockDevice, UseKind
 from apply.volumes.inventory.reader import Inventory
+from apply.volumes.names.model import Rename
 from apply.volumes.names.systemd import SystemdState
 
 _UNIT_DIRECTORY = "etc/systemd/system"
 _UNIT_SUFFIXES = (".mount", ".automount", ".swap", ".service", ".socket", ".target", ".path")
 _NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
 _DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
+_STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
 _COMMENT = re.compile(r"^\s*(?:[#;]|Description\s*=).*", re.MULTILINE)
 
 
@@ -40,22 +43,31 @@ class NameUsers:
         """Return the kernel's name of each map, by WWID."""
         return {device.wwid: device.name for devices in self._devices.values() for device in devices if device.is_map}
 
-    def device_names(self, wwid: str) -> list[str]:
-        """Return the names of a LUN's map and of its partitions."""
-        return [device.name for device in self._devices.get(wwid, ())]
+    def endangered_paths(self, rename: Rename) -> list[str]:
+        """Return the paths in /dev that the map and its partitions may lose. An admin's udev rule can derive a link from the name."""
+        paths = set()
+        for device in self._devices.get(rename.wwid, ()):
+            links = [f"/dev/{device.kernel}", *record_links(self._files.text(f"run/udev/data/b{device.number}"))]
+            paths |= {f"/dev/mapper/{device.name}", f"/dev/disk/by-id/dm-name-{device.name}"}
+            paths |= {link for link in links if not (rename.new and _STABLE_LINK.match(link))}
+        return sorted(paths)
+
+    def bound_unit(self, rename: Rename) -> str:
+        """Describe a unit that would stop with one of the `endangered_paths`, or return an empty string."""
+        for path in self.endangered_paths(rename):
+            if unit := self._systemd.bindings.get(path):
+                return f"the unit {unit} is bound to {path}"
+        return ""
 
     def automount_points(self) -> list[str]:
         """Return the mount points of the armed automounts."""
         return [mount.where for mount in self._inventory.mounts if mount.kind == "autofs"]
 
-    def running_user(self, wwid: str, name: str) -> str:
+    def running_user(self, wwid: str) -> str:
         """Describe a user of the map or of its partitions that a rename may stop, or return an empty string."""
         for device in self._devices.get(wwid, ()):
             if use := self._use_of(device):
                 return f"its partition {device.name} is {use}" if device.partition else f"it is {use}"
-        for path, unit in self._systemd.bindings:
-            if self._has_name(path, name):
-                return f"the unit {unit} is bound to {path}"
         return ""
 
     def file_with(self, name: str, other_map: str = "") -> str:
@@ -86,7 +98,7 @@ class NameUsers:
             return f"mounted on demand on {where}"
         return ""
 
-    def _has_name(self, path: str, name: str, other_map: str = "") -> bool:
+    def _has_name(self, path: str, name: str, other_map: str) -> bool:
         if not refers_to_name(path, {name}):
             return False
         # `data2` can be a partition of `data`, unless it is a map itself.

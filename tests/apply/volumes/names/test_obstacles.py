@@ -173,3 +173,13 @@ async def test_an_entry_with_the_new_name_lifts_only_the_wait_for_the_boot(host)
     assert verdict.is_awaited and not verdict.obstacle
     host.mount(0)
     assert (await host.verdict()).obstacle
+
+
+@pytest.mark.parametrize(
+    ("link", "unit", "survives_rename"), [("disk/by-uuid/u1", r"dev-disk-by\x2duuid-u1", True), ("asm/data", "dev-asm-data", False)]
+)
+async def test_a_removal_takes_every_link_and_a_rename_may_take_those_of_an_admins_rule(host, link, unit, survives_rename):
+    host.write("run/udev/data/b254:1", f"S:{link}\nE:DM_NAME=my-data-part1\n")
+    host.units[f"{unit}.device"] = "BoundBy=db.service"
+    assert (await host.verdict(new="")).may_stop_user
+    assert (await host.verdict()).may_stop_user != survives_rename
