@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.previous_values import PreviousValue
-from agent.cluster.view.queries.unapplied import apply_detail, kept_names, local_values_of
+from agent.cluster.view.queries.unapplied import apply_detail, kept_names, local_values_of, postponed_removals
 from agent.edits.renames import configured_name
 from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
@@ -19,7 +19,7 @@ from store.replica.edits import RESOLVE, Edit
 def needs_history(view: ClusterView) -> bool:
     """Return whether the effect of any edit can be incomplete. Usually it cannot, and a rollout need not read the history."""
     details = (apply_detail(view, node) for node in view.node_names())
-    return any(detail.kept or detail.local_values for detail in details)
+    return any(detail.kept or detail.local_values or detail.errors for detail in details)
 
 
 class EditEffects:
@@ -37,6 +37,15 @@ class EditEffects:
             return None
         note = waiting[0].to_finding()
         return note._replace(message=f"{note.message} (and {amount(len(waiting) - 1, 'more map')})") if waiting[1:] else note
+
+    def postponed_removal(self, node: str) -> Finding | None:
+        """Return a note if the node keeps the map of a LUN that this edit has removed or disabled."""
+        changes = self._edit.changes if self._edit is not None else {}
+        for wwid, note in postponed_removals(self._view, node).items():
+            key = WWID_PREFIX + wwid
+            if key in changes and not configured_name(wwid, changes[key]):
+                return note
+        return None
 
     def local_value(self, node: str) -> Finding | None:
         """Return a note if the node's own files set an option that this edit has unset."""

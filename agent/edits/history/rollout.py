@@ -88,14 +88,14 @@ async def newest_config_edit(history: EditHistory) -> Dot:
 
 
 def _mark_effects(nodes: list[NodeRolloutJson], effects: EditEffects) -> None:
-    """Mark the members on which a rename waits as failed, and note where the host's own value replaces an unset option."""
+    """Mark the members on which a rename waits as failed, and note a postponed removal or a value of the host's own."""
     for node in nodes:
         if node["state"] != ROLLOUT_APPLIED:
             continue
         kept = effects.kept_name(node["node"])
         if kept is not None:
             node["state"] = ROLLOUT_FAILED
-        if note := kept or effects.local_value(node["node"]):
+        if note := kept or effects.postponed_removal(node["node"]) or effects.local_value(node["node"]):
             node.update({"code": note.code, "message": note.message, "hint": note.hint})
 
 
@@ -153,7 +153,7 @@ def _member_status(
             if hosts
             else (ROLLOUT_COMMITTED, "", "")
         )
-        # Only the end of a trial reports the maps that it leaves behind.
+        # The end of a trial reports all maps that it leaves behind, because its edit need not name their LUNs.
         if of_trial and state == ROLLOUT_APPLIED and reachable and apply is not None:
             postponed = next((error for error in apply.errors if error.code == PRUNE_DEFERRED), ReportedError())
             code, message = postponed.code, postponed.message

@@ -193,3 +193,12 @@ def test_the_rollout_of_an_emptied_configuration_says_which_map_remains(cluster)
     assert rollout(cluster) == {**APPLIED, "n2": ("committed", "prune-deferred")}
     assert name_on(n2) == "ledger"
     assert "two disks" in n1.run("lun", "add", B, "--alias", "ledger", check=False).stderr
+
+
+def test_the_rollout_and_the_lun_show_a_postponed_removal(cluster):
+    n1, _ = cluster.nodes
+    n1.run("lun", "set", "ledger", "disable=1")
+    assert rollout(cluster) == {**APPLIED, "n2": ("applied", "prune-deferred")}
+    assert [finding["nodes"] for finding in findings(n1, "prune-deferred")] == [["n2"]]
+    n1.run("lun", "set", "spare", "no-path-retry=9")
+    assert rollout(cluster) == APPLIED

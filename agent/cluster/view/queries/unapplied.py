@@ -1,4 +1,4 @@
-"""The parts of the configuration that have no effect on a node although it has applied them: kept names, and the host's own values."""
+"""The parts of the configuration that have no effect on a node although it has applied them: kept names and maps, and local values."""
 
 from collections.abc import Iterator
 
@@ -8,7 +8,8 @@ from apply.cells.apply_outcome import APPLY_ID, ApplyDetail
 from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.options.multipath import PER_MAP
-from store.codes.finding import Finding, Subject
+from store.codes.finding import Finding, Subject, finding
+from store.codes.host import PRUNE_DEFERRED
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 
@@ -35,6 +36,12 @@ def kept_names(view: ClusterView, node: str) -> dict[str, KeptName]:
     return kept
 
 
+def postponed_removals(cells: ReportedCells, node: str) -> dict[str, Finding]:
+    """Return a note for each removed or disabled LUN whose map a node keeps, by WWID."""
+    errors = apply_detail(cells, node).errors
+    return {error.wwid: finding(PRUNE_DEFERRED, error.message) for error in errors if error.code == PRUNE_DEFERRED and error.wwid}
+
+
 def local_values_of(view: ClusterView, node: str, wwid: str) -> list[LocalValue]:
     """Return the values that a configured LUN gets from a node's own files."""
     lun = view.config.for_node(node).model.luns.get(wwid)
@@ -58,6 +65,8 @@ def unapplied_findings(view: ClusterView, wwid: str) -> list[Finding]:
 def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
     if kept := kept_names(view, node).get(wwid):
         yield kept.to_finding()
+    if removal := postponed_removals(view, node).get(wwid):
+        yield removal
     yield from local_value_findings(local_values_of(view, node, wwid))
 
 
