@@ -63,6 +63,7 @@ class NameKeeper:
         own, foreign = await run_in_thread(self._planned_renames, attempt, live)
         verdicts = await self._check.verdicts([*own, *foreign])
         errors = [_refusal(rename, verdicts[rename.wwid]) for rename in foreign if verdicts[rename.wwid].may_stop_user]
+        errors += await self._path_errors(attempt, live)
         timers = self._running_timers()
         self._checked_at = self._clock()
         self._free_since = {item.wwid: timers.get(item.wwid, self._checked_at) for item in own if not verdicts[item.wwid].obstacle}
@@ -95,6 +96,16 @@ class NameKeeper:
             if verdict.may_stop_user or (verdict.obstacle and rename.wwid in planned):
                 errors.append(_refusal(rename, verdict))
         return truncate_errors(errors)
+
+    async def _path_errors(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
+        """Return an error for each newly allowed LUN whose map would stop a user of one of its paths."""
+        disks = {wwid: live.lun_paths[wwid].hcil for wwid in attempt.plan.append if wwid in live.lun_paths and wwid not in live.maps}
+        hint = "Stop the unit until the map exists, or remove the LUN from the configuration. The apply is retried automatically"
+        errors = []
+        for wwid, user in (await self._check.users_of_paths(disks)).items():
+            message = f"a map for {wwid} would take the links from its paths, although {sanitize(user)}"
+            errors.append(Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,)))
+        return errors
 
     def _planned_renames(self, attempt: Attempt, live: DaemonSnapshot) -> tuple[list[Rename], list[Rename]]:
         """Return the renames that follow from the managed files, and those that any `reconfigure` would make. This call blocks."""

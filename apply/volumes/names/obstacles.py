@@ -12,7 +12,7 @@ from pathlib import Path
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.names.model import Rename, RenameVerdict
-from apply.volumes.names.systemd import SystemdState, read_systemd
+from apply.volumes.names.systemd import SystemdState, read_systemd, running_bound_units
 from apply.volumes.names.users import NameUsers
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -31,9 +31,7 @@ class HostRenameCheck:
         verdicts, users = await run_in_thread(self._judge_all, renames, SystemdState())
         # A name can be kept for months, and its checks should start no program.
         undecided = {rename.wwid: rename for rename in renames if not verdicts[rename.wwid].may_stop_user}
-        if self.programs is None or not undecided:
-            return verdicts
-        if not await run_in_thread((self.root / "run/systemd/system").is_dir):  # the test of sd_booted(3)
+        if self.programs is None or not undecided or not await self._runs_systemd():
             return verdicts
         paths = await run_in_thread(lambda: [path for rename in undecided.values() for path in users.endangered_paths(rename)])
         try:
@@ -43,6 +41,21 @@ class HostRenameCheck:
         # systemd can take seconds to answer, so the mounts are read again afterwards.
         final, _ = await run_in_thread(self._judge_all, undecided.values(), systemd)
         return verdicts | final
+
+    async def users_of_paths(self, disks: Mapping[str, Collection[str]]) -> Mapping[str, str]:
+        # A mount needs no check, because the kernel puts no map on a mounted disk.
+        if self.programs is None or not disks or not await self._runs_systemd():
+            return {}
+        users = await run_in_thread(NameUsers, self.root, SystemdState())
+        wwids = await run_in_thread(lambda: {link: wwid for wwid, names in disks.items() for link in users.links_of_disks(names)})
+        try:
+            units = await running_bound_units(self.programs, sorted(wwids))
+        except UnavailableError as error:
+            return dict.fromkeys(disks, f"their users are unknown ({error.message})")
+        return {wwid: f"the unit {units[link]} is bound to {link}" for link, wwid in sorted(wwids.items()) if link in units}
+
+    async def _runs_systemd(self) -> bool:
+        return await run_in_thread((self.root / "run/systemd/system").is_dir)  # the test of sd_booted(3)
 
     def _judge_all(self, renames: Collection[Rename], systemd: SystemdState) -> tuple[dict[str, RenameVerdict], NameUsers]:
         users = NameUsers(self.root, systemd)

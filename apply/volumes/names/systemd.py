@@ -13,7 +13,7 @@ _BOOTING = frozenset({"initializing", "starting"})
 _STATES = _BOOTING | {"running", "degraded", "maintenance", "stopping"}
 _STOPPING_DEPENDENCIES = ("BoundBy", "PropagatesStopTo")
 """The dependencies through which the loss of a device stops a unit. `Requires` does not (systemd.unit(5))."""
-_PROPERTIES = ",".join(("Id", "What", *_STOPPING_DEPENDENCIES))
+_PROPERTIES = ",".join(("Id", "ActiveState", "What", *_STOPPING_DEPENDENCIES))
 _UNITS_PER_CALL = 100
 _MAX_UNIT_NAME = 255
 """systemctl rejects a longer name, and no unit file can refer to one."""
@@ -41,7 +41,6 @@ async def read_systemd(programs: ProgramRunner, devices: Iterable[str], automoun
     """
     units = [unit_name(path, "device") for path in devices]
     units += [unit_name(where, "mount") for where in automounts]
-    units = [unit for unit in units if len(unit) <= _MAX_UNIT_NAME]
     mount_sources = {}
     bindings = {}
     for values in await _show(programs, units):
@@ -58,7 +57,16 @@ async def read_systemd(programs: ProgramRunner, devices: Iterable[str], automoun
     return SystemdState(is_booting, state == "stopping", any(map(_is_mounter, jobs.split())), mount_sources, bindings)
 
 
+async def running_bound_units(programs: ProgramRunner, devices: Iterable[str]) -> dict[str, str]:
+    """Return a running unit that stops with a device, for each of these paths in /dev that has one. Raises UnavailableError."""
+    shown = await _show(programs, [unit_name(path, "device") for path in devices])
+    bound = [(path_of(values["Id"]), unit) for values in shown for unit in _bound_units(values)]
+    states = await _show(programs, [unit for _, unit in bound])
+    return dict(pair for pair, values in zip(bound, states, strict=True) if values.get("ActiveState") not in ("inactive", "failed"))
+
+
 async def _show(programs: ProgramRunner, units: Sequence[str]) -> list[dict[str, str]]:
+    units = [unit for unit in units if len(unit) <= _MAX_UNIT_NAME]
     shown = []
     for first in range(0, len(units), _UNITS_PER_CALL):
         text = await _ask(programs, "show", f"--property={_PROPERTIES}", "--", *units[first : first + _UNITS_PER_CALL])

@@ -1,7 +1,7 @@
 """One scan of the users that would notice the rename of a map: those that systemd would stop, and the files that contain the name."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path
 
@@ -47,10 +47,13 @@ class NameUsers:
         """Return the paths in /dev that the map and its partitions may lose. An admin's udev rule can derive a link from the name."""
         paths = set()
         for device in self._devices.get(rename.wwid, ()):
-            links = [f"/dev/{device.kernel}", *record_links(self._files.text(f"run/udev/data/b{device.number}"))]
             paths |= {f"/dev/mapper/{device.name}", f"/dev/disk/by-id/dm-name-{device.name}"}
-            paths |= {link for link in links if not (rename.new and _STABLE_LINK.match(link))}
+            paths |= {link for link in self._links(device) if not (rename.new and _STABLE_LINK.match(link))}
         return sorted(paths)
+
+    def links_of_disks(self, disks: Iterable[str]) -> set[str]:
+        """Return all paths in /dev of these disks and their partitions."""
+        return {link for disk in disks for device in self._inventory.with_partitions(disk) for link in self._links(device)}
 
     def bound_unit(self, rename: Rename) -> str:
         """Describe a unit that would stop with one of the `endangered_paths`, or return an empty string."""
@@ -85,6 +88,9 @@ class NameUsers:
         if "" in self._automounts:  # systemd arms an automount long before udev has created the link to its device
             return True
         return any(device.kernel in self._entry_devices for device in self._devices.get(wwid, ()))
+
+    def _links(self, device: BlockDevice) -> list[str]:
+        return [f"/dev/{device.kernel}", *record_links(self._files.text(f"run/udev/data/b{device.number}"))]
 
     def _use_of(self, device: BlockDevice) -> str:
         for use in self._inventory.uses(device, ()):

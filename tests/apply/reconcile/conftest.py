@@ -47,6 +47,9 @@ class OldHost(SimulatedHost):
             rows.append(f"{head}open = {json.dumps(wwid in held)}\n{paths}")
         self.luns.write_text("".join(rows))
 
+    async def users_of_paths(self, disks):
+        return {wwid: self.obstacles[wwid].obstacle for wwid in disks if wwid in self.obstacles}
+
     async def verdicts(self, renames):
         """Return the `obstacles`. This makes the host its own check of renames."""
         return {rename.wwid: self.obstacles.get(rename.wwid, RenameVerdict()) for rename in renames}

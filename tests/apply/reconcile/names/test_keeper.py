@@ -229,3 +229,12 @@ async def test_an_alias_that_somebody_writes_just_before_the_reload_renames_no_m
     agent = host.agent(lambda point: host.write("20-names.conf", local_alias(A, "by-hand")))
     assert codes(await agent.converge(host.desired(lun(B, "c")))) == ["foreign-map-affected"]
     assert (await host.names())[A] == "mpatha"
+
+
+async def test_a_new_lun_gets_no_map_while_that_would_stop_a_user_of_its_paths(host):
+    new = A[:-1] + "3"
+    await host.converge(lun(B, "b"))
+    host.visible(A, B, new)
+    host.obstacles[new] = RenameVerdict("the unit db.service is bound to /dev/sdad")
+    assert codes(await host.converge(lun(B, "b"), lun(new))) == ["foreign-map-affected"]
+    assert new not in host.active

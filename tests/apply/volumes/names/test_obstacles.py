@@ -183,3 +183,12 @@ async def test_a_removal_takes_every_link_and_a_rename_may_take_those_of_an_admi
     host.units[f"{unit}.device"] = "BoundBy=db.service"
     assert (await host.verdict(new="")).may_stop_user
     assert (await host.verdict()).may_stop_user != survives_rename
+
+
+@pytest.mark.parametrize(("state", "status", "is_refused"), [("active", 0, True), ("inactive", 0, False), ("inactive", 1, True)])
+async def test_a_running_unit_that_is_bound_to_a_path_prevents_a_new_map(host, state, status, is_refused):
+    host.write("sys/block/sda/dev", "8:0")
+    host.write("run/udev/data/b8:0", "S:disk/by-id/scsi-36\n")
+    host.units = {r"dev-disk-by\x2did-scsi\x2d36.device": "BoundBy=db.service", "db.service": f"ActiveState={state}"}
+    host.status = status
+    assert bool(await HostRenameCheck(host.root, host).users_of_paths({"36": ["sda"]})) == is_refused
