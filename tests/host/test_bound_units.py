@@ -17,11 +17,14 @@ def test_no_change_stops_a_bound_service(booting):
             return host.guest.run(f"set -e; {line}", seconds=120).out
 
         def bind(link):
-            shell(f'systemd-run -u bound -p "BindsTo=$(systemd-escape -p {link}).device" sleep infinity')
+            device = shell(f"systemd-escape --path --suffix=device {link}").strip()
+            unit = f"[Unit]\nBindsTo={device}\nAfter={device}\n[Service]\nExecStart=/bin/sleep infinity\n"
+            host.guest.write("/run/systemd/system/bound.service", unit)
+            shell("systemctl daemon-reload; systemctl start bound")
 
         def assert_spared_by(*command):
             host.run(*command)
-            wait_for("the apply names the service", lambda: "bound.service" in host.run("apply").out, 90, 1)
+            wait_for("the apply names the service", lambda: "bound.service" in host.run("apply").out, 60, 2)
             shell("udevadm settle; systemctl is-active bound; systemctl stop bound; pathmesh apply --now; udevadm settle")
 
         host.guest.write("/etc/udev/rules.d/96-own.rules", 'ENV{DM_NAME}=="old", SYMLINK+="database"\n')
