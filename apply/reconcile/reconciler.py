@@ -244,7 +244,8 @@ class Reconciler:
         before = attempt.records.outcome.notes if attempt.records.outcome else ()
         notes = list(find_multipaths_notes(attempt.desired, self._daemon.last or attempt.before))
         notes += [item.to_finding() for item in islice(outcome.kept.values(), MAX_NAME_NOTES)]
-        notes += local_value_findings(outcome.local_values)
+        # Most hosts have some value for all their LUNs, which is worth no permanent note.
+        notes += local_value_findings(value for value in outcome.local_values if value.wwids)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *merge_error_history(notes, before, self._clock(), counted=False)))
 
     def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[Finding], previous: ApplyOutcome | None) -> ApplyOutcome:

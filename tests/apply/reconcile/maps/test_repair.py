@@ -184,7 +184,7 @@ async def test_a_repair_does_not_enable_queueing_that_an_admin_disabled(host: Ho
     outcome = await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}), polling_interval="7")
     assert (host.commands, await host.features(MANAGED)) == ([], "0")
     assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {MANAGED})
-    (note,) = [note for note in outcome.notes if note.code != "local-value"]
+    (note,) = outcome.notes
     assert (note.code, note.wwid) == ("map-differs", MANAGED)
     assert "fails I/O when no path is usable, although no_path_retry is 'queue'" in note.message
 
