@@ -128,9 +128,6 @@ USUAL_CAUSES: Mapping[str, str] = {
     ),
     "overridden-locally": "A file in /etc/multipath/conf.d sorts after Pathmesh's files. multipathd uses the last value that it reads.",
     "local-file-broken": "The file has a syntax error, such as a missing brace, or a misspelled keyword. The message shows the line.",
-    "find-multipaths-pinned": (
-        "A storage plugin or CSI driver attached a volume and expects multipathd to create its map, or a new LUN is not configured yet."
-    ),
     "alias-conflict": "Another map or device-mapper device uses the name. The map of a removed LUN keeps its name while it is in use.",
     "key-registered": "`reservation-key` was changed or removed while this node has a persistent reservation key registered on the LUN.",
     "waiting-io": "An unmanaged map has no usable path and is queueing I/O, which a `reconfigure` would fail.",
@@ -142,9 +139,7 @@ USUAL_CAUSES: Mapping[str, str] = {
         "`multipathd reconfigure` rebuilds all maps of the host. It can damage a map whose LUN is being resized, as in a forced apply."
     ),
     "reconfigure-pending": "A `reconfigure` checks every path again, which takes a long time with many paths or with paths that time out.",
-    "name-kept": "The alias was changed while the map was mounted or encrypted, or while fstab, crypttab or a unit had the old name.",
     "name-needed": "A guest or a file was changed to the new alias before the rollout of that alias had finished.",
-    "local-value": "An option was imported from multipath.conf and unset later, or was never imported.",
     "reconfigure-failed": "A new option or blacklist rule made multipathd drop or rename a map that was working.",
     "apply-behind": "multipathd is busy, or the apply is postponed because it would damage a map.",
     "wwid-blacklisted": "A blacklist rule matches by something other than the WWID, such as the device node or the vendor.",

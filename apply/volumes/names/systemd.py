@@ -72,14 +72,14 @@ async def _show(programs: ProgramRunner, units: Sequence[str]) -> list[dict[str,
         text = await _ask(programs, "show", f"--property={_PROPERTIES}", "--", *units[first : first + _UNITS_PER_CALL])
         shown += [dict(line.split("=", 1) for line in block.splitlines() if "=" in line) for block in text.split("\n\n")]
     if len(shown) != len(units) or not all("Id" in values for values in shown):
-        raise UnavailableError("the answer of `systemctl show` is not understood", code=PROGRAM_FAILED)
+        raise UnavailableError("the answer of systemctl is not understood", code=PROGRAM_FAILED)
     return shown
 
 
 async def _ask(programs: ProgramRunner, command: str, *arguments: str) -> str:
     output = await run_tool(programs, "systemctl", command, *arguments)
     if output.status:
-        raise UnavailableError(f"`systemctl {command}` has failed: {output.error_summary}", code=PROGRAM_FAILED)
+        raise UnavailableError(f"systemctl has failed: {output.error_summary}", code=PROGRAM_FAILED)
     return output.stdout.strip()
 
 

@@ -23,7 +23,6 @@ UNCONFINED = {
     "agent.host.access",
     "agent.host.storage.poll",
     "agent.host.storage.readers",
-    "apply.host.udev",
     "apply.volumes.in_use",
 }
 """The modules with a runner of their own. Before you add one, make sure that the audit does not reach it through another module."""

@@ -121,7 +121,7 @@ def test_every_command_that_changes_hosts_starts_a_trial(site, monkeypatch):
     site.run("lun rm vm-02")
     site.run("config rollout --wait")
     monkeypatch.setenv("VISUAL", "sed -i s/retry.3/retry\\ 4/")
-    before, text = site.files("n1"), site.run("config export").replace("retry 3", "retry 4")
+    before, text = site.files("n1"), site.run("config export --quiet").replace("retry 3", "retry 4")
     lines = ["defaults unset polling-interval", "lun unset vm-01 no-path-retry", "lun rm vm-01", f"lun add {site.san.wwids['vm-02']}"]
     lines += ["overrides clear", "config edit", "storage add multipath more", "storage set san nodes=n2", "storage rm san"]
     inputs = {"config apply -": text, "config import -": text, "overrides set -": DEVICE.replace("10", "9")}
