@@ -6,8 +6,7 @@ finds the remaining work in the journal or on disk.
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
-from functools import partial
+from dataclasses import dataclass, field, replace
 
 import msgspec
 
@@ -161,11 +160,14 @@ class ReconcileSteps:
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
             attached=await run_in_thread(self.attached),
-            arriving=self.arriving(),
             local_files=self.paths.later_files(),
             others=_preserved_names(attempt),
         )
-        verify = partial(verify_host, wanted, usable_cache=self._usable_cache)
+
+        def verify(live: DaemonSnapshot) -> VerifyResult:
+            # The health poll learns of new disks a moment after the kernel lists them.
+            return verify_host(replace(wanted, arriving=self.arriving()), live, self._usable_cache)
+
         if untouched is not None and not (findings := verify(untouched)).errors:
             return findings
         return await self.daemon.poll_until(verify, lambda result: not result.errors, patience=patience)

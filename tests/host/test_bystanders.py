@@ -300,8 +300,9 @@ def log_in_and_retire_a_dead_lun(site):
     target = site.array.add_target("other")
     with site.unharmed_by("storage add iscsi"):
         pathmesh(site, f"lun add {target.wwid()} --alias other")
-        change(site, f"storage add iscsi second target={target.iqn} portals={','.join(PORTALS)} multipath=1 login=yes")
+        pathmesh(site, f"storage add iscsi second target={target.iqn} portals={','.join(PORTALS)} multipath=1 login=yes")
         wait_for("the map has both paths", lambda: len(site.host.path_ids(target.wwid())) == len(PORTALS), SECONDS, 1)
+        wait_until_it_passes(site, "config rollout")
     with site.unharmed_by("lun retire --dead"):
         change(site, "storage rm second")
         site.array.unmap(target, 1)
