@@ -12,7 +12,8 @@ from gossip.join.tokens import JoinToken
 from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import CLIENT_EVENTS, Monitor, make_context, resolve_endpoint, set_curve_client, set_dead_peer_options
+from gossip.wire.resolver import Resolver
+from gossip.wire.sockets import CLIENT_EVENTS, Monitor, make_context, set_curve_client, set_dead_peer_options
 from store.codes.node_lifecycle import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
@@ -135,7 +136,7 @@ def build_join_request(token: JoinToken, name: str, actor: bytes, keys: NodeKeys
 
 
 async def request_join(token: JoinToken, request: JoinRequest, timeout: float) -> JoinReply:  # noqa: ASYNC109 (a budget for several attempts)
-    """Ask the token's sponsor to admit this node, trying its endpoints in turn within a total of `timeout` seconds.
+    """Ask the token's sponsor to admit this node, trying each address of its endpoints within a total of `timeout` seconds.
 
     Returns only a successful reply. Once the request has been sent to one endpoint, no other is tried. Repeating the same request is safe.
 
@@ -144,34 +145,39 @@ async def request_join(token: JoinToken, request: JoinRequest, timeout: float) -
     (`join-timeout`), or the sponsor cannot decide (`join-busy`, `join-failed`).
     """
     payload = msgspec.msgpack.encode(request)
-    deadline = asyncio.get_running_loop().time() + timeout
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout
     failures: dict[str, _NotSentError] = {}
     context = make_context()
     try:
         for position, endpoint in enumerate(token.endpoints):
-            remaining = len(token.endpoints) - position
-            try:
-                answer = await _try_endpoint(context, endpoint, token.join_key, payload, remaining, deadline)
-            except _NotSentError as failure:
-                failures[endpoint] = failure
-            else:
-                return check_join_reply(endpoint, answer)
+            endpoint_deadline = _share_of(deadline, len(token.endpoints) - position)
+            resolver = Resolver(parse_endpoint(endpoint))
+            targets = await resolver.addresses(endpoint_deadline - loop.time())
+            if not targets:
+                failures[endpoint] = _NotSentError(JOIN_UNREACHABLE, f"the host name cannot be resolved ({resolver.error})")
+            for tried, target in enumerate(targets):
+                place = endpoint if resolver.endpoint.is_numeric else f"{endpoint} at {target.host}"
+                attempt = _Attempt(context, target, token.join_key, payload)
+                try:
+                    answer = await _await_answer(attempt, place, _share_of(endpoint_deadline, len(targets) - tried), deadline)
+                except _NotSentError as failure:
+                    failures[place] = failure
+                else:
+                    return check_join_reply(endpoint, answer)
     finally:
         context.destroy(linger=0)
     raise _all_failed_error(failures)
 
 
-async def _try_endpoint(
-    context: zmq.Context[zmq.Socket[bytes]], endpoint: str, join_key: str, payload: bytes, remaining: int, deadline: float
-) -> bytes:
+def _share_of(deadline: float, attempts: int) -> float:
+    """Return the deadline for the first of several attempts that share the remaining time equally."""
     now = asyncio.get_running_loop().time()
-    attempt_deadline = now + max(0.0, deadline - now) / remaining
-    try:
-        async with asyncio.timeout_at(attempt_deadline):
-            target = await resolve_endpoint(parse_endpoint(endpoint))
-    except OSError as error:  # includes TimeoutError
-        raise _NotSentError(JOIN_UNREACHABLE, f"the host name cannot be resolved ({error.strerror or 'no answer'})") from None
-    attempt = _Attempt(context, target, join_key, payload)
+    return now + max(0.0, deadline - now) / attempts
+
+
+async def _await_answer(attempt: _Attempt, endpoint: str, attempt_deadline: float, deadline: float) -> bytes:
+    """Return the reply and close the attempt. The request must be sent by `attempt_deadline`, and answered by `deadline`."""
     answer: bytes | None = None
     try:
         async with asyncio.timeout_at(attempt_deadline):

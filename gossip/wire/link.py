@@ -18,15 +18,8 @@ import zmq
 
 from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import (
-    CLIENT_EVENTS,
-    CURVE_OVERHEAD_BYTES,
-    Monitor,
-    make_context,
-    resolve_endpoint,
-    set_curve_client,
-    set_dead_peer_options,
-)
+from gossip.wire.resolver import Resolver
+from gossip.wire.sockets import CLIENT_EVENTS, CURVE_OVERHEAD_BYTES, Monitor, make_context, set_curve_client, set_dead_peer_options
 from gossip.wire.transport import Frames, PeerDown, PeerUp, Sink, TransportEvent
 from store.errors import UsageError
 from store.limits import limit
@@ -41,6 +34,8 @@ CLOSE_LINGER_MS = 500
 MESH_HANDSHAKE_SECONDS = 5.0
 CONNECT_TIMEOUT_MS = 5000
 """Without this timeout, TCP retries up to a minute apart, and a healed partition would persist for that long."""
+LOOKUP_SECONDS = 2.0
+"""How long an attempt waits for the name server before it uses the last address that worked."""
 RECONNECT_MS = 100
 RECONNECT_MAX_MS = 5000
 REOPEN_SECONDS = 0.2
@@ -86,7 +81,10 @@ class PeerLink:
         self._timer: asyncio.TimerHandle | None = None
         self._resolving: asyncio.Task[None] | None = None
         self._backoff = REOPEN_SECONDS
-        self._attempts = 0
+        self._resolver: Resolver | None = None
+        self._target: TcpEndpoint | None = None
+        self._untried: list[TcpEndpoint] = []
+        """The addresses of the name that remain to be tried before the next lookup."""
         self._down_reported = False
         self._handshaking = False
         self._opened = self._loop.time()
@@ -103,10 +101,13 @@ class PeerLink:
         except UsageError as error:
             logger.warning("cannot connect to node: %s", error.message)
             return
+        if self._resolver is None or self._resolver.endpoint != endpoint:
+            self._resolver = Resolver(endpoint)
+            self._untried = []
         if endpoint.is_numeric:
             self._connect(endpoint, CLIENT_EVENTS)
         else:
-            self._resolving = self._loop.create_task(self._resolve_and_connect(endpoint))
+            self._resolving = self._loop.create_task(self._resolve_and_connect(self._resolver))
 
     def send(self, frames: Frames) -> bool:
         header, body = frames
@@ -142,16 +143,14 @@ class PeerLink:
         self._drop(linger_ms=CLOSE_LINGER_MS if flush else 0)
         self._down_reported = True
 
-    async def _resolve_and_connect(self, endpoint: TcpEndpoint) -> None:
-        try:
-            target = await resolve_endpoint(endpoint, self._attempts)
-        except OSError as error:
-            logger.info("cannot resolve node address %s: %s", self.endpoint, error)
+    async def _resolve_and_connect(self, resolver: Resolver) -> None:
+        self._untried = self._untried or await resolver.addresses(LOOKUP_SECONDS)
+        if not self._untried:
+            logger.info("cannot resolve node address %s: %s", self.endpoint, resolver.error)
             self._retry()
             return
-        self._attempts += 1
         # The name may resolve differently next time, so a failed connection resolves it again instead of retrying the old address.
-        self._connect(target, CLIENT_EVENTS | zmq.EVENT_CLOSED)
+        self._connect(self._untried.pop(0), CLIENT_EVENTS | zmq.EVENT_CLOSED)
 
     def _connect(self, target: TcpEndpoint, events: int) -> None:
         dealer = self._context.socket(zmq.DEALER)
@@ -165,6 +164,7 @@ class PeerLink:
         # stopped permanently, and a stopped input answers no ZMTP PING (see `set_dead_peer_options`).
         dealer.rcvhwm = 1
         self._dealer = dealer
+        self._target = target
         self._monitor = Monitor(dealer, events, self._on_event)
         dealer.connect(str(target))
 
@@ -177,6 +177,9 @@ class PeerLink:
             self._backoff = REOPEN_SECONDS
             self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
             self._handshaking = False
+            self._untried = []
+            if self._resolver is not None:
+                self._resolver.last_working = self._target
             self.up = True
             self._down_reported = False
             self._sink(PeerUp(self._key))
@@ -190,6 +193,9 @@ class PeerLink:
 
     def _retry(self) -> None:
         self._drop()
+        if self._untried:
+            self.open()
+            return
         self._set_timer(self._backoff, self.open)
         self._backoff = min(self._backoff * 2, REOPEN_MAX_SECONDS)
         self._report_down()

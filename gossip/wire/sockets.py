@@ -5,7 +5,6 @@ have changed, so each callback must drain its socket until it would block.
 """
 
 import asyncio
-import encodings.idna  # noqa: F401  (Python would import it at the first lookup of a host name)
 import errno
 import itertools
 import os
@@ -82,18 +81,6 @@ def set_dead_peer_options(socket: zmq.Socket[bytes]) -> None:
     socket.set(zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_IDLE_SECONDS)
     socket.set(zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_INTERVAL_SECONDS)
     socket.set(zmq.TCP_KEEPALIVE_CNT, KEEPALIVE_COUNT)
-
-
-async def resolve_endpoint(endpoint: TcpEndpoint, attempt: int = 0) -> TcpEndpoint:
-    """Resolve the endpoint's host name. `attempt` cycles through the addresses if there are several. Raises OSError.
-
-    libzmq is never given a name, because it resolves names in its I/O thread, where a slow resolver would stall all traffic.
-    """
-    if endpoint.is_numeric:
-        return endpoint
-    loop = asyncio.get_running_loop()
-    addresses = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
-    return TcpEndpoint(str(addresses[attempt % len(addresses)][4][0]), endpoint.port)
 
 
 def set_curve_client(dealer: zmq.Socket[bytes], target: TcpEndpoint, server_key: str, keypair: tuple[bytes, bytes], domain: str) -> None:

@@ -23,6 +23,7 @@ from scripts.memory_records import MemoryRecords
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.replica.auth.members import Role
 from store.replica.feature_level import FIRST_LEVEL
+from tests.support.name_server import NameServer
 
 ANY_PORT = "tcp://127.0.0.1:0"
 SPONSOR, JOINER = NodeKeys.generate(), NodeKeys.generate()
@@ -157,7 +158,8 @@ async def test_joining_with_a_real_token_store_distinguishes_every_case() -> Non
 
 @pytest.mark.slow
 @pytest.mark.anyio
-async def test_the_next_endpoint_is_tried_when_one_is_refused_silent_or_unresolvable() -> None:
+async def test_the_next_endpoint_is_tried_when_one_is_refused_silent_or_unresolvable(monkeypatch: pytest.MonkeyPatch) -> None:
+    NameServer(monkeypatch, {})
     listening = socket.create_server(("127.0.0.1", 0))
     mute = f"tcp://127.0.0.1:{listening.getsockname()[1]}"
     try:
@@ -166,6 +168,17 @@ async def test_the_next_endpoint_is_tried_when_one_is_refused_silent_or_unresolv
             assert await request_join(msgspec.structs.replace(token, endpoints=several), request(token), 4) == WELCOME
     finally:
         listening.close()
+
+
+@pytest.mark.anyio
+async def test_every_address_of_a_name_is_tried(monkeypatch: pytest.MonkeyPatch) -> None:
+    names = NameServer(monkeypatch, {"n1.example": ["127.0.0.2", "127.0.0.3"]})
+    async with sponsor() as (server, token):
+        named = msgspec.structs.replace(token, endpoints=(server.endpoint.replace("127.0.0.1", "n1.example"),))
+        message = (await failure(named)).message
+        assert "at 127.0.0.2: " in message and "at 127.0.0.3: " in message
+        names.addresses["n1.example"].append("127.0.0.1")
+        assert await request_join(named, request(token), 10) == WELCOME
 
 
 @pytest.mark.anyio

@@ -1155,14 +1155,14 @@ async def test_a_name_is_looked_up_again_after_each_failure(monkeypatch: pytest.
         port = int(b.transport.endpoint.rpartition(":")[2])
         answers: list[object] = [OSError("no answer"), "127.0.0.2", "127.0.0.1"]
 
-        async def lookup(host: str, _port: int, **_: object) -> list[tuple[object, ...]]:
+        def lookup(host: str, _port: int, **_: object) -> list[tuple[object, ...]]:
             assert host == "node-b.example"
             answer = answers.pop(0)
             if isinstance(answer, OSError):
                 raise answer
             return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (answer, port))]
 
-        monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", lookup)
+        monkeypatch.setattr(socket, "getaddrinfo", lookup)
         a.transport.add_peer(b.key, f"tcp://node-b.example:{port}")
         await until(lambda: PeerUp(b.key) in a.events)
         assert answers == []
