@@ -30,6 +30,7 @@ from agent.api.connections import make_local_protocol
 from agent.api.server import LocalServer, make_server
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.logs.setup import configure_logging
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
 from agent.base.statedir.bootstrap import advertised_endpoint
@@ -37,7 +38,7 @@ from agent.base.statedir.health_writeback import HealthWriteback
 from agent.base.statedir.recovery import OpenedState, open_state
 from agent.base.statedir.watermark import WatermarkFile
 from agent.base.statedir.watermarked_log import WatermarkedLog
-from agent.base.systemd import configure_logging, forbid_core_dumps, notify
+from agent.base.systemd import forbid_core_dumps, notify
 from agent.cluster.events.alarms import Alarms
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer

@@ -263,6 +263,9 @@ LIMITS: dict[str, Limit] = {
         "the comparison ends early and the next one continues",
         "repairs_cut",
     ),
+    "log_queue_bytes": Limit(
+        MIB, "bytes", "lines that wait for the reader of the agent's log", "the oldest are dropped, and a line reports their number"
+    ),
     "recording_bytes": Limit(4 * MIB, "bytes", "the engine's input events, recorded for replay", "the oldest are dropped"),
     "dump_edits": Limit(
         5_000, "changes", "changes in the history section of a dump", "the newest are included, and `next` points to the rest"

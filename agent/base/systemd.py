@@ -1,52 +1,10 @@
-"""Integration with systemd: logging setup, readiness notification, and suppression of core dumps."""
+"""Integration with systemd: readiness notification and suppression of core dumps."""
 
-import logging
 import os
 import resource
 import socket
-import sys
 from contextlib import suppress
 from pathlib import Path
-
-import structlog
-
-from agent.base.journald import is_journal, with_priority
-from agent.base.settings.schema import LogSettings
-
-
-class _JournalFormatter(logging.Formatter):
-    """Formatter that adds the journal priority to records of the standard `logging` module."""
-
-    def format(self, record: logging.LogRecord) -> str:
-        return with_priority(record.levelname.lower(), super().format(record))
-
-
-def configure_logging(settings: LogSettings) -> None:
-    """Configure structlog to write text or JSON lines to standard error. Call this once at startup.
-
-    Lines for the journal get a priority and no timestamp, because the journal adds its own. JSON always keeps its `timestamp`,
-    which log collectors read.
-    """
-    journal = is_journal()
-    if logging.lastResort is not None:
-        logging.lastResort.setFormatter(_JournalFormatter() if journal else None)
-    renderer: structlog.typing.Processor
-    if settings.format == "json":
-        renderer = structlog.processors.JSONRenderer()
-    else:
-        renderer = structlog.dev.ConsoleRenderer(colors=sys.stderr.isatty(), exception_formatter=structlog.dev.plain_traceback)
-    structlog.configure(
-        processors=[
-            structlog.contextvars.merge_contextvars,
-            structlog.processors.add_log_level,
-            *([structlog.processors.TimeStamper(fmt="iso", utc=True)] if settings.format == "json" or not journal else []),
-            structlog.processors.format_exc_info,
-            (lambda logger, level, event: with_priority(level, str(renderer(logger, level, event)))) if journal else renderer,
-        ],
-        wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, settings.level.upper())),
-        logger_factory=structlog.PrintLoggerFactory(sys.stderr),
-        cache_logger_on_first_use=True,
-    )
 
 
 def forbid_core_dumps() -> None:
