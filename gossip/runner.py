@@ -12,11 +12,12 @@ from typing import Any, Protocol
 import msgspec
 
 from gossip import events
+from gossip.connection_log import ConnectionLog
 from gossip.engine import TICK_MS, Engine
 from gossip.events import EngineEffect, EngineEvent
 from gossip.recording.recorder import Recording
 from gossip.wire import codec
-from gossip.wire.transport import Transport, TransportEvent
+from gossip.wire.transport import PeerDown, PeerUp, Transport, TransportEvent
 from store.codes.cluster import MESSAGE_TOO_LARGE, STORAGE_FAILED
 from store.codes.finding import Finding
 from store.codes.host import STOPPING
@@ -101,6 +102,7 @@ class Runner:
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine during the write."""
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
         self._transport = transport
+        self._connection_log = ConnectionLog()
         self._log = log
         self._on_publish = published
         self._on_alarm = alarmed
@@ -169,6 +171,8 @@ class Runner:
         """Pass an event to the engine and perform the resulting effects."""
         if self._closed or (self.withdrawn and isinstance(event, TransportEvent)):
             return
+        if isinstance(event, (PeerUp, PeerDown)):
+            self._connection_log.changed(event)
         try:
             self._perform(self._handle(event))
         except Exception as error:
@@ -249,8 +253,10 @@ class Runner:
                         self._trace("health", f"{node}:{self._seq(node)}")
                     self._on_publish(effect)
                 case events.Connect():
+                    self._connection_log.opening(effect.key, effect.endpoint, self.engine.peers)
                     self._transport.add_peer(effect.key, effect.endpoint)
                 case events.Disconnect():
+                    self._connection_log.closed(effect.key)
                     self._transport.remove_peer(effect.key)
                 case events.Reconnect():
                     self._transport.reconnect(effect.key)

@@ -15,11 +15,12 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+from apply.host.call_log import logged_call
 from apply.host.distribution import install_hint
 from store.codes.host import PROGRAM_FAILED, PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import MonitorModeError, UnavailableError
@@ -101,15 +102,15 @@ class HostProgramRunner:
 
     async def run(self, *argv: str, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()) -> ProgramOutput:
         """See `ProgramRunner`. A `launcher` is a command that gets the program's path and arguments, and replaces itself with it."""
-        return await self._run(argv, asyncio.subprocess.DEVNULL, seconds, directory, launcher)
+        return await _logged(argv, self._run(argv, asyncio.subprocess.DEVNULL, seconds, directory, launcher))
 
     async def run_with_input(self, program: str, data: bytes, *arguments: str, seconds: float) -> ProgramOutput:
-        """Like `run`, with `data` on the program's standard input."""
+        """Like `run`, with `data` on the program's standard input. This delivers alerts, so the log does not name the program."""
         with _memory_file() as stdin:
             stdin.write(data)
             stdin.flush()
             stdin.seek(0)
-            return await self._run((program, *arguments), stdin.fileno(), seconds)
+            return await _logged(["alert delivery"], self._run((program, *arguments), stdin.fileno(), seconds))
 
     async def _run(
         self, argv: tuple[str, ...], stdin: int, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()
@@ -147,6 +148,9 @@ class HostProgramRunner:
         return ProgramOutput(process.returncode, stdout, stderr)
 
     async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
+        return await _logged(argv, self._run_modifying(argv, seconds))
+
+    async def _run_modifying(self, argv: tuple[str, ...], seconds: float) -> ProgramOutput:
         if self.read_only:
             raise MonitorModeError(f"run `{' '.join(argv[:2])}`")
         program = self._resolve(argv[0])
@@ -212,6 +216,14 @@ class HostProgramRunner:
             await asyncio.wait([waiting], timeout=KILL_WAIT_SECONDS)
         finally:
             self._stuck[waiting] = name
+
+
+async def _logged(argv: Sequence[str], running: Awaitable[ProgramOutput]) -> ProgramOutput:
+    """Await a program, and log its name and its first argument. A further argument could be a secret."""
+    with logged_call("program", " ".join(argv[:2])) as call:
+        output = await running
+        call.status = output.status
+    return output
 
 
 async def _read(process: asyncio.subprocess.Process) -> tuple[str, str]:

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import ClassVar, Self
 
+from apply.host.call_log import logged_call
 from apply.host.distribution import host_distribution
 from apply.multipathd.releases import VERSION_COMMAND, padded_listing, parse_version, without_header
 from apply.multipathd.reply_reader import ReplyReader, time_left
@@ -215,7 +216,8 @@ class Conversation:
         started = clock()
         for _ in range(MAX_TRIES):
             try:
-                return await self._try_command(command, request, (clock() if self._patient else started) + self._timeout)
+                with logged_call("multipathd command", command):
+                    return await self._try_command(command, request, (clock() if self._patient else started) + self._timeout)
             except AgentOverloaded:
                 raise
             except DaemonTimeout as error:
