@@ -215,6 +215,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         for notice in state.notices:
             node.event_producer.on_alarm(notice)
         await stack.enter_async_context(node.incidents.recording())
+        state.database.is_in_service = True
         yield RunningAgent(node, server, local_socket, page, health_writeback)
 
 

@@ -69,7 +69,8 @@ DATABASE_CORRUPT = STARTUP_CODES.error(
     "database-corrupt",
     "the database is damaged",
     "die Datenbank ist beschädigt",
-    "Move the state directory and the keys to a safe place, then let this node join again",
+    "Check the disk and restart the agent, because a read error can look like damage. If the start fails with this error, "
+    "move the state directory and the keys to a safe place, then let this node join again",
 )
 DATABASE_NEWER = STARTUP_CODES.error(
     "database-newer",

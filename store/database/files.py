@@ -1,4 +1,4 @@
-"""Operations on the database's files that bypass SQLite: locking the directory, preallocating the WAL and quarantine."""
+"""Operations on the database's files that bypass SQLite: locking the directory, preallocating the WAL, direct reads and quarantine."""
 
 import fcntl
 import os
@@ -8,13 +8,46 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from store.codes.node_lifecycle import ALREADY_RUNNING, STATE_DIR
+from store.codes.node_lifecycle import ALREADY_RUNNING, DATABASE_FAILED, STATE_DIR
 from store.errors import UnavailableError
 
 MAX_QUARANTINED = 3
 """How many damaged databases are kept."""
 _FILE_SUFFIXES = ("", "-wal", "-shm")
 _QUARANTINE_SUFFIX = re.compile(r"\.damaged-(\d+)")
+_READ_BYTES = 1024 * 1024
+
+
+def database_exists(database: Path) -> bool:
+    """Return whether the file exists. Raises UnavailableError for a disk error, which `Path.exists` can take for a missing file."""
+    try:
+        database.stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    except OSError as error:
+        raise _read_error(database, error) from None
+    return True
+
+
+def require_readable(database: Path) -> None:
+    """Read a database and its journal completely. Raises UnavailableError (`database-failed`) if the disk returns an error.
+
+    SQLite reports EIO as corruption. A file is therefore damaged only if this read works and a new connection finds the damage again.
+    Close all connections first, because closing any descriptor of a file releases this process's locks on it.
+    """
+    for suffix in ("", "-wal", "-journal"):
+        path = database.with_name(database.name + suffix)
+        try:
+            with suppress(FileNotFoundError), path.open("rb", buffering=0) as file:
+                while os.read(file.fileno(), _READ_BYTES):
+                    pass
+        except OSError as error:
+            raise _read_error(path, error) from None
+
+
+def _read_error(path: Path, error: OSError) -> UnavailableError:
+    hint = "Keep the file, which may be intact. Check its disk, and look for I/O errors with `journalctl -k` on this host"
+    return UnavailableError(f"{path}: cannot be read: {error.strerror}", code=DATABASE_FAILED, hint=hint)
 
 
 def quarantine_database(database: Path, reason: str) -> Path:

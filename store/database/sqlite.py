@@ -92,14 +92,16 @@ class Database:
 
     def __init__(self, path: Path, durable: Engine, unsynced: Engine, lock: IO[bytes], worker: WorkerThread, busy_ms: int) -> None:
         self.path = path
+        self.is_in_service = False
+        """Whether the agent has started. Damage cannot be told from a read error then, because the connections stay open."""
         self._reader = DatabaseReader(path, busy_ms)
         self._lock = lock
         self._worker = worker
+        with durable.begin() as connection:  # before the lasting connections, which an error would leave open
+            self._position = next_position(connection)
         self._durable, self._unsynced = durable.connect(), unsynced.connect()
         self._insert_edits = str(insert(edits).compile(durable))
         self._event_retention: EventRetention | None = None
-        with self._durable.begin():
-            self._position = next_position(self._durable)
 
     @classmethod
     async def open(cls, state_dir: Path, *, busy_ms: int = BUSY_TIMEOUT_MS) -> "Database":
@@ -199,7 +201,13 @@ class Database:
         try:
             return await self._reader.rows(query)
         except sqlite3.Error as error:
-            raise _map_driver_error(self.path, error) from None
+            raise self._without_unconfirmed_damage(_map_driver_error(self.path, error)) from None
+
+    def _without_unconfirmed_damage(self, error: UnavailableError) -> UnavailableError:
+        if error.code != DATABASE_CORRUPT or not self.is_in_service:
+            return error
+        hint = "Check the disk. If it works, restart the agent, which checks the file"
+        return UnavailableError(f"{error.message} (a read has failed, or the file is damaged)", code=DATABASE_FAILED, hint=hint)
 
     # -- code that runs in the worker thread --------------------------------------------------------------------------
 
@@ -211,9 +219,9 @@ class Database:
         try:
             return function(*arguments)
         except DatabaseError as error:
-            raise _map_error(self.path, error) from None
+            raise self._without_unconfirmed_damage(_map_error(self.path, error)) from None
         except sqlite3.Error as error:
-            raise _map_driver_error(self.path, error) from None
+            raise self._without_unconfirmed_damage(_map_driver_error(self.path, error)) from None
 
     def _load(self) -> StoredState:
         with self._durable.begin():
@@ -372,12 +380,17 @@ def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
     @event.listens_for(engine, "connect")
     def configure(raw: Any, _: Any) -> None:
         raw.isolation_level = None
-        cursor = raw.cursor()
-        cursor.execute(f"PRAGMA busy_timeout = {busy_ms}")
-        cursor.execute("PRAGMA journal_mode = WAL")
-        cursor.execute(f"PRAGMA synchronous = {synchronous}")
-        cursor.execute(f"PRAGMA cache_size = {CACHED_PAGES}")
-        cursor.close()
+        try:
+            for pragma in (
+                f"busy_timeout = {busy_ms}",
+                "journal_mode = WAL",
+                f"synchronous = {synchronous}",
+                f"cache_size = {CACHED_PAGES}",
+            ):
+                raw.execute(f"PRAGMA {pragma}").close()
+        except sqlite3.Error:
+            raw.close()  # the pool does not own the connection yet
+            raise
 
     @event.listens_for(engine, "begin")
     def begin(connection: Connection) -> None:

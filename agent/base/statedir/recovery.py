@@ -5,7 +5,8 @@
 | consistent | consistent | a normal start |
 | older than the watermark | present | the node writes under a new actor and fetches the missing edits: `database-restored` |
 | missing | present | a new database is created with the same identity, and peers fill it: `database-lost` |
-| damaged | present | the database is moved aside, then treated as missing: `database-damaged` |
+| unreadable | any | startup fails, and nothing is moved: `database-failed` |
+| damaged, at two attempts | present | the database is moved aside, then treated as missing: `database-damaged` |
 | present | missing or damaged | the database may be out of date, so it is treated as restored: `guard-missing` |
 | from `pathmesh restore` | from the same restore | treated as restored, and a read-only copy once its original has answered |
 | from another node | present | startup fails, because one of the two files was copied |
@@ -57,6 +58,7 @@ from store.codes.node_lifecycle import (
     STATE_DIR,
 )
 from store.codes.revocation import KEY_FOREIGN
+from store.database.files import database_exists, require_readable
 from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import UnavailableError, UsageError
 from store.failpoints import failpoint
@@ -120,16 +122,19 @@ async def open_state(settings: Settings) -> OpenedState:
         watermark_error = str(error)
     change = install_decided_keys(settings.node.keys_dir)
     watermark = watermark and watermark_after_change(watermark, change)
-    if (directory / DATABASE_FILE_NAME).exists():
-        try:
-            return await _open_existing(settings, watermark, watermark_error, change)
-        except UnavailableError as error:
-            if error.code != DATABASE_CORRUPT or watermark is None:
-                raise
-            return await _recreate_database(settings, watermark, error)
+    damage = None
+    if database_exists(directory / DATABASE_FILE_NAME):
+        for _ in range(2):  # SQLite reports a read error as damage, so a new connection must confirm it
+            try:
+                return await _open_existing(settings, watermark, watermark_error, change)
+            except UnavailableError as error:
+                if error.code != DATABASE_CORRUPT:
+                    raise
+                damage = error
+            await run_in_thread(require_readable, directory / DATABASE_FILE_NAME)
     if watermark is None:
-        raise not_a_member_error(settings)  # without creating an empty database that could be mistaken for a node's
-    return await _recreate_database(settings, watermark, None)
+        raise damage or not_a_member_error(settings)  # without creating an empty database that could be mistaken for a node's
+    return await _recreate_database(settings, watermark, damage)
 
 
 async def open_staged(settings: Settings, keys: NodeKeys, change: KeyChange | None) -> OpenedState:

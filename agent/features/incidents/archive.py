@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from agent.features.incidents.model import ANY, Filters, Gap, GapReason, GuestDisk, Incident, TrackerState
 from store.codes.node_lifecycle import STATE_DIR
-from store.database.files import quarantine_database
+from store.database.files import quarantine_database, require_readable
 from store.errors import UnavailableError
 from store.limits import limit
 
@@ -126,10 +126,31 @@ class Archive:
                 db.execute(_NODE_GAPS)
                 yield db
         except (sqlite3.Error, OSError, UnicodeError, *_DECODE_ERRORS) as error:
-            if getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGE:
+            if _reports_damage(error) and _confirm_damage(self._path):
                 self._reason_if_new = GapReason.STORE_FAILED
                 quarantine_database(self._path, str(error))
             raise UnavailableError(f"{self._path}: {error}", code=STATE_DIR) from None
+
+
+def _reports_damage(error: Exception) -> bool:
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGE
+
+
+def _confirm_damage(path: Path) -> bool:
+    """Return whether a new connection finds damage in the closed file. Raises UnavailableError if the disk is at fault."""
+    require_readable(path)
+    try:
+        with closing(sqlite3.connect(path, timeout=1)) as db:
+            db.text_factory = lambda text: text.decode(errors="replace")
+            schema = {statement for (statement,) in db.execute("SELECT sql FROM sqlite_master")}
+            has_tables = schema.issuperset(_SCHEMA)
+            db.execute(_NODE_GAPS)
+            db.execute("SELECT start, stop, reason, node, guests FROM node_gaps LIMIT 0")
+            is_damaged = not has_tables or db.execute("PRAGMA integrity_check(1)").fetchall() != [("ok",)]
+    except (sqlite3.Error, UnicodeError) as error:
+        is_damaged = _reports_damage(error)
+    require_readable(path)  # the disk may have failed again during the check
+    return is_damaged
 
 
 def _joined(terms: Sequence[str]) -> bytes:

@@ -30,6 +30,7 @@ from store.codes.node_lifecycle import (
     STATE_DIR,
     STATE_MODE,
 )
+from store.database.files import require_readable
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
 from store.replica.checkpoint import decode_checkpoint
@@ -113,11 +114,7 @@ def _check_database(settings: Settings, watermark: Watermark | None) -> Iterator
             )
         return
     try:
-        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as database:
-            [[result]] = database.execute("PRAGMA quick_check(1)").fetchall()
-            if result != "ok":
-                raise sqlite3.DatabaseError(result)
-            actor, epoch, clock = _read_position(database, settings)
+        actor, epoch, clock = _confirmed_position(path, settings)
     except sqlite3.OperationalError as error:
         yield finding(
             DATABASE_FAILED, f"{path}: {error}", "Run the command as root or as the agent's user. If that does not help, check the disk"
@@ -131,6 +128,25 @@ def _check_database(settings: Settings, watermark: Watermark | None) -> Iterator
         yield _error_finding(error)
     else:
         yield from _check_watermark(path, watermark, actor, epoch, clock)
+
+
+def _confirmed_position(path: Path, settings: Settings) -> tuple[bytes, int, Vector]:
+    """Return the `_checked_position`. Damage is raised only if the disk works and a second connection finds it too."""
+    try:
+        return _checked_position(path, settings)
+    except sqlite3.OperationalError:
+        raise
+    except sqlite3.DatabaseError:
+        require_readable(path)
+        return _checked_position(path, settings)
+
+
+def _checked_position(path: Path, settings: Settings) -> tuple[bytes, int, Vector]:
+    with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as database:
+        [[result]] = database.execute("PRAGMA quick_check(1)").fetchall()
+        if result != "ok":
+            raise sqlite3.DatabaseError(result)
+        return _read_position(database, settings)
 
 
 def _read_position(database: sqlite3.Connection, settings: Settings) -> tuple[bytes, int, Vector]:
