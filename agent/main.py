@@ -35,6 +35,7 @@ from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
 from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.base.statedir.health_writeback import HealthWriteback
+from agent.base.statedir.node_records import NodeRecords, open_records
 from agent.base.statedir.recovery import OpenedState, open_state
 from agent.base.statedir.watermark import WatermarkFile
 from agent.base.statedir.watermarked_log import WatermarkedLog
@@ -86,10 +87,10 @@ from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.codes.finding import Finding
-from store.database.sqlite import DatabaseRecords
 from store.errors import PathmeshError
 from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
 from store.health.streams import HealthStream
+from store.kv import Records
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX
 
@@ -196,7 +197,8 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         stop_event_stack = stack.enter_context(contextlib.ExitStack())  # an event after `agent-stopped` would look like a crash
         check_file_limit(len(state.watermark_file.watermark.members))
 
-        builder = _NodeBuilder(settings, state, stack)
+        records = await stack.enter_async_context(open_records(state.database))
+        builder = _NodeBuilder(settings, state, records, stack)
         view = await builder.open_view()
         listeners = listeners or stack.enter_context(contextlib.closing(Listeners(settings.api)))
         local_socket = stack.enter_context(listeners.local())
@@ -204,7 +206,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         health_writeback = HealthWriteback(state.database, node.runner.engine)
         _subscribe(node, health_writeback, state.watermark_file)
         if settings.alerts.enabled:
-            node = await _with_alerts(node, DatabaseRecords(state.database))
+            node = await _with_alerts(node, records.deferred)
         else:
             node.event_producer.after_comparison.append(node.problems.watch_starts)
         server, page = _build_servers(node, listeners)
@@ -229,15 +231,15 @@ class _NodeBuilder:
     _runner: Runner
     _node: Node
 
-    def __init__(self, settings: Settings, state: OpenedState, stack: contextlib.AsyncExitStack) -> None:
+    def __init__(self, settings: Settings, state: OpenedState, records: NodeRecords, stack: contextlib.AsyncExitStack) -> None:
         self._settings = settings
         self._state = state
         self._stack = stack
         self._alarms = Alarms()
         for notice in state.notices:  # logged before any socket is bound: if that fails, the next start does not repeat them
             self._alarms.raise_alarm(notice)
-        self._records = DatabaseRecords(state.database)
-        self._applied_clock = AppliedClock(self._records, state.watermark_file)
+        self._records = records
+        self._applied_clock = AppliedClock(records.durable, state.watermark_file)
         self._engine, self._recording = _build_engine(settings, state, lambda: self._runner.writing_checkpoint)
         self._skew = ClockSkew(self._engine)
         # Registered early, so that it runs after the other cleanups, when nothing is written any more.
@@ -246,9 +248,9 @@ class _NodeBuilder:
     async def open_view(self) -> ClusterView:
         """Create the cluster view and load its stored timers."""
         view = ClusterView(self._engine, self._skew.offsets)
-        await self._stack.enter_async_context(view.expiry_timers.persisted(self._records))
-        await self._stack.enter_async_context(view.matrix.state_times.persisted(self._records))
-        await self._stack.enter_async_context(view.san_watch.persisted(self._records))
+        await self._stack.enter_async_context(view.expiry_timers.persisted(self._records.deferred))
+        await self._stack.enter_async_context(view.matrix.state_times.persisted(self._records.deferred))
+        await self._stack.enter_async_context(view.san_watch.persisted(self._records.deferred))
         return view
 
     def build_node(self, view: ClusterView, events: EventLog) -> Node:
@@ -260,7 +262,7 @@ class _NodeBuilder:
         runner = self._runner = self._open_runner(transport, dispatcher)
         writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached(), lambda: refresh_names(self._node))
         problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
-        repairs = RepairReader(problems, writer, engine, self._records, self._skew.offsets)
+        repairs = RepairReader(problems, writer, engine, self._records.deferred, self._skew.offsets)
         host = Host(
             settings,
             records=self._records,
@@ -289,11 +291,11 @@ class _NodeBuilder:
             departure=departure,
             feature_levels=FeatureLevels(engine, writer, view),
             clock_skew=self._skew,
-            counters=partial(_counters, engine, transport),
+            counters=partial(_counters, engine, transport, events),
             history=EditHistory(engine, view, writer, state.database),
             events=events,
             event_producer=EventProducer(engine, view, events, members.status_of, [TaskEvents(view)]),
-            incidents=IncidentRecorder(problems, events, Archive(settings.node.state_dir)),
+            incidents=IncidentRecorder(problems, events, Archive(settings.node.state_dir), state.database.pending),
             logins=Logins(settings.web.listen, state.identity.actor.hex()[:8], public_url=settings.web.public_url),
             removals=removals,
             key_rotation=key_rotation,
@@ -344,7 +346,7 @@ class _NodeBuilder:
 
     def _open_member_admin(self, writer: EditWriter, view: ClusterView) -> MemberAdmin:
         state, gossip = self._state, self._settings.gossip
-        members = MemberAdmin(self._engine, writer, view, TokenStore(self._records), state.identity)
+        members = MemberAdmin(self._engine, writer, view, TokenStore(self._records.durable), state.identity)
         self._stack.push_async_callback(JoinServer(gossip.join_listen, state.keys, members.sponsor).close)
         members.join_endpoint = advertised_endpoint(gossip.join_listen, gossip.join_advertise)
         members.join_key = state.keys.join_public
@@ -388,7 +390,7 @@ def _subscribe(node: Node, health_writeback: HealthWriteback, watermark: Waterma
     node.dispatcher.deferred += [*(listener.on_change for listener in listeners), update_watermark]
 
 
-async def _with_alerts(node: Node, records: DatabaseRecords) -> Node:
+async def _with_alerts(node: Node, records: Records) -> Node:
     from agent.features.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
 
     alerts = Alerts(
@@ -417,8 +419,9 @@ def _build_servers(node: Node, listeners: Listeners) -> tuple[LocalServer, PageS
     return server, PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), node.events.end_streams)
 
 
-def _counters(engine: Engine, transport: ZeroMQTransport) -> dict[str, int]:
-    return {**engine.counters, **{f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}}
+def _counters(engine: Engine, transport: ZeroMQTransport, events: EventLog) -> dict[str, int]:
+    of_transport = {f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}
+    return {**engine.counters, **of_transport, "events_dropped": events.unsaved}
 
 
 def _first_error(errors: BaseExceptionGroup[PathmeshError]) -> PathmeshError:

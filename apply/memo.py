@@ -19,7 +19,7 @@ These helpers serve the smaller caches, such as those of the reconciler. The mai
 | `AuditProblems` | the audit's part of the list of problems | `Problems` |
 | `RenderCache` | the rendered multipath.conf section of each LUN | `ApplyLoop` |
 | `ReplyCache` | multipathd's parsed replies, map by map | `Host` |
-| `CachedRecords` | database records that have no other writer | `Host` |
+| `CachedRecords` | all records of the database | `NodeRecords` |
 | `CachedCell`, `MapObservations` | the last cell and the identified paths of each map | `PollState`, in `HealthCollector` |
 | `LvmCache` | LVM's report on volume groups | `StorageLoop` |
 | `DeviceCache` | the sysfs facts of block devices, until their next kernel event | `UserScanner` |

@@ -8,7 +8,11 @@ from typing import Protocol
 
 
 class Records(Protocol):
-    """The key-value store interface. Every write is atomic and is durable (fsynced) before it returns."""
+    """The key-value store interface. Every write is atomic.
+
+    A component that changes the host gets an implementation whose writes are durable (fsynced) before they return, and may raise
+    PathmeshError. A component that only watches gets one that neither waits nor fails (`agent.base.statedir.node_records`).
+    """
 
     async def load(self, kind: str) -> dict[str, bytes]:
         """Return all records of `kind`, by ID."""

@@ -169,7 +169,7 @@ class AgentClient:
     def _timeout_error(self) -> AgentUnreachable:
         return AgentUnreachable(
             f"no response from the agent at {self.path} within {self.timeout:g} s",
-            hint="A change may still have been saved, so check before you repeat the command. Use --timeout to wait longer",
+            hint="A change may still take effect, even later, so check before you repeat the command. Use --timeout to wait longer",
         )
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
+from agent.base.statedir.node_records import NodeRecords
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
@@ -37,7 +38,6 @@ from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
 from agent.host.readers.subjects import subject_readers
-from agent.host.records_cache import CachedRecords
 from agent.host.removal_gate import RemovalGate
 from agent.host.render_preview import preview_json
 from agent.host.shared_state import HostState
@@ -87,7 +87,7 @@ class Host:
         self,
         settings: Settings,
         *,
-        records: Records,
+        records: NodeRecords,
         applied_clock: AppliedClock,
         view: ClusterView,
         runner: Runner,
@@ -116,17 +116,17 @@ class Host:
         self._removal_gate = RemovalGate(engine, applied_clock)
 
         # Storages.
-        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
+        self.portals = AllowedPortals(multipath.iscsi_portals, records.durable, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
-        self._storage_loop = self._create_storage_loop(records)
+        self._storage_loop = self._create_storage_loop(records.deferred)
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
 
         # Slow readers.
-        self._storage_readers = self._create_storage_readers(records)
-        audit_host = self._create_audit_host(records)
+        self._storage_readers = self._create_storage_readers(records.deferred)
+        audit_host = self._create_audit_host(records.deferred)
         self._subjects = subject_readers((*readers, CONNECTIONS, MAP_NAMES), audit_host, self._state.poll.set)
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
@@ -135,8 +135,8 @@ class Host:
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
-        self.tasks = self._create_task_loop(records, engine)
-        self.apply_loop = self._create_apply_loop(records, applied_clock, engine)
+        self.tasks = self._create_task_loop(records.durable, engine)
+        self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
 
@@ -195,7 +195,7 @@ class Host:
         )
 
     def _create_poll_loop(
-        self, client: MultipathdClient, records: Records, runner: Runner, initiators: DuplicateIqnCheck | None
+        self, client: MultipathdClient, records: NodeRecords, runner: Runner, initiators: DuplicateIqnCheck | None
     ) -> PollLoop:
         access = self._access
         return PollLoop(
@@ -203,7 +203,7 @@ class Host:
             client=client,
             devices=access.sysfs,
             scsi_devices=lambda: access.task_host.devices,
-            records=records,
+            records=records.deferred,
             view=self._view,
             runner=runner,
             storages=self._add_storage_cells,
@@ -211,9 +211,9 @@ class Host:
             io_counters=access.io_counters(),
             identify_device=HostDisks(access.device_root, identify_path).running_identity,
             notes=access.notes,
-            ports=PortCollector(port_sysfs(self._settings.simulated_root), records, path_ends),
+            ports=PortCollector(port_sysfs(self._settings.simulated_root), records.deferred, path_ends),
             monitored=self._storage_readers.monitored,
-            check_notes=self._checks.notes,
+            check_notes=lambda: [*records.notes(), *self._checks.notes()],
             initiators=initiators,
             has_no_devices=lambda: self._storage_readers.has_no_devices,
             reply_cache=self._reply_cache,
@@ -236,7 +236,7 @@ class Host:
         reconciler = Reconciler(
             self._paths,
             self._access.daemon_control(self._reply_cache),
-            CachedRecords(records),
+            records,
             host=self._access.reconcile_host(lambda: self._state.arriving),
             accept_renames=multipath.accept_renames,
         )

@@ -46,7 +46,7 @@ from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import Topology, sanitize
 from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
-from store.errors import PathmeshError, abbreviate_list
+from store.errors import abbreviate_list
 from store.health.cells import Cell
 from store.kv import Records
 from store.threads import WorkerThread
@@ -173,8 +173,7 @@ class HealthCollector:
     async def poll(self) -> list[Cell]:
         """Return this node's current cells: its maps, its apply state and its facts.
 
-        Never raises because of the daemon's replies or their absence. If the baselines cannot be loaded or stored, nothing is
-        learned and the facts report the error.
+        Never raises because of the daemon's replies or their absence.
         """
         async with self._lock:
             return await self._poll(self._context())
@@ -205,13 +204,13 @@ class HealthCollector:
             daemon_status=self.facts.doing,
             answered=self.facts.answered,
         )
-        view, derived, error = await self._derive_and_persist(view)
-        self._memory, self.arriving, subsystems = derived.memory, view.arriving, []
-        if self._baselines is not None:  # otherwise they could not be loaded, so neither overwrite them nor report anything as healthy
-            subsystems = await self._subsystems.cells(view, self._baselines, self._try_to_persist, learning=context.learning and not error)
+        view, derived = await self._derive_and_persist(view)
+        self._memory = derived.memory
+        self.arriving = view.arriving
+        subsystems = await self._subsystems.cells(view, await self._load_baselines(), self._persist_baselines, learning=context.learning)
         self.awaits_usage = derived.awaits_usage or self._subsystems.awaits_usage
         ports = await self._ports.cells(wall) if self._ports is not None else ()
-        cells = [*derived.cells, *subsystems, *ports, *self._facts_cells(view, derived.truncated, error)]
+        cells = [*derived.cells, *subsystems, *ports, *self._facts_cells(view, derived.truncated)]
         return [*cells, apply_cell(context.outcome, wall)] if context.outcome else cells
 
     def device_names(self) -> dict[str, str]:
@@ -248,24 +247,14 @@ class HealthCollector:
         """
         return self.facts.version or await read_version(self._client)
 
-    async def _derive_and_persist(self, view: PollInputs) -> tuple[PollInputs, DerivedCells, str]:
-        """Return the inputs with the kernel's data added, the derived cells, and a message if the baselines could not be persisted.
-
-        The next poll retries after such an error.
-        """
-        try:
-            before = await self._load_baselines()
-        except PathmeshError as error:
-            return *await self._worker.run(self._scan_and_derive, replace(view, learning=False), {}), error.message
-        current = _prepare_baselines(before, view)
+    async def _derive_and_persist(self, view: PollInputs) -> tuple[PollInputs, DerivedCells]:
+        """Return the inputs with the kernel's data added, and the derived cells."""
+        current = _prepare_baselines(await self._load_baselines(), view)
         if self._ports is not None:
             await self._ports.load()
         view, derived = await self._worker.run(self._scan_and_derive, view, current)
-        try:
-            await self._persist_baselines(before, dict(derived.baselines))
-        except PathmeshError as error:
-            return view, await self._worker.run(derive_map_cells, replace(view, learning=False), self._memory, before), error.message
-        return view, derived, ""
+        await self._persist_baselines(dict(derived.baselines))
+        return view, derived
 
     def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
@@ -302,14 +291,8 @@ class HealthCollector:
             tracker.review(derived.cells)
         return view, derived
 
-    async def _try_to_persist(self, after: dict[str, Baseline]) -> Mapping[str, Baseline]:
-        """Return the baselines that are in effect. After a failure, the update takes effect only when a later poll has stored it."""
-        with contextlib.suppress(PathmeshError):
-            await self._persist_baselines(await self._load_baselines(), after)
-        return await self._load_baselines()
-
     async def has_lost_baselines(self) -> bool:
-        """Return whether any stored baseline was unreadable at startup. Raises PathmeshError if the records cannot be loaded."""
+        """Return whether any stored baseline was unreadable at startup."""
         async with self._lock:
             await self._load_baselines()
         return bool(self._lost_baselines)
@@ -319,7 +302,7 @@ class HealthCollector:
         async with self._lock:
             before = await self._load_baselines()
             merged = {wwid: adopt_paths(before.get(wwid, Baseline()), identities) for wwid, identities in remembered.items()}
-            await self._persist_baselines(before, {**before, **merged})
+            await self._persist_baselines({**before, **merged})
 
     def _add_kernel_data(self, view: PollInputs) -> PollInputs:
         """Return the inputs with the kernel's data added: the attached disks, and exact sizes in place of the daemon's rounded ones.
@@ -362,14 +345,12 @@ class HealthCollector:
                 by_wwid[mpath.uuid] = states
         return by_wwid
 
-    def _facts_cells(self, view: PollInputs, truncated: int, error: str) -> list[Cell]:
+    def _facts_cells(self, view: PollInputs, truncated: int) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []
         if view.topology is not None and view.topology.issues:
             notes.append(f"unexpected reply from multipathd: {sanitize(view.topology.issues[0])}")
         if self._diskless_twice:
             notes.append(_diskless_note(self._diskless_twice))
-        if error:
-            notes.append(f"failed to save the learned paths: {error}")
         if self._lost_baselines:
             notes.append(_lost_note(self._lost_baselines))
         omitted = truncated + self._other_omissions(view)
@@ -386,8 +367,6 @@ class HealthCollector:
     def _other_omissions(self, view: PollInputs) -> int:
         """Return the least number of unidentified maps and of NVMe subsystems that this poll has no cell for."""
         omitted = self._subsystems.scan.omitted
-        if self._baselines is None:
-            omitted += len(self._subsystems.scan.subsystems)
         if view.topology is None or self.facts.state == "garbage":
             return omitted  # the daemon's state already shows that the maps are unknown
         return omitted + max(view.topology.without_wwid, 0 if view.topology.complete else 1)
@@ -405,8 +384,12 @@ class HealthCollector:
             self._baselines = {wwid: Baseline() if baseline is None else baseline for wwid, baseline in decoded.items()}
         return self._baselines
 
-    async def _persist_baselines(self, before: Mapping[str, Baseline], after: dict[str, Baseline]) -> None:
-        """Persist the changed baselines before they are reported, so that a restart never forgets a path announced as expected."""
+    async def _persist_baselines(self, after: dict[str, Baseline]) -> None:
+        """Put new baselines into effect, and store those that have changed.
+
+        Learning continues while the disk hangs. A crash would lose those paths, but until then their loss is noticed.
+        """
+        before = await self._load_baselines()
         now = self._monotonic()
         due = now - self._flushed_at >= CANDIDATE_FLUSH_SECONDS
         if before == after and not due:

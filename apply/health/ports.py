@@ -18,7 +18,6 @@ multipathd and from sysfs, and are remembered across a reboot:
   are one host port.
 """
 
-import contextlib
 import dataclasses
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -40,7 +39,6 @@ from apply.host.kernel.local_disks import LocalDisk, local_disk
 from apply.host.kernel.nvme_records import Controller, Subsystem
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
-from store.errors import PathmeshError
 from store.health.cells import SAN_PORTS, Cell
 from store.kv import Records
 
@@ -94,11 +92,10 @@ class PortCollector:
         self._cell: tuple[object, list[Cell]] = (None, [])
 
     async def load(self) -> None:
-        """Load the remembered facts once. After a failure, the next call tries again."""
+        """Load the remembered facts once."""
         if self._stored is None:
-            with contextlib.suppress(PathmeshError):
-                self._facts = self._stored = decode_ports((await self._records.load(PORTS)).get("node", b""))
-                self._scanned_at = -inf
+            self._facts = self._stored = decode_ports((await self._records.load(PORTS)).get("node", b""))
+            self._scanned_at = -inf
 
     def expire(self) -> None:
         """Make the next scan read all facts again."""
@@ -115,12 +112,11 @@ class PortCollector:
         self._links = [self._link(port) for port in self._facts.host_ports]
 
     async def cells(self, wall: float) -> list[Cell]:
-        """Store the facts if they changed, and return their cell. A host without ports has none. A failed write is retried."""
+        """Store the facts if they changed, and return their cell. A host without ports has none."""
         facts = self._facts
         if self._stored is not None and facts != self._stored:
-            with contextlib.suppress(PathmeshError):
-                await self._records.change(PORTS, {"node": encode_ports(facts)})
-                self._stored = facts
+            await self._records.change(PORTS, {"node": encode_ports(facts)})
+            self._stored = facts
         inputs = (facts, self._links, self._local_luns, self._cabling)
         if inputs != self._cell[0]:
             links = self._links if len(self._links) == len(facts.host_ports) else [""] * len(facts.host_ports)

@@ -368,6 +368,13 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "of the other",
     failover=Effect.DOUBTS,
 )
+DISK_HANGS = NODE_NOTE_CODES.error(
+    "disk-hangs",
+    "writes to the agent's state directory hang",
+    "Schreibzugriffe auf das Zustandsverzeichnis des Agenten hängen",
+    "Restore the disk below that directory, or thaw its file system if it is frozen. Do not restart the agent: it keeps reporting, "
+    "and catches up when the disk returns",
+)
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",
     "an alert could not be sent",

@@ -4,7 +4,8 @@ All statements run on one dedicated thread with SQLAlchemy Core, so a transactio
 history and event queries run elsewhere, in `store.database.reader`.
 
 There are two connections, and neither ever changes its mode. Edits and records use the one with `synchronous=FULL`, and are on disk
-before the call returns. Health and events use the one with `NORMAL`, because they may be lost in a power cut.
+before the call returns. Health and events use the one with `NORMAL`, because they may be lost in a power cut. Both must stay on
+one thread: SQLite before 3.51.3 can lose commits if one connection writes while another begins a checkpoint.
 
 The database is in WAL mode. The `begin` hook issues `BEGIN IMMEDIATE`, because a deferred transaction that becomes a write can fail
 immediately, regardless of `busy_timeout`.
@@ -42,6 +43,7 @@ from store.codes.node_lifecycle import DATABASE_CORRUPT, DATABASE_FAILED, DATABA
 from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
 from store.database.files import lock_directory, preallocate, quarantine_database
 from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
+from store.database.pending_calls import PendingCalls
 from store.database.reader import DatabaseReader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import upgrade_schema
@@ -94,6 +96,7 @@ class Database:
         self.path = path
         self.is_in_service = False
         """Whether the agent has started. Damage cannot be told from a read error then, because the connections stay open."""
+        self.pending = PendingCalls(path.parent)
         self._reader = DatabaseReader(path, busy_ms)
         self._lock = lock
         self._worker = worker
@@ -187,6 +190,10 @@ class Database:
         """Return all records of a kind."""
         return await self._run(self._load_records, kind)
 
+    async def load_all_records(self) -> dict[str, dict[str, bytes]]:
+        """Return all records, by kind and ID."""
+        return await self._run(self._load_all_records)
+
     async def change_records(self, kind: str, put: Mapping[str, bytes], removed: Iterable[str] = ()) -> None:
         """Durably write and delete records of one kind in one transaction."""
         await self._run(self._change_records, kind, dict(put), tuple(removed))
@@ -198,6 +205,7 @@ class Database:
         self._worker.shutdown()
 
     async def _read(self, query: ClauseElement) -> list[Any]:
+        self.pending.check()
         try:
             return await self._reader.rows(query)
         except sqlite3.Error as error:
@@ -212,7 +220,7 @@ class Database:
     # -- code that runs in the worker thread --------------------------------------------------------------------------
 
     def _run(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
-        return self._worker.run(self._call_mapping_errors, function, arguments)
+        return self.pending.track(self._worker.run(self._call_mapping_errors, function, arguments))
 
     def _call_mapping_errors(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         """Call `function` and map driver errors to UnavailableError."""
@@ -293,6 +301,13 @@ class Database:
     def _load_records(self, kind: str) -> dict[str, bytes]:
         with self._durable.begin():
             return {row.id: row.value for row in self._durable.execute(select(records).filter_by(kind=kind))}
+
+    def _load_all_records(self) -> dict[str, dict[str, bytes]]:
+        by_kind: dict[str, dict[str, bytes]] = {}
+        with self._durable.begin():
+            for row in self._durable.execute(select(records)):
+                by_kind.setdefault(row.kind, {})[row.id] = row.value
+        return by_kind
 
     def _change_records(self, kind: str, put: dict[str, bytes], removed: tuple[str, ...]) -> None:
         with self._durable.begin():

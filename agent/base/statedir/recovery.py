@@ -277,7 +277,7 @@ async def _start_epoch(database: Database, watermark: Watermark, meta: dict[str,
     """Durably record the epoch. The database is written first, because a watermark that is ahead implies an outdated database."""
     await database.put_meta({**meta, "epoch": watermark.epoch.to_bytes(8, "big")})
     write_watermark(database.path.parent, watermark)
-    return WatermarkFile(database.path.parent, watermark)
+    return WatermarkFile(database.path.parent, watermark, database.pending)
 
 
 def load_keys(settings: Settings) -> NodeKeys:

@@ -26,6 +26,7 @@ import structlog
 from agent.base.statedir.node_identity import NodeIdentity
 from store import atomic_file
 from store.codes.node_lifecycle import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
+from store.database.pending_calls import PendingCalls
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Member
 from store.replica.clocks import ACTOR_BYTES, Vector, dominates, join_clocks, meet_clocks
@@ -127,8 +128,9 @@ class WatermarkFile:
     Methods may raise UnavailableError, in which case nothing was written.
     """
 
-    def __init__(self, state_dir: Path, watermark: Watermark) -> None:
+    def __init__(self, state_dir: Path, watermark: Watermark, pending: PendingCalls | None = None) -> None:
         self.watermark = watermark
+        self._pending = pending or PendingCalls(state_dir)
         self._members = watermark.members
         self._caught_up_clock: Vector | None = None
         self._reserve_from = 0
@@ -243,5 +245,5 @@ class WatermarkFile:
 
     async def _write(self, **changes: object) -> None:
         updated = msgspec.structs.replace(self.watermark, **changes)
-        await self._worker.run(write_watermark, self._state_dir, updated)
+        await self._pending.track(self._worker.run(write_watermark, self._state_dir, updated))
         self.watermark = updated

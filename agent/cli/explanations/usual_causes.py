@@ -293,6 +293,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "database-read-only": "The file system is mounted read-only, or the state directory belongs to another user.",
     "database-refused": "A write violated an integrity constraint of the database.",
     "database-failed": "SQLite reported an I/O error or could not open the file, for example because the command was not run as root.",
+    "disk-hangs": "The host boots from a LUN that has lost all paths, a backup has left the file system frozen, or the disk is failing.",
     "disk-full": "The file system that contains `node.state_dir` has no space for the database or its temporary files.",
     "state-dir": "The directory cannot be created, read or written, for example because the command was not run as root.",
     "state-mode": "The directory was created, copied or restored with permissions for the group or for others.",

@@ -270,8 +270,11 @@ class EventLog:
             await self._store.append_events(batch)
         except PathmeshError as error:
             return error
-        while self._pending and self._pending[0].cursor <= batch[-1].cursor:
-            self._pending.popleft()
+        for event in batch:
+            if self._pending and self._pending[0] is event:
+                self._pending.popleft()
+            else:
+                self.unsaved -= 1  # it left the queue while this write hung
         return None
 
 

@@ -44,13 +44,16 @@ from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
-from store.codes.host import ALERT_FAILED
+from store.codes.host import ALERT_FAILED, DISK_HANGS
+from store.codes.node_lifecycle import STARTUP_CODES
 from store.codes.table import HIDES_STATE, OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, Row
 from store.limits import limit
 
+_ABOUT_THE_AGENT = frozenset({ALERT_FAILED, DISK_HANGS, *STARTUP_CODES.entries})
+"""The codes of the notes that do not concern multipath. Those of the startup include the errors of the database."""
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 _HISTORY_SECONDS = 2.0
@@ -252,10 +255,10 @@ def _learning_nodes(view: ClusterView) -> frozenset[str]:
 
 
 def _notes(view: ClusterView, name: str) -> list[str]:
-    """Return the notes that a node reports about itself. If it does not need multipath, only failed alerts are relevant."""
+    """Return the notes that a node reports about itself. If it does not need multipath, only those about its agent are relevant."""
     notes = view.node_facts(name).notes
     if _needs_no_multipath(view, name):
-        return [note for note in notes if decode_note(note).code == ALERT_FAILED]
+        return [note for note in notes if decode_note(note).code in _ABOUT_THE_AGENT]
     return [*notes, *_feature_level_notes(view, name)]
 
 

@@ -36,7 +36,6 @@ from store.codes.finding import encode_note
 from store.codes.host import ALERT_FAILED
 from store.codes.node_lifecycle import CLONED
 from store.codes.table import needs_action
-from store.errors import PathmeshError
 from store.health.cells import Cell
 from store.health.matrix import Freshness
 from store.kv import Records
@@ -160,8 +159,6 @@ class Alerts:
             reports = self._peer_reports(channel)
             if may_send and not channel.sending.locked() and (due := channel.schedule.due(snapshot, reports, reachable, now)) is not None:
                 group.create_task(self._send(channel, due))
-            elif channel.schedule.report.sent.by == self._identity.name and channel.saved != channel.schedule.report.sent:
-                group.create_task(self._save())  # the last alert was extended without a message
         self._publish()
         await self._save()
         return any(_has_pending_change(channel, snapshot) for channel in self._channels)
@@ -253,19 +250,14 @@ class Alerts:
         self._publish_health(cells, [channel.error for channel in self._channels if channel.schedule.failing])
 
     async def _save(self) -> None:
-        """Save the last alert of each destination. A database error does not block alerts: at worst, one is repeated after a restart."""
+        """Save the last alert of each destination. If it never reaches the disk, it may be repeated after a restart."""
         changed = {}
         for channel in self._channels:
             if channel.saved != channel.schedule.report.sent:
                 channel.saved = channel.schedule.report.sent
                 changed[channel.destination.id] = msgspec.json.encode(channel.saved)
         if changed:
-            try:
-                # Shielded, because the database skips a queued write whose caller was cancelled. An agent that stops right
-                # after sending would forget the alert, and never report that the problem is resolved.
-                await asyncio.shield(self._records.change(DESTINATION_KIND, changed, self._obsolete_records))
-            except PathmeshError as error:
-                log.warning("failed to save sent alerts", code=error.code, why=error.message)
+            await self._records.change(DESTINATION_KIND, changed, self._obsolete_records)
 
 
 def _has_pending_change(channel: _Channel, snapshot: ProblemSnapshot) -> bool:

@@ -1,5 +1,6 @@
 """Queries over the archived and the current incidents. An archive that cannot be read gives an unobserved period, not an error."""
 
+import contextlib
 import math
 import re
 import sys
@@ -27,7 +28,6 @@ from agent.features.incidents.selection import Figures, Selection
 from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
 from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UnavailableError, UsageError, quote_for_message
-from store.threads import run_uninterrupted
 
 _GUEST_KIND = re.compile(r"\A(?:vm|ct|guest) +", re.IGNORECASE)
 
@@ -113,10 +113,10 @@ async def summarize_incidents(recorder: IncidentRecorder, query: Query) -> Incid
 
 async def show_incident(recorder: IncidentRecorder, incident_id: str) -> IncidentDetailJson:
     """Return one incident. Raises UsageError `not-found`, or UnavailableError if the archive cannot be read."""
-    async with recorder.lock:
+    async with recorder.reading():
         current, _ = await _current(recorder)
         incident = next((item for item in current if item.id == incident_id), None)
-        incident = incident or await run_uninterrupted(recorder.archive.get, incident_id)
+        incident = incident or await recorder.in_archive_thread(recorder.archive.get, incident_id)
     if incident is None:
         hint = "Run `pathmesh incidents` to list the IDs. Each node has its own"
         raise UsageError(f"this node has no incident {quote_for_message(incident_id)}", code="not-found", hint=hint)
@@ -132,7 +132,7 @@ async def scan(
     recorder: IncidentRecorder, query: Query, visit: Callable[[Incident], None], most: int = sys.maxsize
 ) -> tuple[int, IncidentRangeJson]:
     """Visit the matching incidents in a thread, by their start. Return the number of archived ones beyond `most`, and the range."""
-    async with recorder.lock:
+    async with recorder.reading() as can_read:
         incidents, gaps = await _current(recorder)
         filters = query.filters(recorder.view)
         matching = sorted((item for item in incidents if _matches(item, query, filters)), key=lambda item: item.start)
@@ -149,10 +149,13 @@ async def scan(
                 visit(pending.popleft())
             visit(archived)
 
-        try:
-            skipped, stored = await run_uninterrupted(recorder.archive.scan, query.since, query.until, filters, most, visit_in_order)
-        except UnavailableError:
-            skipped, stored = 0, [Gap(0, math.inf, GapReason.STORE_FAILED)]
+        skipped = 0
+        stored = [Gap(0, math.inf, GapReason.STORE_FAILED)]
+        if can_read:
+            with contextlib.suppress(UnavailableError):
+                skipped, stored = await recorder.in_archive_thread(
+                    recorder.archive.scan, query.since, query.until, filters, most, visit_in_order
+                )
     for incident in pending:
         visit(incident)
     node, now = recorder.view.own_name, time.time()

@@ -10,8 +10,9 @@ import re
 import secrets
 import time
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from typing import Any, TypeVar
 
 import msgspec
 import structlog
@@ -28,10 +29,11 @@ from agent.features.incidents.model import Gap, GapReason, Incident, TrackerStat
 from agent.features.incidents.observation import Observation
 from agent.features.incidents.tracker import Tracker
 from gossip.runner import boottime_ms
+from store.database.pending_calls import PendingCalls
 from store.document import WWID_PREFIX
 from store.errors import UnavailableError
 from store.limits import limit
-from store.threads import run_uninterrupted
+from store.threads import WorkerThread
 
 SAVE_DELAY_SECONDS, SAVE_PAUSE_SECONDS, IDLE_SAVE_SECONDS = 0.5, 5.0, 60.0
 STARTUP_SECONDS = 10.0
@@ -40,19 +42,22 @@ STALL_SECONDS = 2 * IDLE_COMPARE_SECONDS
 """A longer time between two observations means that the process or the host was suspended."""
 _DAY = 86400
 _MAX_CHANGES = 10
+_Result = TypeVar("_Result")
 _CHANGE_KINDS = {"edit": "change", "late-edit": "change", "snapshot-taken": "change", "task-created": "task", "task-finished": "task"}
 
 log = structlog.get_logger("incidents")
 
 
 class IncidentRecorder:
-    """The incidents of one node. Hold `lock` while you use the `archive`."""
+    """The incidents of one node. Use the `archive` through `in_archive_thread`, within `reading`."""
 
-    def __init__(self, problems: Problems, events: EventLog, archive: Archive) -> None:
+    def __init__(self, problems: Problems, events: EventLog, archive: Archive, pending: PendingCalls) -> None:
         self.view = problems.view
         self._problems = problems
         self.archive = archive
-        self.lock = asyncio.Lock()
+        self._lock = asyncio.Lock()
+        self._worker = WorkerThread("incidents")
+        self._pending = pending
         self._events = events
         self._cursor = 0
         self._changes: deque[tuple[float, str, str]] = deque(maxlen=_MAX_CHANGES)
@@ -71,7 +76,7 @@ class IncidentRecorder:
     async def recording(self) -> AsyncIterator[None]:
         """Load the saved state, and keep saving it until the block ends."""
         try:
-            self._tracker = self._new_tracker(await run_uninterrupted(self.archive.load))
+            self._tracker = self._new_tracker(await self.in_archive_thread(self.archive.load))
         except UnavailableError as error:
             log.warning("failed to load incidents", why=error.message)
             self._tracker.gaps.settled.append(Gap(0, time.time(), GapReason.STORE_FAILED))
@@ -82,6 +87,21 @@ class IncidentRecorder:
             saving.cancel()
             self.observe()
             await self._save()
+            self._worker.shutdown()
+
+    @asynccontextmanager
+    async def reading(self) -> AsyncIterator[bool]:
+        """Keep incidents from moving to the archive during the block. Yield False instead of waiting if the disk is known to hang."""
+        if self._pending.hang_error() is not None:
+            yield False
+            return
+        async with self._lock:
+            yield True
+
+    async def in_archive_thread(self, read: Callable[..., _Result], *arguments: Any) -> _Result:
+        """Call a method that reads the archive. Raises UnavailableError if that fails, or if the disk is known to hang."""
+        self._pending.check()
+        return await self._pending.track(self._worker.run(read, *arguments))
 
     def observe(self) -> None:
         """Record the current diagnosis. The event producer calls this after each comparison, when the rows are already built."""
@@ -153,14 +173,15 @@ class IncidentRecorder:
             self._debouncer.pause(SAVE_PAUSE_SECONDS)
 
     async def _save(self) -> None:
-        async with self.lock:
+        async with self._lock:
             tracker, expired = self._tracker, 0.0
             if _uptime() >= self._expire_at:
                 expired, self._expire_at = max(0.0, tracker.state.seen_at - limit("incident_days") * _DAY), _uptime() + _DAY
             incidents, settled, recent, tracker.has_news = list(tracker.finished), list(tracker.gaps.settled), tracker.gaps.recent(), False
             gaps = [gap for gap in (*settled, *recent) if gap not in self._saved_gaps]
             try:
-                await run_uninterrupted(self.archive.save, msgspec.json.encode(tracker.state), incidents, gaps, expired, self.moved_gaps())
+                state = msgspec.json.encode(tracker.state)
+                await self._pending.track(self._worker.run(self.archive.save, state, incidents, gaps, expired, self.moved_gaps()))
             except UnavailableError as error:
                 if self._unsaved_since is None:
                     log.warning("failed to save incidents", why=error.message)

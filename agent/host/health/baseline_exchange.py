@@ -3,17 +3,12 @@
 import time
 from collections.abc import Iterable
 
-import structlog
-
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
 from apply.health.collect import HealthCollector
 from gossip.engine import Engine
-from store.errors import PathmeshError
 from store.health.cells import Cell
 from store.kv import Records
-
-log = structlog.get_logger("host")
 
 
 class BaselineExchange:
@@ -33,21 +28,18 @@ class BaselineExchange:
         return self._recovery.asking
 
     async def recover(self) -> None:
-        """Ask the peers for this node's baselines if they may have been lost. After a failure, the next call tries again."""
+        """Ask the peers for this node's baselines if they may have been lost."""
         if self._recovery.done:
             return
         engine = self._engine
         caught_up = engine.member is not None and engine.member.active and engine.caught_up
         alone = engine.member is not None and len(self._view.config.members) <= 1
-        try:
-            await self._recovery.step(
-                lost=engine.identity.restored or await self._collector.has_lost_baselines(),
-                alone=alone,
-                caught_up=caught_up,
-                offers=lambda: offered_baselines(engine.health.streams, self._name),
-            )
-        except PathmeshError as error:
-            log.warning("failed to recover the learned paths", code=error.code, why=error.message)
+        await self._recovery.step(
+            lost=engine.identity.restored or await self._collector.has_lost_baselines(),
+            alone=alone,
+            caught_up=caught_up,
+            offers=lambda: offered_baselines(engine.health.streams, self._name),
+        )
 
     def is_asked_by(self, peers: Iterable[str]) -> bool:
         """Track new incarnations of these peers, and return whether one of them asks for baselines that this node has."""

@@ -193,8 +193,7 @@ class BaselineRecovery:
         """Advance the recovery. Call this once per poll.
 
         `lost` means that the database is known to be outdated, `alone` that there are no peers, and `caught_up` that the node has
-        synchronized with the cluster. Raises PathmeshError if the database cannot be read or written, in which case the next poll
-        retries.
+        synchronized with the cluster.
         """
         if self.done is None:
             self.done = not lost and _DONE in await self._records.load(_KIND)

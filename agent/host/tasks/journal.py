@@ -79,6 +79,10 @@ class TaskStore:
 
     async def load(self) -> None:
         """Read the records, unless that has been done. Raises PathmeshError."""
+        if self._clock is None:  # readers of health call this too, and must not wait for a write that holds the lock
+            await self._load()
+
+    async def _load(self) -> None:
         async with self._lock:
             if self._clock is not None:
                 return

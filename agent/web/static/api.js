@@ -56,8 +56,9 @@ async function request(method, path, parse, { body, text, digest, accept = "appl
   }
   if (digest !== undefined) headers["If-Match"] = `"${digest}"`;
   const timeoutMs = waitsMs + (method === "GET" ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS);
+  const lateHint = method === "GET" ? "api.late-hint" : "api.late-write-hint";
   const controller = new AbortController();
-  const onTimeout = () => controller.abort(unreachableProblem(path, t("api.late", { seconds: timeoutMs / 1000 }), t("api.late-hint")));
+  const onTimeout = () => controller.abort(unreachableProblem(path, t("api.late", { seconds: timeoutMs / 1000 }), t(lateHint)));
   let timer = setTimeout(onTimeout, timeoutMs);
   try {
     const response = await fetch(path, { ...FETCH_OPTIONS, method, headers, body: content, signal: controller.signal });

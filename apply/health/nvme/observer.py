@@ -18,8 +18,7 @@ from store.codes.maps import DETACHING, NAMESPACE_LOST
 from store.document import keys_not_in
 from store.health.cells import Cell
 
-StoreBaselines = Callable[[dict[str, Baseline]], Awaitable[Mapping[str, Baseline]]]
-"""Stores the baselines, and returns those that are in effect. After a failure, these are the previous ones."""
+StoreBaselines = Callable[[dict[str, Baseline]], Awaitable[None]]
 
 
 class SubsystemObserver:
@@ -42,7 +41,8 @@ class SubsystemObserver:
         detaches = Detaches(view, after, self._watches)
         detaches.update(subsystems, is_complete=not omitted)
         self._watches, self.awaits_usage = detaches.watches, detaches.awaits_usage
-        baselines = detaches.without_undecided(await store(after))
+        await store(after)
+        baselines = detaches.without_undecided(after)
         observed = observe_nvme(subsystems, baselines, self._memory, view.now, view.wall, view.standby)
         self._memory = observed.memory
         # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.

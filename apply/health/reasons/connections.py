@@ -33,7 +33,7 @@ async def load_known(records: Records) -> list[ConnectionSettings]:
 
 
 async def save_known(records: Records, known: Sequence[ConnectionSettings]) -> None:
-    """Store the remembered connections durably."""
+    """Store the remembered connections."""
     await records.change(RECORD_KIND, {RECORD_ID: msgspec.json.encode(known)})
 
 

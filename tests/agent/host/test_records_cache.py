@@ -9,8 +9,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.base.statedir.records_cache import CachedRecords
 from agent.host.last_applied import LastAppliedSections
-from agent.host.records_cache import CachedRecords
 from scripts.memory_records import MemoryRecords
 
 NAMES = st.sampled_from("abc")
@@ -31,7 +31,7 @@ class FailingRecords(MemoryRecords):
 def test_cached_records_match_the_disk(changes: list[Any]) -> None:
     async def run() -> None:
         disk = FailingRecords()
-        held = CachedRecords(disk)
+        held = CachedRecords(disk, {})
         for put, gone, disk.fails in changes:
             (await held.load("k")).clear()
             with contextlib.suppress(OSError):
@@ -62,7 +62,7 @@ def test_last_applied_sections_match_the_disk(steps: list[Any]) -> None:
 
 def test_unchanged_records_are_not_written_again() -> None:
     async def run() -> None:
-        held = CachedRecords(disk := FailingRecords())
+        held = CachedRecords(disk := FailingRecords(), {})
         await held.load("k")
         await held.change("k", {"a": b"1"})
         disk.fails = "before"

@@ -4,9 +4,12 @@ An action differs between the transports only in the commands that each needs. T
 continues from the one before it. No path fails more than twice, because it would then be flapping.
 """
 
+import contextlib
+
 import pytest
 
 from tests.agent.transports.site import SPARE, WIRINGS, Answers, running_site
+from tests.support.hanging_disk import KINDS_OF_CHANGES, hanging_records
 
 pytestmark = pytest.mark.slow
 
@@ -112,9 +115,19 @@ def the_paths_to_a_controller_are_on_standby(site):
     site.wait()
 
 
-@pytest.mark.parametrize("transport", WIRINGS)
-def test_each_situation_gets_its_answers(transport):
-    with running_site(transport) as site:
+def runs():
+    """Yield each transport with a sound and with a hanging database. CI runs each transport once."""
+    for transport in WIRINGS:
+        for database in ("sound", "hanging"):
+            is_in_ci = (database == "hanging") == (transport == "iscsi")
+            yield pytest.param(transport, database, marks=() if is_in_ci else pytest.mark.nightly)
+
+
+@pytest.mark.parametrize(("transport", "database"), list(runs()))
+def test_each_situation_gets_its_answers(transport, database):
+    # The situations include edits and tasks, which must wait for their own writes. No other write returns.
+    writes = hanging_records(lambda kind: kind not in KINDS_OF_CHANGES) if database == "hanging" else contextlib.nullcontext()
+    with running_site(transport) as site, writes:
         for name, (play, expected, on_nvme) in SITUATIONS.items():
             site.forget_alerts()
             play(site)

@@ -4,7 +4,7 @@ import asyncio
 import json
 import socket
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -32,7 +32,6 @@ from apply.multipathd.client import (
 from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_facts
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from scripts.memory_records import MemoryRecords
-from store.errors import UnavailableError
 from store.health.cells import Cell
 
 pytestmark = pytest.mark.anyio
@@ -359,72 +358,6 @@ async def test_a_new_daemon_has_no_version_until_it_reports_one() -> None:
 
 async def test_the_tools_are_asked_before_the_first_poll() -> None:
     assert await Node().collector.tools_version() == (0, 9, 4)
-
-
-class FullDisk(MemoryRecords):
-    """Records whose loads or changes fail on request."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.broken: set[str] = set()
-
-    async def load(self, kind: str) -> dict[str, bytes]:
-        if "load" in self.broken:
-            raise UnavailableError("the database is locked", code="database-locked")
-        return await super().load(kind)
-
-    async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
-        if "change" in self.broken:
-            raise UnavailableError("the disk is full", code="disk-full")
-        await super().change(kind, put, delete)
-
-
-async def test_a_full_disk_hides_no_failure() -> None:
-    node = Node()
-    node.records = disk = FullDisk()
-    node.restart()
-    disk.broken.add("change")
-    cells = await node.poll()
-    assert (cells[W].state, cells[W].detail["paths"]["usable"], cells[W].detail["baseline"]) == ("healthy", 2, [])
-    assert cells["node"].detail["notes"] == ["failed to save the learned paths: the disk is full"]
-    node.script.capture = "08_all_paths_failed"
-    assert (await node.poll())[W].state == "failed"
-    node.script.capture = "03_healthy_2paths"
-    disk.broken.clear()
-    cells = await node.poll()
-    assert (cells["node"].detail["notes"], cells[W].detail["baseline"]) == ([], [FIRST, SECOND])
-    assert (await node.baselines())[W].identities == (FIRST, SECOND)
-
-
-async def test_the_baseline_still_applies_on_a_full_disk() -> None:
-    node = Node()
-    node.records = disk = FullDisk()
-    node.restart()
-    await node.poll()
-    disk.broken.add("change")
-    node.script.capture = "06_one_path_removed"
-    node.context["acceptances"] = {W: Acceptance("dot1", (FIRST,))}
-    for _ in range(2):
-        cells = await node.poll()
-        assert cells[W].reasons[0] == "path-lost", "an acceptance that a restart would forget is not in force"
-    disk.broken.clear()
-    await node.poll()
-    assert (await node.poll())[W].state == "healthy"
-
-
-async def test_a_locked_database_at_the_start_hides_no_failure() -> None:
-    node = Node()
-    await node.poll()
-    stored = await node.records.load(BASELINES)
-    node.records = disk = FullDisk()
-    await disk.change(BASELINES, stored)
-    node.restart()
-    disk.broken.add("load")
-    node.script.capture = "06_one_path_removed"
-    cells = await node.poll()
-    assert (cells[W].state, cells["node"].detail["notes"]) == ("degraded", ["failed to save the learned paths: the database is locked"])
-    disk.broken.clear()
-    assert (await node.poll())[W].reasons[0] == "path-lost"
 
 
 async def test_the_kernel_is_read_in_a_worker_thread() -> None:

@@ -24,7 +24,6 @@ from apply.multipathd.topology import DaemonPath, Map
 from apply.simulated.multipathd import SimulatedDaemon
 from apply.simulated.tree.host import HostTree
 from scripts.golden.host.ports import FACTS, port_files
-from store.errors import UnavailableError
 from store.health.cells import Cell
 from store.limits import limit
 from tests.apply.host.iscsi_tree import IscsiTree
@@ -44,7 +43,6 @@ class Host:
         self.root = root
         self.stored: dict[str, bytes] = {}
         self.writes = 0
-        self.disk_full = False
         self.addresses: list[tuple[str, str]] = []
         self.restart()
 
@@ -55,8 +53,6 @@ class Host:
         return dict(self.stored)
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
-        if self.disk_full:
-            raise UnavailableError("the disk is full", code="storage-failed")
         self.stored |= put
         self.writes += 1
 
@@ -133,12 +129,10 @@ async def test_a_port_that_is_cabled_directly_to_the_array_leaves_its_fabric(hos
     assert (await host.poll({}, now=RESCAN_SECONDS)).host_ports == [msgspec.structs.replace(HOST, fabric_name="")]
 
 
-async def test_a_damaged_record_and_a_failed_write_do_not_stop_the_report(host: Host) -> None:
-    host.stored, host.disk_full = {"node": b"\xc1"}, True
+async def test_a_damaged_record_does_not_stop_the_report(host: Host) -> None:
+    host.stored = {"node": b"\xc1"}
     maps = {"a": lun(("sda", FC_PATH))}
     assert (await host.poll(maps)).array_ports == [ARRAY]
-    host.disk_full = False
-    await host.poll(maps)
     assert decode_ports(host.stored["node"]).array_ports[0].id == ARRAY.id
 
 

@@ -17,16 +17,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
-import structlog
 
 from agent.base.debounce import wait_for_event
+from agent.base.write_behind import write_behind
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, parse_timestamp
-from agent.cluster.view.write_behind import write_behind
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.document import Options
-from store.errors import PathmeshError
 from store.kv import Records
 
 WALL_STEP_SECONDS = 1.0
@@ -36,8 +34,6 @@ _CLOCK_RECORD = "time"
 """The name of the record that stores the persistent clock. All other records are named after their key."""
 CLOCK_SAVE_SECONDS = 60.0
 """How often the clock is saved while a timer runs. Also the retry delay after a failed write."""
-
-log = structlog.get_logger("terms")
 
 
 class ClockReading(msgspec.Struct, frozen=True):
@@ -193,10 +189,6 @@ class ExpiryTimers:
             return
         saved, timestamp = {key: self._starts.get(key) for key in self._unsaved}, self._clock.now()
         put = {key: msgspec.msgpack.encode(list(starts.items())) for key, starts in saved.items() if starts}
-        try:
-            await records.change(TIMER_RECORD_KIND, {**put, _CLOCK_RECORD: msgspec.msgpack.encode(timestamp)}, saved.keys() - put.keys())
-        except PathmeshError as error:
-            log.warning("failed to save expiry timers", why=error.message)
-            return
+        await records.change(TIMER_RECORD_KIND, {**put, _CLOCK_RECORD: msgspec.msgpack.encode(timestamp)}, saved.keys() - put.keys())
         self._saved_at = timestamp.seconds
         self._unsaved -= {key for key, starts in saved.items() if self._starts.get(key) == starts}

@@ -11,14 +11,12 @@ from functools import lru_cache
 from typing import NamedTuple
 
 import msgspec
-import structlog
 
+from agent.base.write_behind import write_behind
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.cluster.view.matrix.change_tracking import RowKey
 from agent.cluster.view.time_format import format_timestamp
-from agent.cluster.view.write_behind import write_behind
 from agent.responses.cells import SinceJson
-from store.errors import PathmeshError
 from store.health.matrix import CellState, RollUp, Row
 from store.kv import Records
 
@@ -30,8 +28,6 @@ UNCLAIMED_SECONDS = 600.0
 _UNHEALTHY_ROLL_UPS = frozenset({RollUp.DEGRADED, RollUp.PARTIAL, RollUp.FAILED})
 _UNHEALTHY_STATES = frozenset({CellState.DEGRADED, CellState.MISSING, CellState.FAILED})
 _UNKNOWN_STATES = frozenset({CellState.UNKNOWN, CellState.PENDING})
-
-log = structlog.get_logger("since")
 
 
 class StateSince(NamedTuple):
@@ -127,12 +123,8 @@ class RowStateTimes:
         if incidents == self._saved:
             return
         put = {"/".join(key): msgspec.json.encode(incident) for key, incident in incidents.items() if incident != self._saved.get(key)}
-        try:
-            await records.change(SINCE_RECORD_KIND, put, ["/".join(key) for key in self._saved.keys() - incidents.keys()])
-        except PathmeshError as error:
-            log.warning("failed to save state change times", why=error.message)
-        else:
-            self._saved = incidents
+        await records.change(SINCE_RECORD_KIND, put, ["/".join(key) for key in self._saved.keys() - incidents.keys()])
+        self._saved = incidents
 
 
 @lru_cache(maxsize=16)

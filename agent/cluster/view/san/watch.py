@@ -13,6 +13,7 @@ import msgspec
 import structlog
 
 from agent.base.debounce import Debouncer
+from agent.base.write_behind import write_behind
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.checks.last_paths import with_certain_links
 from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance, with_return_time
@@ -23,10 +24,8 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, Maintenance
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.outages import SanOutages
-from agent.cluster.view.write_behind import write_behind
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from gossip.events import Publish
-from store.errors import PathmeshError
 from store.kv import Records
 
 RESTART_RECORD_KIND = "restarts"
@@ -153,12 +152,8 @@ class MaintenanceWatch:
         restarts = self._restarts
         if restarts == self._saved:
             return
-        try:
-            await records.change(RESTART_RECORD_KIND, {RESTART_RECORD: encode_restarts(restarts)})
-        except PathmeshError as error:
-            log.warning("failed to save the states of the parts in maintenance", why=error.message)
-        else:
-            self._saved = restarts
+        await records.change(RESTART_RECORD_KIND, {RESTART_RECORD: encode_restarts(restarts)})
+        self._saved = restarts
 
 
 def encode_restarts(restarts: Mapping[Window, Restart]) -> bytes:

@@ -9,7 +9,6 @@ import secrets
 from typing import cast
 
 import msgspec
-import structlog
 
 from agent.cluster.view.expiry.timers import boot_id
 from agent.features.audit.facts.exclusive_mounts import current_mounts
@@ -18,7 +17,6 @@ from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.rival_mounts import MountReports, Peers, after_reading
 from agent.host.readers.source import AuditHost, Reader, Source, root_of
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
-from store.errors import PathmeshError
 from store.threads import run_in_thread
 
 RECORD_KIND, RECORD_ID = "current-mounts", "with-rivals"
@@ -26,8 +24,6 @@ READ_SECONDS = 3600.0
 """The interval matters only on a host whose mount table cannot be watched."""
 REMOUNT_SECONDS = 30.0
 """The interval while a remount would change the verdict, because the agent is not told of a remount."""
-
-log = structlog.get_logger("host")
 
 
 class CurrentMountReader:
@@ -71,17 +67,13 @@ class CurrentMountReader:
         return Peers(self._host.node, self._reports.read(self._host.cells), self._host.fresh_nodes())
 
     async def _store(self) -> None:
-        """Store the mounts with rivals. A failure must not hide the facts, because the database may be on the damaged file system."""
+        """Store the mounts with rivals."""
         with_rivals = [mount for mount in self._mounts if mount.rivals]
         record = msgspec.json.encode(CurrentMountFacts(with_rivals)) if with_rivals else b""
         if record == self._stored:
             return
-        try:
-            await self._host.records.change(RECORD_KIND, {RECORD_ID: record} if record else {}, () if record else [RECORD_ID])
-        except (PathmeshError, OSError) as error:
-            log.warning("failed to store the mounts that other nodes have too", why=str(error))
-        else:
-            self._stored = record
+        await self._host.records.change(RECORD_KIND, {RECORD_ID: record} if record else {}, () if record else [RECORD_ID])
+        self._stored = record
 
 
 def decode_mounts(record: bytes) -> list[CurrentMount]:

@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
-import structlog
 from msgspec.structs import replace
 
 from agent.cluster.view.expiry.timers import read_clocks
@@ -38,7 +37,7 @@ from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, decode_
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.unmounts import Unmounts
 from store.codes.host import PROGRAM_FAILED
-from store.errors import PathmeshError, UnavailableError
+from store.errors import UnavailableError
 from store.health.cells import AUDIT_FACTS
 from store.threads import run_in_thread
 
@@ -57,8 +56,6 @@ MAX_USERS = 3
 TOO_MANY = "more LUNs are missing than the node can report"
 TOO_MANY_FAULTS = "more mounts are missing, or more volumes have a copy, than the node can report"
 IN_PROGRESS = "the file system is being checked or mounted"
-
-log = structlog.get_logger("host")
 
 
 class _Memory(NamedTuple):
@@ -88,7 +85,7 @@ class NeededLunReader:
         self._root = root_of(host)
         self._programs = host.access.programs.sibling()
         self._unmounts = host.unmounts or Unmounts()
-        self._is_loaded = self._store_failed = False
+        self._is_loaded = False
         self._memory = self._stored = _Memory([], [], [])
         self._facts = NeededLunFacts(returned=ReturnFacts())
         self._scanned_inputs: tuple[object, object] = (None, None)
@@ -256,20 +253,14 @@ class NeededLunReader:
         )
 
     async def _store(self) -> None:
-        """Store the records that have changed. A failure must not hide the facts, and the next scan tries again."""
+        """Store the records that have changed."""
         memory = self._memory
         records = zip((NEEDS_RECORD, ORIGINS_RECORD, BOOT_MOUNTS_RECORD), memory, self._stored, strict=True)
         changed = {name: msgspec.json.encode(value) for name, value, stored in records if value != stored}
         if not changed:
             return
-        try:
-            await self._host.records.change(NEEDS_RECORD_KIND, changed)
-        except (PathmeshError, OSError) as error:
-            if not self._store_failed:
-                log.warning("failed to store the needed LUNs", why=str(error))
-            self._store_failed = True
-        else:
-            self._stored, self._store_failed = memory, False
+        await self._host.records.change(NEEDS_RECORD_KIND, changed)
+        self._stored = memory
 
 
 def _is_waiting(facts: NeededLunFacts) -> bool:

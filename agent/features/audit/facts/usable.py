@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 import msgspec
-import structlog
 from msgspec import UNSET, UnsetType
 
 from agent.cluster.view.expiry.timers import boot_id
@@ -22,7 +21,7 @@ from apply.volumes.usable.failing_io import CONFIRM_SECONDS, FailingIoMonitor, M
 from apply.volumes.usable.file_systems import FileSystemMonitor
 from apply.volumes.usable.idle_luns import idle_luns
 from apply.volumes.usable.memory import USABLE_RECORD, USABLE_RECORD_KIND, Memory, decode_memory
-from store.errors import PathmeshError, UsageError
+from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM
 from store.threads import run_in_thread
 
@@ -35,8 +34,6 @@ MAX_UNCHECKED_LUNS, MAX_FAILING_LUNS, MAX_FILE_SYSTEM_BYTES = 32, 400, 16384
 NOT_WRITTEN = f"no write was seen within {LOCAL_SECONDS:.0f} seconds"
 NATIVE_NVME = "this check does not cover native NVMe multipath"
 TOO_MANY = "there are more failures than the node can report"
-
-log = structlog.get_logger("host")
 
 
 class _Monitors:
@@ -87,7 +84,6 @@ class UsableReader:
         self._monitors: _Monitors | None = None
         self._causes = IoCauses(host.access.scsi_devices, host.access.report_other_disk)
         self._stored: Memory | None = None
-        self._store_failed = False
         self._trial = ""
         self._trial_start: tuple[float, DiskTable] | None = None
         self._idle_luns: list[str] | UnsetType = UNSET
@@ -130,15 +126,9 @@ class UsableReader:
         return msgspec.structs.replace(facts, io_causes=_by_value(causes) or UNSET)
 
     async def _store(self, memory: Memory) -> None:
-        """Store the state. A failure must not hide the facts, because the database may be on the file system that has stopped."""
-        try:
-            await self._host.records.change(USABLE_RECORD_KIND, {USABLE_RECORD: msgspec.json.encode(memory)})
-        except (PathmeshError, OSError) as error:
-            if not self._store_failed:
-                log.warning("failed to store the state of unusable LUNs", why=str(error))
-            self._store_failed = True
-        else:
-            self._stored, self._store_failed = memory, False
+        """Store the state."""
+        await self._host.records.change(USABLE_RECORD_KIND, {USABLE_RECORD: msgspec.json.encode(memory)})
+        self._stored = memory
 
 
 def _map_devices(maps: NodeMaps) -> dict[str, MapDevices]:

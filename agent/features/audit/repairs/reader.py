@@ -79,7 +79,6 @@ class RepairReader:
         self._problems, self._view, self._writer, self._engine = problems, problems.view, writer, engine
         self._records, self._clock_offsets = records, clock_offsets
         self._memory = self._stored = Memory()
-        self._store_failed = False
         self._recent = RecentRepairs(MAX_RECENT_REPAIRS)
         self._started_at: float | None = None
         self._diagnosed_at = self._deletion_failed_at = -math.inf
@@ -190,18 +189,12 @@ class RepairReader:
         yield from (repair for repair in repairs if repair.node in kept)
 
     async def _store(self) -> None:
-        """Store the record if it has changed. A failure must not hide the repairs, and the next reading tries again."""
+        """Store the record if it has changed."""
         memory = self._memory
         if memory == self._stored:
             return
-        try:
-            await self._records.change(RECORD_KIND, {RECORD: msgspec.json.encode(memory)})
-        except (PathmeshError, OSError) as error:
-            if not self._store_failed:
-                log.warning("failed to store the repairs of accepted faults", why=str(error))
-            self._store_failed = True
-        else:
-            self._stored, self._store_failed = memory, False
+        await self._records.change(RECORD_KIND, {RECORD: msgspec.json.encode(memory)})
+        self._stored = memory
 
     async def _delete_ended(self) -> None:
         """Delete the acceptances that have ended everywhere. Concurrent deletions are equal, so they do not conflict."""

@@ -28,6 +28,7 @@ export default {
   "api.unreachable": "der Agent ist nicht erreichbar",
   "api.silent": "der Agent antwortet nicht mehr",
   "api.late": "der Agent hat {seconds} Sekunden lang nicht geantwortet",
+  "api.late-write-hint": "Die Änderung kann noch wirksam werden, auch später. Prüfen Sie das, bevor Sie sie wiederholen",
   "api.late-hint": "Schließen Sie andere Tabs dieses Knotens. Der Browser erlaubt für alle zusammen nur sechs Verbindungen",
   "api.failed": "der Agent hat die Anfrage abgelehnt ({status})",
 

@@ -28,6 +28,7 @@ export default {
   "api.unreachable": "the agent is unreachable",
   "api.silent": "the agent has stopped responding",
   "api.late": "the agent did not respond within {seconds} seconds",
+  "api.late-write-hint": "The change may still take effect, even later. Check before you repeat it",
   "api.late-hint": "Close other tabs that show this node. The browser allows only six connections for all of them",
   "api.failed": "the agent rejected the request ({status})",
 

@@ -117,6 +117,20 @@ async def test_without_events_nothing_is_written() -> None:
     assert journal.writes == 0
 
 
+async def test_the_events_of_a_write_that_hung_do_not_count_as_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
+    set_limits(monkeypatch, events_in_memory=10)
+    journal = Journal()
+    events = await open_log(journal)
+    events.append("edit", "first")
+    saving = asyncio.create_task(events.save())
+    await asyncio.sleep(0)
+    for n in range(25):
+        events.append("edit", str(n))
+    await saving
+    await events.close()
+    assert (len(journal.rows), events.unsaved) == (11, 15)
+
+
 async def test_a_failing_database_loses_only_the_oldest_events_beyond_the_limit(monkeypatch: pytest.MonkeyPatch, eventually: Any) -> None:
     set_limits(monkeypatch, events_in_memory=10)
     monkeypatch.setattr("agent.cluster.events.log.EVENT_RETRY_SECONDS", 0.01)

@@ -1,7 +1,5 @@
 """Alerts from real agents, under the systemd unit's restrictions if this user can impose them."""
 
-import asyncio
-import dataclasses
 import json
 import time
 from pathlib import Path
@@ -9,14 +7,9 @@ from typing import Any
 
 import pytest
 
-from agent.features.alerts.delivery_state import DESTINATION_KIND
-from agent.features.alerts.schedule import AlertKind, DueAlert
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
-from scripts.memory_records import MemoryRecords
-from tests.agent.conftest import make_settings
-from tests.agent.problems_of import alerts_of
 
 
 def start(node: Node) -> None:
@@ -91,38 +84,6 @@ def test_a_single_node_remembers_sent_alerts_after_a_restart(tmp_path: Path, hoo
     node.start_agent()
     wait_for("the resolution is sent", lambda: len(posts.got) > 1)
     assert [each["kind"] for each in posts.got] == ["problem", "resolved"]
-
-
-class BusyRecords(MemoryRecords):
-    """A database that is busy with other writes until `free` is set."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.queued, self.free, self.written = asyncio.Event(), asyncio.Event(), asyncio.Event()
-
-    async def change(self, *arguments: Any) -> None:
-        self.queued.set()
-        await self.free.wait()
-        await super().change(*arguments)
-        self.written.set()
-
-
-def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_busy(lone: Any, hook: Any, tmp_path: Path) -> None:
-    posts = hook()
-    node = dataclasses.replace(lone.node, settings=make_settings(tmp_path / "alerting", alerts={"webhook": posts.url}))
-
-    async def send_and_stop() -> dict[str, bytes]:
-        records = BusyRecords()
-        alerts = alerts_of(node, records)
-        sending = asyncio.create_task(alerts._send(alerts._channels[0], DueAlert(AlertKind.RESOLVED, {})))
-        await records.queued.wait()
-        sending.cancel()
-        await asyncio.wait([sending])
-        records.free.set()
-        await asyncio.wait_for(records.written.wait(), 5)
-        return await records.load(DESTINATION_KIND)
-
-    assert len(lone.run(send_and_stop())) == len(posts.got) == 1
 
 
 @pytest.mark.slow

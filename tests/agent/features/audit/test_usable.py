@@ -257,16 +257,6 @@ async def test_an_unreadable_error_count_is_not_checked(node):
     assert await node.scan() == [NotChecked("n1", file_systems.UNREADABLE, [WWID], settle=steps.AS_ROOT)]
 
 
-async def test_a_database_that_cannot_be_written_hides_nothing(node):
-    async def refuse(*_):
-        raise OSError("read-only file system")
-
-    node.records.change = refuse
-    node.mount(where="/")
-    node.errors(1, 600)
-    assert "reboot" in (await node.scan())[0].cure
-
-
 async def test_many_failed_file_systems_fit_into_the_cell(node):
     for number in range(1, 200):
         node.stack(f"dm-{number}", f"vg-{number:0100}", "LVM-a", "dm-0")

@@ -17,7 +17,6 @@ from agent.host.health.baseline_recovery import (
     offered_baselines,
 )
 from scripts.memory_records import MemoryRecords
-from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.streams import HealthStream, MergeResult, OwnStream, new_stream
 from store.limits import limit
@@ -239,20 +238,3 @@ async def test_a_single_node_does_not_ask() -> None:
     node.offers = {"361": ("a",)}
     assert not await node.step(alone=True) and node.adopted == []
     assert not await Node(node.records).step()
-
-
-async def test_a_broken_database_is_asked_again() -> None:
-    class Broken(MemoryRecords):
-        broken = True
-
-        async def load(self, kind: str) -> dict[str, bytes]:
-            if self.broken:
-                raise UnavailableError("locked", code="database-locked")
-            return await super().load(kind)
-
-    records = Broken()
-    node = Node(records)
-    with pytest.raises(UnavailableError):
-        await node.step()
-    records.broken = False
-    assert await node.step()

@@ -13,7 +13,6 @@ from agent.host.storage.proxmox_polling import PROXMOX_RECORD_KIND, STALE_AFTER_
 from apply.host.run_command import HostProgramRunner
 from apply.syntax.proxmox_members import Members
 from scripts.memory_records import MemoryRecords
-from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
 
@@ -119,21 +118,6 @@ async def test_records_of_another_version_are_dropped(rig: Rig) -> None:
     await rig.records.change(PROXMOX_RECORD_KIND, {"storage.cfg": b'{"storages": 5}'})
     await rig.cfg.load()
     assert rig.ids() == []
-
-
-async def test_a_full_disk_does_not_prevent_reading_and_the_save_is_retried(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def full(*_: object) -> None:
-        raise UnavailableError("the disk is full", code="storage-failed")
-
-    monkeypatch.setattr(rig.records, "change", full)
-    rig.write(TEXT)
-    await rig.cfg.poll()
-    assert (rig.ids(), rig.changes) == (["vmdata"], 1)
-    monkeypatch.undo()
-    await rig.cfg.poll()
-    restarted = rig.new_watcher()
-    await restarted.load()
-    assert restarted.storages == rig.cfg.storages
 
 
 async def test_multipath_cfg_survives_an_unmounted_pmxcfs_and_a_restart_but_not_its_removal(rig: Rig) -> None:

@@ -18,7 +18,6 @@ from apply.health.nvme.namespaces import PresentNamespace, expected_paths, find_
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
-from store.errors import UnavailableError
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 
 pytestmark = pytest.mark.anyio
@@ -195,16 +194,6 @@ async def test_a_subsystem_is_not_lost_after_a_boot_without_native_multipath() -
     assert await host.sees(None) is None
     host.not_native = frozenset()
     assert (await host.sees(None)).state == "failed"
-
-
-async def test_a_subsystem_counts_as_omitted_while_its_baselines_are_unreadable(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def load(kind: str) -> dict[str, bytes]:
-        raise UnavailableError("the disk has failed", code="internal")
-
-    host = Host()
-    monkeypatch.setattr(host.records, "load", load)
-    assert await host.sees({1: "eui.a"}) is None
-    assert await host.omits_maps()
 
 
 def test_only_an_entry_with_an_nsid_makes_a_lost_namespace() -> None:
