@@ -15,6 +15,7 @@ class Requirement(enum.Enum):
 
     ROOT = "root and setpriv, to be other users"
     MOUNTS = "a tmpfs in a mount namespace of its own"
+    LOOP = "root and a loop device, for a file system that can be frozen"
     HISTORY = f"the commit {RELEASED} in git's history"
 
 
@@ -27,6 +28,7 @@ def skip_reason(need: Requirement, directory: Path) -> str:
     probe = {
         Requirement.ROOT: ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "true"),
         Requirement.MOUNTS: (*UNSHARE_MOUNTS, "mount", "-t", "tmpfs", "none", str(directory)),
+        Requirement.LOOP: ("unshare", "--mount", "sh", "-c", 'type mkfs.ext4 fsfreeze >&2 && test -w "$(losetup --find)"'),
         Requirement.HISTORY: ("git", "-C", str(CHECKOUT), "cat-file", "-e", f"{RELEASED}^{{tree}}"),
     }[need]
     try:

@@ -23,7 +23,7 @@ def run_drill(drill: Drill, root: Path, seed: int, stop: threading.Event) -> Dri
         return DrillResult("skipped", reason)
     directory = root / str(drill.number)
     directory.mkdir()
-    prefix = UNSHARE_MOUNTS if drill.need is Requirement.MOUNTS else ()
+    prefix = UNSHARE_MOUNTS if drill.need in (Requirement.MOUNTS, Requirement.LOOP) else ()
     command = [*prefix, sys.executable, "-m", "scripts.drills.child", drill.name, str(directory), str(seed)]
     # A drill starts hundreds of processes, so bytecode caching is enabled. Its checks are assertions, so optimisation is disabled.
     env = os.environ | {"PYTHONDONTWRITEBYTECODE": "", "PYTHONOPTIMIZE": ""}

@@ -1,4 +1,4 @@
-"""Drills with full or read-only disks. They use small tmpfs mounts in the drill's own mount namespace."""
+"""Drills with full, read-only or hanging disks. They use small file systems in the drill's own mount namespace."""
 
 import contextlib
 import shutil
@@ -12,7 +12,7 @@ from scripts.drills.drill import drill
 from scripts.drills.files import read_tree
 from scripts.drills.harness import DrillHarness
 from scripts.drills.machine import Requirement
-from scripts.drills.waits import assert_refused, until, wait_for_maps
+from scripts.drills.waits import assert_refused, until, wait_for_finding, wait_for_maps
 
 
 def _small_disk(directory: Path) -> Path:
@@ -35,6 +35,48 @@ def _read_only(disk: Path) -> Iterator[None]:
     subprocess.run(["mount", "--bind", "-o", "ro", disk, disk], check=True)
     yield
     subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+def _freezable_disk(directory: Path) -> Path:
+    directory.mkdir(exist_ok=True)
+    image = directory.with_suffix(".img")
+    subprocess.run(["mkfs.ext4", "-q", image, "64M"], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", "loop", image, directory], check=True)
+    return directory
+
+
+@contextlib.contextmanager
+def _frozen(disk: Path) -> Iterator[None]:
+    assert disk.is_mount(), "fsfreeze would freeze the file system that contains this directory"
+    # A waiting writer cannot be killed. The thaw therefore outlives a drill that is killed, and runs when its pipe closes.
+    thaw = ["sh", "-c", 'read -r _; fsfreeze --unfreeze "$0"', str(disk)]
+    with subprocess.Popen(thaw, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, start_new_session=True):
+        subprocess.run(["fsfreeze", "--freeze", disk], check=True)
+        yield
+
+
+@drill(48, "a node whose state disk hangs reports failed paths, changes nothing, and catches up", need=Requirement.LOOP, long=True)
+def state_disk_frozen(rig: DrillHarness) -> str:
+    n1, n2 = rig.prepare(2)
+    disk = _freezable_disk(n2.directory / "state")
+    n1.start_host()
+    n2.start_host()
+    rig.create_cluster("editor")
+    rig.edits.write(n1, LUN_A, alias="first")
+    n1.run("config", "rollout", "--wait", "50")
+    with _frozen(disk):
+        before = read_tree(n2.etc)
+        rig.edits.write(n1, LUN_B, alias="second")
+        n2.ask_host("fail path sda")
+        wait_for_finding(n1, "path-failed")
+        wait_for_finding(n1, "disk-hangs")
+        n2.get("/v1/dump?sections=all")
+        assert read_tree(n2.etc) == before, "the host's files changed"
+        n2.ask_host("reinstate path sda")
+    with rig.timed_recovery():
+        wait_for_maps(n2, "first", "second")
+    until("the problem ends", lambda: all(item["code"] != "disk-hangs" for item in n1.get("/v1/status")["findings"]))
+    return "the peer showed the failed path and the hanging disk; the dump worked; the edit was applied after the thaw"
 
 
 @drill(30, "on a full state disk, writes are rejected and reads still work", need=Requirement.MOUNTS)
