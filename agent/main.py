@@ -31,9 +31,9 @@ from agent.api.server import LocalServer, make_server
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
 from agent.base.logs.setup import configure_logging
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
-from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.base.statedir.health_writeback import HealthWriteback
 from agent.base.statedir.node_records import NodeRecords, open_records
 from agent.base.statedir.recovery import OpenedState, open_state
@@ -242,6 +242,8 @@ class _NodeBuilder:
         self._applied_clock = AppliedClock(records.durable, state.watermark_file)
         self._engine, self._recording = _build_engine(settings, state, lambda: self._runner.writing_checkpoint)
         self._skew = ClockSkew(self._engine)
+        watermark = state.watermark_file.watermark
+        self._own_address = OwnAddress(settings.gossip, watermark.own_endpoint, has_peers=bool(watermark.others))
         # Registered early, so that it runs after the other cleanups, when nothing is written any more.
         stack.push_async_callback(lambda: state.watermark_file.close(self._own_counter()))
 
@@ -299,7 +301,8 @@ class _NodeBuilder:
             logins=Logins(settings.web.listen, state.identity.actor.hex()[:8], public_url=settings.web.public_url),
             removals=removals,
             key_rotation=key_rotation,
-            address=AddressUpdater(runner, writer, advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)),
+            own_address=self._own_address,
+            address=AddressUpdater(runner, writer, self._own_address),
             dispatcher=dispatcher,
         )
         return self._node
@@ -314,6 +317,7 @@ class _NodeBuilder:
 
         transport = ZeroMQTransport(self._state.keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused)
         self._stack.callback(transport.close)
+        self._own_address.bound["gossip.listen"] = transport.endpoint
         return transport
 
     def _open_runner(self, transport: ZeroMQTransport, dispatcher: ChangeDispatcher) -> Runner:
@@ -346,9 +350,10 @@ class _NodeBuilder:
 
     def _open_member_admin(self, writer: EditWriter, view: ClusterView) -> MemberAdmin:
         state, gossip = self._state, self._settings.gossip
-        members = MemberAdmin(self._engine, writer, view, TokenStore(self._records.durable), state.identity)
-        self._stack.push_async_callback(JoinServer(gossip.join_listen, state.keys, members.sponsor).close)
-        members.join_endpoint = advertised_endpoint(gossip.join_listen, gossip.join_advertise)
+        members = MemberAdmin(self._engine, writer, view, TokenStore(self._records.durable), state.identity, self._own_address)
+        server = JoinServer(gossip.join_listen, state.keys, members.sponsor)
+        self._stack.push_async_callback(server.close)
+        self._own_address.bound["gossip.join_listen"] = server.endpoint
         members.join_key = state.keys.join_public
         return members
 

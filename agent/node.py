@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.events.alarms import Alarms
@@ -58,6 +59,7 @@ class Node:
     logins: Logins
     removals: MemberRemoval
     key_rotation: KeyRotation
+    own_address: OwnAddress
     address: AddressUpdater
     dispatcher: ChangeDispatcher
     status_response: SingleFlight = field(default_factory=SingleFlight)

@@ -74,6 +74,8 @@ class NewTokenJson(TypedDict):
     token: str
     id: str
     expires: str
+    warning: NotRequired[str]
+    """Why another host cannot reach the address in the token."""
 
 
 class RevokedTokenJson(TypedDict):

@@ -106,9 +106,9 @@ REACH = MEMBERSHIP_CODES.warning(
 )
 ENDPOINT_DIFFERS = MEMBERSHIP_CODES.warning(
     "endpoint-differs",
-    "this node's registered address differs from its settings",
-    "die registrierte Adresse dieses Knotens weicht von seinen Einstellungen ab",
-    "The other nodes switch automatically once the old address is unreachable. "
+    "this node's registered address differs from the one that it advertises",
+    "die registrierte Adresse dieses Knotens weicht von der Adresse ab, die er bekannt gibt",
+    "The other nodes switch automatically once the old address is unreachable, and no restart is needed. "
     "If they do not, run `pathmesh node find NODE ADDRESS` on another node. A copy of another machine must join again under a new name",
 )
 ADVERTISES_LOOPBACK = MEMBERSHIP_CODES.error(
@@ -116,6 +116,18 @@ ADVERTISES_LOOPBACK = MEMBERSHIP_CODES.error(
     "this node is registered with a loopback address",
     "dieser Knoten ist mit einer Loopback-Adresse registriert",
     "Set `gossip.advertise` to an address that the other nodes can reach, then run `systemctl restart pathmesh`",
+)
+ADDRESS_MISSING = MEMBERSHIP_CODES.warning(
+    "address-missing",
+    "this host does not have the address that its node advertises",
+    "dieser Host hat die Adresse nicht, die sein Knoten bekannt gibt",
+    "If the host's address has changed, replace the old address in the `gossip` settings, then run `systemctl restart pathmesh`",
+)
+LISTENER_UNREACHABLE = MEMBERSHIP_CODES.error(
+    "listener-unreachable",
+    "this node listens only on addresses that other hosts cannot reach",
+    "dieser Knoten lauscht nur auf Adressen, die andere Hosts nicht erreichen können",
+    "Set `gossip.listen` and `gossip.join_listen` to an external address or a wildcard, then run `systemctl restart pathmesh`",
 )
 DISK_LOW = MEMBERSHIP_CODES.warning(
     "disk-low",

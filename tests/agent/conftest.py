@@ -19,8 +19,9 @@ from typing import Any, TypeVar
 import pytest
 
 from agent.api.server import LocalServer
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.file import load_settings
-from agent.base.settings.schema import Settings
+from agent.base.settings.schema import GossipSettings, Settings
 from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.events.alarms import Alarms
@@ -143,6 +144,7 @@ class MemoryNode:
             "logins": SimpleNamespace(server_error=""),
             "key_rotation": SimpleNamespace(awaits_signature=False),
             "port_errors": {},
+            "own_address": self.members._address,
         }
         node = SimpleNamespace(**vars(self) | rest | parts)
         node.problems = problems_of(node)
@@ -230,8 +232,9 @@ def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[Signe
     runner = Runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
     writer = EditWriter(engine, runner, view)
     birth = NodeIdentity(name, identity.actor, scribe.cluster, "test")
-    members = MemberAdmin(engine, writer, view, TokenStore(MemoryRecords()), birth)
-    members.join_endpoint, members.join_key = "tcp://127.0.0.1:7947", member.curve_key
+    address = OwnAddress(GossipSettings(advertise=member.endpoint, join_listen="tcp://127.0.0.1:7947"))
+    members = MemberAdmin(engine, writer, view, TokenStore(MemoryRecords()), birth, address)
+    members.join_key = member.curve_key
     for effect in engine.start(boottime_ms()):
         if isinstance(effect, Connect):
             transport.add_peer(effect.key, effect.endpoint)

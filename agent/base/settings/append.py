@@ -54,6 +54,15 @@ def adding_settings(path: Path, table: str, values: Mapping[str, str]) -> Iterat
             raise refusal(f"{error.strerror} (all other steps were completed)") from None
 
 
+def names_in_table(path: Path, table: str) -> set[str]:
+    """Return the names that the file sets in `table`. A file that cannot be read sets none, and `adding_settings` reports its error."""
+    try:
+        text = path.read_text("utf-8-sig") if path.is_file() else ""
+        return set(tomllib.loads(text).get(table, {}))
+    except (OSError, ValueError):
+        return set()
+
+
 def _insert_lines(text: str, table: str, lines: list[str]) -> str:
     newline = "\r\n" if "\r\n" in text else "\n"
     if header := re.search(rf"^[ \t]*\[[ \t]*{table}[ \t]*\][^\r\n]*", text, re.MULTILINE):

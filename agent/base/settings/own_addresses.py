@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import NamedTuple
 
+from agent.base.settings.value_types import WILDCARDS
+
 _IFF_UP = 1
 _ADDRESS_SPANS = {int(socket.AF_INET): (4, 4), int(socket.AF_INET6): (8, 16)}
 """Offset and length of the address in sockaddr_in and sockaddr_in6."""
@@ -36,6 +38,36 @@ def host_of(endpoint: str) -> str:
     return endpoint.removeprefix("tcp://").rpartition(":")[0]
 
 
+def ip_of(endpoint: str) -> IPv4Address | IPv6Address | None:
+    """Return the endpoint's IP address without its zone, or None if it has a host name."""
+    try:
+        return ip_address(host_of(endpoint).strip("[]").partition("%")[0])
+    except ValueError:
+        return None
+
+
+def is_wildcard(endpoint: str) -> bool:
+    """Return whether the endpoint stands for all addresses of the host."""
+    return host_of(endpoint) in WILDCARDS
+
+
+def is_loopback(endpoint: str) -> bool:
+    """Return whether the endpoint has a loopback address. Names are not looked up."""
+    ip = ip_of(endpoint)
+    return host_of(endpoint) == "localhost" if ip is None else ip.is_loopback
+
+
+def is_local(endpoint: str) -> bool:
+    """Return whether the endpoint has an address of this host. Names are not looked up."""
+    ip = ip_of(endpoint)
+    return is_loopback(endpoint) or any(own.ip == ip for own in interface_addresses())
+
+
+def on_all_addresses(listen: str, *, ipv6: bool = True) -> str:
+    """Return the wildcard endpoint with the port of `listen`. The IPv6 wildcard accepts IPv4 too."""
+    return with_host(IPv6Address(0) if ipv6 else IPv4Address(0), listen)
+
+
 def with_host(ip: IPv4Address | IPv6Address, endpoint: str) -> str:
     """Return `endpoint` with its host replaced by `ip`."""
     return f"tcp://{ip if ip.version == 4 else f'[{ip}]'}:{endpoint.rpartition(':')[2]}"
@@ -52,6 +84,18 @@ def external_addresses(listen: str) -> list[InterfaceAddress]:
         own for own in interface_addresses() if not (own.ip.is_loopback or own.ip.is_link_local or _GUEST_BRIDGES.fullmatch(own.interface))
     )
     return list({own.ip: own for own in outward if listens_on(listen, own.ip)}.values())
+
+
+def routed_address() -> IPv4Address | None:
+    """Return the source address of the default IPv4 route, if there is one. No packet is sent."""
+    try:
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.connect(("192.0.2.1", 9))
+            ip = IPv4Address(probe.getsockname()[0])
+    except OSError:
+        return None
+    # A route can exist before its interface has an address.
+    return None if ip.is_loopback or ip.is_unspecified else ip
 
 
 def interface_addresses(*, include_down: bool = False) -> Iterator[InterfaceAddress]:

@@ -6,11 +6,11 @@ Setup runs once per node, without an agent, and is rolled back completely if it 
 import asyncio
 import contextlib
 import secrets
-import socket
 import time
 from enum import Enum
 from pathlib import Path
 
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity, set_aside_command
 from agent.base.statedir.recovery import COPY_MARKER
@@ -87,31 +87,6 @@ def check_names(name: str, cluster: str) -> None:
         raise UsageError(message, code="bad-name", hint="Specify a name with `--name`")
     if not cluster or len(cluster) > 63 or not cluster.isprintable():
         raise UsageError(f"{cluster!r} is not a valid cluster name (1 to 63 printable characters)", code="bad-name")
-
-
-def advertised_endpoint(listen: str, advertise: str | None) -> str:
-    """Return the endpoint to advertise: `advertise` if set, otherwise `listen` with a wildcard replaced by this host's address."""
-    if advertise is not None:
-        return advertise
-    host, _, port = listen.removeprefix("tcp://").rpartition(":")
-    if host not in ("0.0.0.0", "*", "[::]"):
-        return listen
-    if routed := _routed_address():
-        return f"tcp://{routed}:{port}"
-    from agent.base.settings.own_addresses import external_addresses, with_host
-
-    addresses = external_addresses(listen)
-    return with_host(addresses[0].ip, listen) if len(addresses) == 1 else f"tcp://127.0.0.1:{port}"
-
-
-def _routed_address() -> str | None:
-    """Return the address of the interface with the default route, if there is one. No packet is sent."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.connect(("192.0.2.1", 9))
-            return str(probe.getsockname()[0])
-        except OSError:
-            return None
 
 
 def _refuse_if_set_up(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
@@ -195,7 +170,7 @@ async def _init(settings: Settings, name: str, cluster: str) -> None:
         raise
 
 
-def found_cluster(settings: Settings, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[NodeIdentity, Member, SignedEdit]:
+def found_cluster(endpoint: str, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[NodeIdentity, Member, SignedEdit]:
     """Return the identity, the member record and the first edit of a new cluster with this node as its admin."""
     actor, cluster_id = secrets.token_bytes(ACTOR_BYTES), secrets.token_hex(16)
     member = Member(
@@ -203,7 +178,7 @@ def found_cluster(settings: Settings, keys: NodeKeys, name: str, cluster: str, l
         actor,
         keys.mesh_public,
         keys.signing_public,
-        advertised_endpoint(settings.gossip.listen, settings.gossip.advertise),
+        endpoint,
         Role.ADMIN,
         MemberState.JOINED,
     )
@@ -229,7 +204,8 @@ def found_cluster(settings: Settings, keys: NodeKeys, name: str, cluster: str, l
 
 async def _write_first_node(settings: Settings, database: Database, name: str, cluster: str) -> None:
     keys = await _new_keys(settings, database)
-    identity, member, signed = found_cluster(settings, keys, name, cluster, MAX_LEVEL)  # older versions are refused when they try to join
+    endpoint = OwnAddress(settings.gossip).endpoint
+    identity, member, signed = found_cluster(endpoint, keys, name, cluster, MAX_LEVEL)  # older versions are refused when they try to join
     await database.reset_for_new_cluster({"node": encode_node_identity(identity)}, [signed], ())
     write_watermark(settings.node.state_dir, Watermark(identity, least=1, ceiling=1, members=(member,)))
 
@@ -278,7 +254,7 @@ async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
             await database.put_meta({_JOINING: actor})
             can_undo = False
             try:
-                endpoint = advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)
+                endpoint = OwnAddress(settings.gossip).endpoint
                 reply = await request_join(token, build_join_request(token, name, actor, keys, endpoint), JOIN_TIMEOUT_SECONDS)
             except PathmeshError as error:
                 can_undo = error.code == JoinCode.RETIRED or (earlier is None and error.code not in _UNANSWERED)

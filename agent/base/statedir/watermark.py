@@ -63,6 +63,11 @@ class Watermark(msgspec.Struct, frozen=True):
     applied: dict[_Actor, int] = {}
 
     @property
+    def own_endpoint(self) -> str | None:
+        """This node's registered endpoint, or None if the node is no longer a member."""
+        return next((member.endpoint for member in self.members if member.name == self.birth.name), None)
+
+    @property
     def others(self) -> tuple[Member, ...]:
         """The active members other than this node."""
         return tuple(member for member in self.members if member.name != self.birth.name)

@@ -314,6 +314,8 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
       pathmesh token create | ssh root@n2 pathmesh join -
     """
     answer: NewTokenJson = console.client().request("POST", TOKENS_ROUTE, body={"ttl_seconds": ttl, "uses": uses, "role": role}).json()
+    if warning := answer.get("warning"):
+        console.warn(warning)
     if console.output == "json":
         console.json(answer)
     elif console.output == "tsv":

@@ -235,7 +235,9 @@ USUAL_CAUSES: Mapping[str, str] = {
     ),
     "not-connected": "The other agent is stopped, a firewall blocks its port (TCP 7946 by default), or its `gossip.advertise` is wrong.",
     "reach": "A firewall or a missing route blocks the gossip port (TCP 7946 by default).",
-    "endpoint-differs": "`gossip.listen` or `gossip.advertise` was changed, or this machine is a copy of another node.",
+    "endpoint-differs": "The host's address or its `gossip` settings have changed, or this machine is a copy of another node.",
+    "address-missing": "The host's address has changed, its interface is down, or the settings were copied from another host.",
+    "listener-unreachable": "The setting has a host name that /etc/hosts maps to 127.0.1.1, or it has the IPv4 default on an IPv6 network.",
     "advertises-loopback": "The node was set up with a loopback address, and the cluster now includes other hosts.",
     "disk-low": "Other data has filled the file system that contains `node.state_dir`.",
     "agent-unreachable": (

@@ -6,11 +6,12 @@ from pathlib import Path
 from typing import Any
 
 from agent.base.settings import file
-from agent.base.settings.append import adding_settings
+from agent.base.settings.advertised import OwnAddress
+from agent.base.settings.append import adding_settings, names_in_table
 from agent.base.settings.schema import Settings
 from agent.cli.base import CliUsageError
 from agent.cli.setup import service
-from agent.cli.setup.address import choose_address, is_address_ambiguous
+from agent.cli.setup.address import choose_address, needs_settings
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.mode import choose_mode, save_mode
 from agent.cli.setup.terminal import open_terminal
@@ -40,20 +41,20 @@ def set_up_node(
     settings = replace(settings, multipath=replace(settings.multipath, mode=choice.mode))
     with open_terminal(stdin_used=token is not None) as terminal:
         added: dict[str, Any] = {}
-        needs_address = address is not None or is_address_ambiguous(settings.gossip)
+        path = settings.source or file.DEFAULT_PATH
+        in_file = names_in_table(path, "gossip")
+        needs_address = address is not None or needs_settings(settings.gossip, in_file)
         if needs_address or new_mode:
             from agent.base.statedir.bootstrap import check_not_set_up
 
             check_not_set_up(settings, token)  # fail before prompting the user or changing the settings
         if needs_address:
-            added = choose_address(settings.gossip, address, terminal)
-        path = settings.source or file.DEFAULT_PATH
+            added = choose_address(settings.gossip, in_file, address, terminal)
         message = _create_with_settings(create, settings, path, added, new_mode=new_mode)
         console.info(message if start else f"{message}. Start the agent with `{service.ENABLE_COMMAND}`.")
         if not start and (hint := service.missing_unit_hint()):
             console.info(f"{hint}.")
-        for name, value in added.items():
-            console.info(f"Saved in {path}: gossip.{name} = {value}")
+        _report_address(console, settings, path, added)
         if new_mode:
             console.info(f"Saved in {path}: multipath.mode = {choice.mode}")
         if choice.reason:
@@ -66,6 +67,13 @@ def set_up_node(
     if start:
         service.start_unit()
         console.info("The agent is running and starts at boot. Run `pathmesh status` to check the cluster.")
+
+
+def _report_address(console: Console, settings: Settings, path: Path, added: dict[str, Any]) -> None:
+    for name, value in added.items():
+        console.info(f"Saved in {path}: gossip.{name} = {value}")
+    if warning := OwnAddress(replace(settings.gossip, **added)).loopback_warning():
+        console.warn(warning)
 
 
 def _create_with_settings(

@@ -11,6 +11,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir import applied_clock, watermark
 from agent.base.statedir.bootstrap import found_cluster
@@ -94,7 +95,9 @@ def _reason_for_doubt(state: OpenedState) -> str:
 
 async def _write_new_cluster(state: OpenedState, settings: Settings) -> None:
     old, directory = state.identity, settings.node.state_dir
-    identity, member, first = found_cluster(settings, state.keys, old.name, old.cluster_name, state.replica.registers.level)
+    registered = None if state.is_copy else state.watermark_file.watermark.own_endpoint  # a copy must not use its original's address
+    endpoint = OwnAddress(settings.gossip, registered).endpoint
+    identity, member, first = found_cluster(endpoint, state.keys, old.name, old.cluster_name, state.replica.registers.level)
     log = [first]
     for changes in _carried_over_changes(_own_registers(state), old.name, await state.database.load_records(PORTAL_RECORD_KIND)):
         number = len(log) + 1

@@ -3,6 +3,7 @@
 import asyncio
 import time
 
+from agent.base.settings.advertised import OwnAddress
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_reason, maintenance_value
@@ -31,14 +32,16 @@ def _identifiers(node: Member | JoinRequest) -> set[bytes | str]:
 class MemberAdmin:
     """The member administration operations of this node."""
 
-    def __init__(self, engine: Engine, writer: EditWriter, view: ClusterView, tokens: TokenStore, identity: NodeIdentity) -> None:
+    def __init__(
+        self, engine: Engine, writer: EditWriter, view: ClusterView, tokens: TokenStore, identity: NodeIdentity, address: OwnAddress
+    ) -> None:
         self._engine = engine
         self._writer = writer
         self._view = view
         self._tokens = tokens
         self._identity = identity
         self._join_lock = asyncio.Lock()
-        self.join_endpoint = ""
+        self._address = address
         self.join_key = ""
 
     def describe(self) -> list[MemberJson]:
@@ -75,7 +78,7 @@ class MemberAdmin:
         if role not in {r.value for r in Role}:
             raise UsageError(f"there is no role {role!r} (valid roles: {', '.join(Role)})", code="bad-role")
         token = await self._tokens.create(
-            (self.join_endpoint,),
+            (self._address.join_endpoint,),
             self.join_key,
             self._identity.cluster_id,
             role=Role(role),
@@ -83,7 +86,10 @@ class MemberAdmin:
             ttl_seconds=ttl_seconds,
             now=time.time(),
         )
-        return {"token": token.text(), "id": token.id, "expires": format_timestamp(token.expires)}
+        created: NewTokenJson = {"token": token.text(), "id": token.id, "expires": format_timestamp(token.expires)}
+        if warning := self._address.token_warning():
+            created["warning"] = warning
+        return created
 
     async def list_tokens(self) -> list[TokenJson]:
         """Return the tokens that this node created and still has records of."""

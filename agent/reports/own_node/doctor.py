@@ -3,12 +3,10 @@
 import shutil
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from ipaddress import ip_address
 
 from agent.base.settings.file import DEFAULT_PATH, load_settings
 from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
-from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import cause_finding
@@ -17,6 +15,7 @@ from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
 from agent.cluster.view.time_format import approximate_duration
 from agent.node import Node
+from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from agent.reports.own_node.node_findings import list_names
 from agent.responses.service import DoctorFindingJson, DoctorJson
 from apply.config import recheck_wwid
@@ -26,9 +25,8 @@ from apply.options.option import Scope
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
-from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit
-from store.codes.cluster import ADVERTISES_LOOPBACK, DISK_LOW, ENDPOINT_DIFFERS, NOT_CONNECTED, REACH
+from store.codes.cluster import DISK_LOW, NOT_CONNECTED, REACH
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTINGS_CHANGED
@@ -37,8 +35,8 @@ from store.codes.multipath_options import RECHECK_WWID_OFF
 from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
 from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
-from store.codes.table import RISKS_DATA, advice_for
-from store.errors import PathmeshError, UsageError
+from store.codes.table import RISKS_DATA
+from store.errors import PathmeshError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
@@ -108,7 +106,7 @@ def _relevance(node: Node) -> Callable[[Finding], bool]:
 
 
 def _own_checks(node: Node) -> list[Finding]:
-    findings = [*_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
+    findings = [*check_address(node), *_check_connections(node), *_check_resources(node), *_check_clocks(node)]
     return [*findings, *notify_findings(node.settings), *_check_directories(node)]
 
 
@@ -119,6 +117,7 @@ def recommendations(node: Node) -> list[Finding]:
         *_multipath_recommendations(node),
         *_check_settings_file(node),
         *_check_alert_senders(node),
+        *join_listener_advice(node),
     ]
     return [*_retired_paths(node), *advice]
 
@@ -238,7 +237,7 @@ def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
         added += f". If {peer.name} missed this node's key rotation and has moved, run `{command}` on {name}"
     if age_ms is not None:
         return added
-    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
+    address = node.own_address.endpoint
     if me.endpoint != address:
         find = shell_command("pathmesh", "node", "find", name, address)
         added += f". If keys were rotated while this node was offline, run `{find}` on {peer.name}"
@@ -277,25 +276,3 @@ def _check_clocks(node: Node) -> Iterator[Finding]:
         if name in node.view.node_names() and abs(seconds) > MAX_TOLERATED_SKEW_SECONDS:
             direction = "ahead of" if seconds > 0 else "behind"
             yield finding(CLOCK_SKEW, f"the wall clock of {name} is {approximate_duration(abs(seconds))} {direction} this node's clock")
-
-
-def _check_endpoint(node: Node) -> Iterator[Finding]:
-    member = node.runner.engine.member
-    if member is None or node.runner.withdrawn:
-        return
-    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
-    if member.active and member.endpoint != address:
-        message = f"this node is registered at {member.endpoint} but now advertises {address}, so other nodes may be unable to reach it"
-        yield finding(ENDPOINT_DIFFERS, message, advice_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
-    others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
-    if others and _is_loopback(member.endpoint):
-        message = f"this node is registered at the loopback address {member.endpoint}, which {list_names(others)} cannot reach"
-        yield finding(ADVERTISES_LOOPBACK, message)
-
-
-def _is_loopback(endpoint: str) -> bool:
-    try:
-        host = parse_endpoint(endpoint).host
-        return host == "localhost" or ip_address(host).is_loopback
-    except (UsageError, ValueError):
-        return False  # a host name, or a format from another version

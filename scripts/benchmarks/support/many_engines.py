@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from agent.base.statedir.bootstrap import advertised_endpoint
 from apply.cells.map_reports import MapWriter
 from apply.cells.node_maps import MapReader
 from apply.cells.situations import MapCell
@@ -157,7 +156,7 @@ class _SelectiveTransport(ZeroMQTransport):
 async def join_member(token: JoinToken, name: str, listen: str, *, only_peer: str | None = None, pull_ms: int = 1_000) -> EngineMember:
     """Join the cluster and return the member, which is not running yet. With `only_peer`, it connects only to the node of that name."""
     keys, actor = NodeKeys.generate(), secrets.token_bytes(ACTOR_BYTES)
-    request = build_join_request(token, name, actor, keys, advertised_endpoint(listen, None))
+    request = build_join_request(token, name, actor, keys, listen)
     deadline = time.monotonic() + JOIN_SECONDS
     while True:
         try:

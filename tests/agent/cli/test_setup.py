@@ -10,10 +10,10 @@ from ipaddress import ip_address
 
 import pytest
 
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.append import adding_settings
 from agent.base.settings.file import load_settings
 from agent.base.settings.own_addresses import InterfaceAddress
-from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.base.statedir.watermark import read_watermark
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import Terminal
@@ -27,7 +27,7 @@ def addresses(monkeypatch):
     has = dict(ONE_USABLE_ADDRESS)
     for module in ("agent.cli.setup.address", "agent.base.settings.own_addresses"):
         monkeypatch.setattr(f"{module}.interface_addresses", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
-    monkeypatch.setattr("agent.base.statedir.bootstrap._routed_address", lambda: None)
+    monkeypatch.setattr("agent.base.settings.own_addresses.routed_address", lambda: None)
     return has
 
 
@@ -80,7 +80,7 @@ def registered(file):
     """Return the node's registered endpoint, and assert that its agent will advertise the same one."""
     settings = load_settings(file)
     endpoint = read_watermark(settings.node.state_dir).members[0].endpoint
-    assert endpoint == advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)
+    assert endpoint == OwnAddress(settings.gossip).endpoint
     return endpoint
 
 
@@ -118,8 +118,35 @@ def test_an_address_in_the_settings_is_used(run, file, addresses, setting):
     [("10.0.0.1:7946", "must be an IP"), ("10.0.0.2", "not belong to an active interface"), ("2001:db8::1", "would not listen")],
 )
 def test_a_wrong_address_is_refused(run, file, given, why):
+    file.write_text(f'{file.read_text()}[gossip]\nlisten = "tcp://0.0.0.0:7946"\n')
     result = run("init", "--address", given)
     assert result.exit_code == 2 and why in result.stderr and not file.with_name("keys").exists()
+
+
+@pytest.mark.parametrize(
+    ("has_ipv4", "setting", "words"),
+    [
+        (False, "", []),
+        (False, 'listen = "tcp://[::]:7946"', []),
+        (True, "", ["--address", "2001:db8::1"]),
+        (True, 'advertise = "tcp://[2001:db8::1]:7946"', []),
+    ],
+)
+def test_a_node_with_an_ipv6_address_listens_there_for_peers_and_for_joins(run, file, addresses, has_ipv4, setting, words):
+    if not has_ipv4:
+        del addresses["10.0.0.1"]
+    file.write_text(f"{file.read_text()}[gossip]\n{setting}\n")
+    assert run("init", *words).exit_code == 0
+    gossip = load_settings(file).gossip
+    assert (gossip.listen, gossip.join_listen) == ("tcp://[::]:7946", "tcp://[::]:7947")
+    assert (registered(file), OwnAddress(gossip).join_endpoint) == ("tcp://[2001:db8::1]:7946", "tcp://[2001:db8::1]:7947")
+
+
+@pytest.mark.parametrize(("words", "warns"), [([], True), (["--address", "127.0.0.1"], False)])
+def test_a_loopback_address_causes_a_warning_unless_it_was_chosen(run, file, addresses, words, warns):
+    addresses.clear()
+    assert ("other hosts cannot reach" in run("init", "-q", *words).stderr) == warns
+    assert registered(file) == "tcp://127.0.0.1:7946" and "listen" not in file.read_text()
 
 
 def test_a_user_chooses_an_address_and_sees_the_maps_before_the_offer_to_start(run, file, addresses, person, systemctl):

@@ -17,6 +17,7 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
+from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import GossipSettings, MultipathSettings, NodeSettings, Settings
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.diagnosis.cluster import Evidence
@@ -193,7 +194,8 @@ class Agent:
         self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
         self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
         self.writer = EditWriter(engine, self.runner, self.view)
-        self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.identity)
+        self.own_address = OwnAddress(GossipSettings(advertise=member.endpoint, join_advertise=member.endpoint))
+        self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.identity, self.own_address)
         self._state = HostState(name, MultipathSettings(udev="off"))
         self._polling = PollLoop(
             self._state,

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from agent.base.statedir.bootstrap import advertised_endpoint, check_names, init_cluster, join_cluster
+from agent.base.statedir.bootstrap import check_names, init_cluster, join_cluster
 from agent.base.statedir.node_identity import decode_node_identity
 from agent.base.statedir.watermark import read_watermark
 from agent.main import open_agent
@@ -167,27 +167,6 @@ def test_a_directory_locked_by_another_process_is_unchanged(tmp_path: Path, sett
 
     settings = settings_in(tmp_path)
     asyncio.run(while_locked())
-
-
-# -- addresses --------------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("listen", "advertise", "told"),
-    [
-        ("tcp://10.1.2.3:7946", None, "tcp://10.1.2.3:7946"),
-        ("tcp://[fd00::1]:7946", None, "tcp://[fd00::1]:7946"),
-        ("tcp://0.0.0.0:7946", "tcp://san1.example:99", "tcp://san1.example:99"),
-    ],
-)
-def test_the_advertised_endpoint_follows_from_the_settings(listen: str, advertise: str | None, told: str) -> None:
-    assert advertised_endpoint(listen, advertise) == told
-
-
-@pytest.mark.parametrize("listen", ["tcp://0.0.0.0:7946", "tcp://*:7946", "tcp://[::]:7946"])
-def test_a_wildcard_address_is_never_advertised(listen: str) -> None:
-    reported = advertised_endpoint(listen, None)
-    assert reported.endswith(":7946") and reported != listen and "0.0.0.0" not in reported and "*" not in reported
 
 
 # -- join -------------------------------------------------------------------------------------------------------------

@@ -11,6 +11,8 @@ from pathlib import Path
 from typing import Any
 
 SETTINGS_FILE = Path("/etc/pathmesh/pathmesh.toml")
+IPV6_LISTENERS = {"listen": "tcp://[::]:7946", "join_listen": "tcp://[::]:7947"}
+"""The settings that `init` and `join` save for a node with an IPv6 address."""
 DIRECTORIES = {"state_dir": "/var/lib/pathmesh", "keys_dir": "/etc/pathmesh/keys"}
 AGENT_TIMEOUT_SECONDS = 10
 
@@ -80,6 +82,7 @@ def inspect_host() -> dict[str, Any]:
         "standard_directories": [state_dir, keys_dir] == [Path(default) for default in DIRECTORIES.values()],
         "mode": multipath.get("mode", "monitor" if proxmox_manages and not cluster else "manage"),
         "addresses": {name: gossip[name] for name in ("advertise", "join_advertise") if name in gossip},
+        "ipv6_listeners": {name: value for name, value in IPV6_LISTENERS.items() if gossip.get(name) == value},
         "has_data": has_data,
         "member": bool(cluster),
         **{"cluster_id": "", "cluster_name": ""} | cluster,

@@ -32,7 +32,7 @@ _pathmesh_addresses:
   advertise: "{{ _pathmesh_endpoint }}:{{ pathmesh_settings.get('gossip', {}).get('listen', '7946').split(':')[-1] }}"
   join_advertise: "{{ _pathmesh_endpoint }}:{{ pathmesh_settings.get('gossip', {}).get('join_listen', '7947').split(':')[-1] }}"
 _pathmesh_base_tables:
-  gossip: "{{ _pathmesh_addresses if pathmesh_address else _pathmesh_state.addresses }}"
+  gossip: "{{ _pathmesh_state.ipv6_listeners | combine(_pathmesh_addresses if pathmesh_address else _pathmesh_state.addresses) }}"
   multipath:
     mode: "{{ _pathmesh_state.mode if pathmesh_mode == 'auto' else pathmesh_mode }}"
 _pathmesh_tables: "{{ _pathmesh_base_tables | combine(pathmesh_settings, recursive=true) }}"
