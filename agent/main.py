@@ -62,7 +62,7 @@ from agent.features.membership.key_rotation import KeyRotation
 from agent.features.membership.leave import DEPARTED_META_KEY, Departure
 from agent.features.membership.members import MemberAdmin
 from agent.features.membership.removal import MemberRemoval
-from agent.features.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
+from agent.features.membership.restored_copy import announce_clone, copy_refusal, is_original_running
 from agent.features.tasks.cleanup import TaskCleanup
 from agent.features.tasks.events import TaskEvents
 from agent.features.tasks.findings import task_problems
@@ -83,6 +83,7 @@ from gossip.recording.recorder import EngineOptions, Recording, initial_image, r
 from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
 from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import NodeKeys
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
@@ -315,7 +316,9 @@ class _NodeBuilder:
             if self._engine.is_retired_key(key):
                 on_event(Knocked(key))
 
-        transport = ZeroMQTransport(self._state.keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused)
+        # A copy must not answer with the node's key. If it got the original's address, the original would take itself for the copy.
+        keys = NodeKeys.generate() if self._state.is_copy else self._state.keys
+        transport = ZeroMQTransport(keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused)
         self._stack.callback(transport.close)
         self._own_address.bound["gossip.listen"] = transport.endpoint
         return transport
@@ -340,9 +343,9 @@ class _NodeBuilder:
         return runner
 
     def _restrict_writes(self, key_rotation: KeyRotation) -> None:
-        """Make a restored copy read-only and withdraw it from the cluster. Other nodes refuse writes only during a key rotation."""
+        """Make a copy read-only and withdraw it from the cluster. Other nodes refuse writes only during a key rotation."""
         state, runner = self._state, self._runner
-        runner.refusal = partial(restored_copy_error, state.identity.name) if state.is_copy else key_rotation.write_error
+        runner.refusal = copy_refusal(self._settings, state) if state.is_copy else key_rotation.write_error
         if state.is_copy:
             runner.withdraw()
         if is_original_running(state):

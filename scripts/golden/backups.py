@@ -10,7 +10,8 @@ from agent.base.settings.schema import Settings
 from agent.base.statedir.backup import create_backup
 from agent.base.statedir.backup_format import pack_backup, unpack_backup
 from agent.base.statedir.bootstrap import init_cluster
-from agent.base.statedir.recovery import COPY_MARKER, open_state
+from agent.base.statedir.clone_guard import COPY_MARKER
+from agent.base.statedir.recovery import open_state
 from agent.base.statedir.restore_swap import STAGED_KEYS
 from store.replica.edits import Edit, encode_body, seal
 

@@ -38,7 +38,6 @@ IMPORTED_DURING_THE_START = {
     "alembic",
     "alembic.config",
     "alembic.script",
-    "gossip.wire.clone_probe",
     "pyudev",
 }
 """Functions import these modules while the agent starts, if the host, the settings or the state directory need them."""

@@ -318,17 +318,17 @@ def test_a_cloned_node(cluster: list[Node], tmp_path: Path) -> None:
             p["message"] for node in (first, second) for p in node.get("/v1/status")["config"]["problems"] if p["code"] == "clone"
         }
         assert "n3" in new_comment
-        # No peer contacts the clone, because the cluster has the original's address for n3.
-        assert {"not-connected", "endpoint-differs"} <= doctor(clone)
-        write(clone)
+        assert "cloned" in doctor(clone)
+        assert "read-only" in clone.run("node", "maintenance", "n3", "on", check=False).stderr
         assert not {"cloned", "restored"} & codes(third), "the original keeps working"
         new_comment = write(third)
         wait_for("its edits arrive", lambda: comment(first) == new_comment)
         assert comment(second) == new_comment or wait_for("everywhere", lambda: comment(second) == new_comment)
-        assert not first.get("/v1/conflicts")["conflicts"], "the clone's do not"
+        stop(third)
+        third.start_agent()
+        assert_recovered(cluster)
     finally:
         clone.stop()
-    assert_recovered(cluster)
 
 
 def test_a_rejoining_node_recognizes_its_managed_files(cluster: list[Node]) -> None:

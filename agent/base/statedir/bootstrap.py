@@ -12,8 +12,8 @@ from pathlib import Path
 
 from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
+from agent.base.statedir.clone_guard import COPY_MARKER
 from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity, set_aside_command
-from agent.base.statedir.recovery import COPY_MARKER
 from agent.base.statedir.restore_swap import finish_if_interrupted
 from agent.base.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark, write_watermark
 from gossip.join.client import build_join_request, request_join

@@ -8,14 +8,14 @@
 | unreadable | any | startup fails, and nothing is moved: `database-failed` |
 | damaged, at two attempts | present | the database is moved aside, then treated as missing: `database-damaged` |
 | present | missing or damaged | the database may be out of date, so it is treated as restored: `guard-missing` |
-| from `pathmesh restore` | from the same restore | treated as restored, and a read-only copy once its original has answered |
+| from `pathmesh restore` | from the same restore | treated as restored |
 | from another node | present | startup fails, because one of the two files was copied |
 | missing | missing | the node is not a member |
 
 The only member of a cluster has no peers that could fill a new database, so it does not start without its old database.
+In every case, the node becomes a read-only copy if its original answers (`agent.base.statedir.clone_guard`).
 """
 
-import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +24,7 @@ import msgspec
 
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import RESTORE_KIND, TASKS_RESUMED
+from agent.base.statedir.clone_guard import detect_original, is_marked_copy
 from agent.base.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
 from agent.base.statedir.node_identity import (
     NodeIdentity,
@@ -44,8 +45,6 @@ from agent.base.statedir.watermark import (
 )
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
-from store import atomic_file
-from store.codes.cluster import CLONE
 from store.codes.finding import Finding
 from store.codes.node_lifecycle import (
     DATABASE_CORRUPT,
@@ -55,7 +54,6 @@ from store.codes.node_lifecycle import (
     GUARD_MISMATCH,
     GUARD_MISSING,
     KEY_MISSING,
-    STATE_DIR,
 )
 from store.codes.revocation import KEY_FOREIGN
 from store.database.files import database_exists, require_readable
@@ -72,8 +70,6 @@ from store.threads import run_in_thread
 
 BACKUP_META_KEY = "backup"
 """The `meta` key that marks a database as restored from a backup. Its value is the time of the backup."""
-COPY_MARKER = "restored-copy"
-"""An empty file that marks a copy which has found its original. It is outside the database, so that it survives another restore."""
 _FROM_BACKUP_HINT = (
     "The node fetches newer changes from the other nodes. If it still reports `prune-deferred` after that, review "
     "`pathmesh render --diff`, then run `pathmesh apply --now`"
@@ -151,6 +147,7 @@ async def _open_existing(
     try:
         loaded = await database.load()
         identity = _load_identity(loaded, watermark, change, settings)
+        is_staged = keys is not None
         keys = keys or load_keys(settings)
         replica = _load_replica(identity, loaded, settings)
         epoch, clock = int.from_bytes(loaded.meta.get("epoch", b""), "big"), replica.registers.clock
@@ -188,8 +185,8 @@ async def _open_existing(
         )
         if restored:
             identity = msgspec.structs.replace(identity, bootstrap=updated.members)
-        if BACKUP_META_KEY in loaded.meta or _is_copy(directory):
-            notices += await _detect_original(directory, updated, keys)
+        if not is_staged:
+            notices += await detect_original(settings, updated, keys)
         watermark_file = await _start_epoch(database, updated, {})
     except BaseException:
         await database.close()
@@ -205,26 +202,8 @@ async def _open_existing(
         watermark_file,
         restored,
         notices,
-        _is_copy(directory),
+        is_marked_copy(directory),
     )
-
-
-def _is_copy(directory: Path) -> bool:
-    return os.path.lexists(directory / COPY_MARKER)
-
-
-async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys) -> tuple[Finding, ...]:
-    """Mark this node as a copy and return the alarm, if another process answers with its key at its registered address."""
-    from gossip.wire.clone_probe import holds_mesh_key
-
-    own = next((member for member in watermark.members if member.name == watermark.birth.name), None)
-    if own is None or not await run_in_thread(holds_mesh_key, own.endpoint, keys):
-        return ()
-    try:
-        atomic_file.write(directory / COPY_MARKER, b"")
-    except OSError as error:
-        raise UnavailableError(f"{directory / COPY_MARKER}: cannot be written: {error.strerror}", code=STATE_DIR) from None
-    return (Finding(CLONE, f"this node is a clone: it was restored from a backup of {own.name}, which is still running at {own.endpoint}"),)
 
 
 async def _recreate_database(settings: Settings, watermark: Watermark, damage: UnavailableError | None) -> OpenedState:
@@ -251,7 +230,7 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
         notice = Finding(DATABASE_DAMAGED, f"{cause} (the file was moved to {quarantined}, and a new database was created)", _RECOVERS_HINT)
     identity = msgspec.structs.replace(watermark.birth, bootstrap=watermark.members)
     updated = msgspec.structs.replace(watermark, birth=identity, epoch=watermark.epoch + 1, least=0, restored=True)
-    notices = (notice, *(await _detect_original(directory, updated, keys) if _is_copy(directory) else ()))
+    notices = (notice, *await detect_original(settings, updated, keys))
     database = await Database.open(directory)
     try:
         watermark_file = await _start_epoch(database, updated, {"node": encode_node_identity(identity)})
@@ -269,7 +248,7 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
         watermark_file,
         True,
         notices,
-        _is_copy(directory),
+        is_marked_copy(directory),
     )
 
 

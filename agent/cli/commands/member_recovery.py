@@ -300,10 +300,10 @@ def split(console: Console, source: str | None) -> None:
 @click.command("take-over", cls=Command)
 @click.pass_obj
 def take_over(console: Console) -> None:
-    """Replace the original node with this restored copy.
+    """Replace the original node with this copy.
 
-    A restored copy that has detected its original running stays read-only and disconnected until you run this command on the copy. Stop the
-    agent first.
+    A cloned or restored copy that has detected its original running stays read-only and disconnected until you run this command on the
+    copy. Stop the agent first.
 
     Warning: The original must be permanently out of service. Never start it again.
 

@@ -15,8 +15,9 @@ from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir import applied_clock, watermark
 from agent.base.statedir.bootstrap import found_cluster
+from agent.base.statedir.clone_guard import COPY_MARKER
 from agent.base.statedir.node_identity import encode_node_identity
-from agent.base.statedir.recovery import COPY_MARKER, OpenedState, open_state
+from agent.base.statedir.recovery import OpenedState, open_state
 from agent.cluster.view.config_view import ConfigView
 from agent.host.storage.allowed_portals import PORTAL_RECORD_KIND
 from apply.config.login_portals import PORTAL_PREFIX, login_portals

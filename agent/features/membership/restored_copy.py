@@ -1,11 +1,16 @@
-"""Handling of a node that was restored from a backup while its original was running: detection, and replacing the original.
+"""Handling of a node that was cloned or restored from a backup, and has found its original running.
 
 Such a copy is read-only and makes no connections. If it stayed connected, its peers would follow it to its address during the next
 reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh node take-over`.
 """
 
+from collections.abc import Callable
+from functools import partial
+
 from agent.base.settings.schema import Settings
-from agent.base.statedir.recovery import COPY_MARKER, OpenedState, open_state
+from agent.base.statedir.clone_guard import COPY_MARKER, describe_copy
+from agent.base.statedir.node_identity import rejoin_steps
+from agent.base.statedir.recovery import OpenedState, open_state
 from gossip.engine import Engine
 from gossip.wire import codec
 from gossip.wire.keys import NodeKeys
@@ -21,13 +26,16 @@ ANNOUNCE_SECONDS = 3.0
 _MAX_ANNOUNCE_PEERS = 16
 
 
-def restored_copy_error(name: str) -> PathmeshError:
-    """Return the error with which a restored copy refuses every write."""
-    return PathmeshError(
-        f"this host is a restored copy of {name} and has found the original running, so it is read-only and stays disconnected",
-        code=CLONED,
-        hint=f"Make changes on {name}'s original host. If that host is permanently gone, run `{TAKE_OVER_COMMAND}` on this host",
+def copy_refusal(settings: Settings, state: OpenedState) -> Callable[[], PathmeshError]:
+    """Return a factory of the error with which a copy refuses every write."""
+    name = state.identity.name
+    message = f"{describe_copy(settings, state.watermark_file.watermark)}, so it is read-only and stays disconnected"
+    rejoin = rejoin_steps(settings.node, "the copy", rename=True)  # the node's name would point to the original
+    hint = (
+        f"Make changes on {name}'s original host. If that host is permanently gone, run `{TAKE_OVER_COMMAND}` on this host. "
+        f"To keep both hosts, remove the original's addresses from this host's settings, {rejoin}"
     )
+    return partial(PathmeshError, message, code=CLONED, hint=hint)
 
 
 def is_original_running(state: OpenedState) -> bool:

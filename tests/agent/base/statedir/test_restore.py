@@ -292,9 +292,14 @@ def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
     assert files_with_keys(spare, node) == (INSTALLED if folder == "restoring" else set())
 
 
+async def finds_no_original(*_: object) -> bool:
+    """Replace the probe, because the port in a golden backup does not belong to the test."""
+    return False
+
+
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
 def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # The backup's port does not belong to this test.
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
     settings = settings_in(tmp_path)
     label, kept = restore_node(settings, golden)
     state = start_once(settings)
@@ -305,7 +310,7 @@ def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in
 
 
 def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # The backup's port does not belong to this test.
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
     source, spare = settings_in(tmp_path / "source"), settings_in(tmp_path / "spare")
     restore_node(source, GOLDEN / "backups-1/0002.backup")
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
