@@ -209,7 +209,8 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         if settings.alerts.enabled:
             node = await _with_alerts(node, records.deferred)
         else:
-            node.event_producer.after_comparison.append(node.problems.watch_starts)
+            node.event_producer.after_comparison.append(node.problems.watch)
+            node.event_producer.is_listener_behind = node.problems.is_watch_behind
         server, page = _build_servers(node, listeners)
 
         node.event_producer.on_start()

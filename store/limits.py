@@ -359,6 +359,9 @@ LIMITS: dict[str, Limit] = {
         256, "findings", "fingerprints that a node reports for the last alert, one per node and code", "the rest are combined into one"
     ),
     "alert_lines": Limit(50, "lines", "LUNs, and problems, listed in one alert, most urgent first", "the rest are only counted"),
+    "problem_log_lines": Limit(
+        12, "lines", "a burst of log lines about problems", "further changes are summarized, and logged up to 30 s late"
+    ),
     "past_problems": Limit(
         500, "problems", "the earlier problems whose fate `pathmesh status ID` knows", "the oldest is reported as unknown"
     ),

@@ -1,5 +1,6 @@
 """The catalogue of event kinds, with their documentation and the web page's message templates."""
 
+import logging
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
@@ -34,6 +35,8 @@ class EventKind(NamedTuple):
     """The page's English and German templates. If None, the page uses its own code or the event's message."""
     count_field: str = ""
     """The event field that selects between `singular` and `text`."""
+    log_level: int = logging.DEBUG
+    """The level in the agent's log. Events about paths and LUNs keep the default, because their problems are logged instead."""
 
 
 AGENT_STOPPED = "agent-stopped"
@@ -168,6 +171,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "number of omitted keys).",
         "change",
         "Änderung",
+        log_level=logging.INFO,
     ),
     "late-edit": EventKind(
         CONFIGURATION,
@@ -175,6 +179,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "those of `edit`.",
         "late change",
         "verspätete Änderung",
+        log_level=logging.INFO,
     ),
     "conflict-opened": EventKind(
         CONFIGURATION,
@@ -183,6 +188,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "conflict",
         "Konflikt",
         (EventTemplate("{key} has conflicting changes"), EventTemplate("{key} wurde auf beiden Seiten geändert")),
+        log_level=logging.WARNING,
     ),
     "conflict-changed": EventKind(
         CONFIGURATION,
@@ -190,6 +196,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "conflict changed",
         "Konflikt, anderer Wert",
         (EventTemplate("Another conflicting version of {key} now applies"), EventTemplate("Es gilt der Wert einer anderen Seite: {key}")),
+        log_level=logging.INFO,
     ),
     "conflict-resolved": EventKind(
         CONFIGURATION,
@@ -197,6 +204,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "conflict resolved",
         "Konflikt gelöst",
         (EventTemplate("The conflict in {key} was resolved"), EventTemplate("Der Konflikt ist gelöst: {key}")),
+        log_level=logging.INFO,
     ),
     "apply": EventKind(
         CONFIGURATION,
@@ -225,7 +233,11 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "Auftrag beendet",
     ),
     "node": EventKind(
-        NODES, "A node became `online`, `suspect`, `offline`, `left` or `retired`. Fields: `node`, `before`, `after`.", "node", "Knoten"
+        NODES,
+        "A node became `online`, `suspect`, `offline`, `left` or `retired`. Fields: `node`, `before`, `after`.",
+        "node",
+        "Knoten",
+        log_level=logging.INFO,
     ),
     "direct-use": EventKind(
         NODES,
@@ -238,6 +250,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "A node started or stopped flapping between online and unreachable. Fields: `node`, `flapping`.",
         "node flapping",
         "Knoten instabil",
+        log_level=logging.INFO,
     ),
     "member-joined": EventKind(
         NODES,
@@ -245,6 +258,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "node joined",
         "Knoten beigetreten",
         (EventTemplate("{node} joined the cluster"), EventTemplate("{node} ist dem Cluster beigetreten")),
+        log_level=logging.INFO,
     ),
     "member-left": EventKind(
         NODES,
@@ -252,6 +266,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "node left",
         "Knoten ausgetreten",
         (EventTemplate("{node} left the cluster"), EventTemplate("{node} hat den Cluster verlassen")),
+        log_level=logging.INFO,
     ),
     "member-retired": EventKind(
         NODES,
@@ -259,6 +274,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "node retired",
         "Knoten entfernt",
         (EventTemplate("{node} was retired from the cluster"), EventTemplate("{node} wurde aus dem Cluster entfernt")),
+        log_level=logging.INFO,
     ),
     "alarm": EventKind(
         AGENT, "The agent had a problem in its background work. Repeats within a minute are omitted. Field: `code`.", "problem", "Problem"
@@ -296,6 +312,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
             ),
         ),
         "edits",
+        log_level=logging.INFO,
     ),
     "log-collected": EventKind(
         AGENT,

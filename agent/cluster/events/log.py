@@ -19,6 +19,7 @@ import structlog
 from agent.base.access.quotas import SlotHolder, SlotQuota
 from agent.base.debounce import Debouncer
 from agent.cluster.events.kinds import AGENT_STOPPED, EVENT_KINDS
+from agent.cluster.events.log_lines import log_event
 from agent.cluster.view.time_format import format_timestamp
 from store.errors import PathmeshError
 from store.limits import limit
@@ -123,6 +124,7 @@ class EventLog:
     def append(self, kind: str, message: str, **fields: Any) -> None:
         """Append an event with the current time. `message` is one human-readable line, and the other fields are plain JSON values."""
         assert kind in EVENT_KINDS, kind
+        log_event(kind, message, fields)
         self._cursor += 1
         event = LoggedEvent(self._cursor, self._wall(), _encoder.encode({"kind": kind, "message": message} | fields))
         self._recent.append(event)

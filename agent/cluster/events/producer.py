@@ -70,6 +70,8 @@ class EventProducer:
         """Create the producer. `member_status(name, now_ms)` returns `online`, `suspect`, `offline`, `left` or `retired`."""
         self.after_comparison: list[Callable[[], None]] = []
         """Called while the diagnosis is current: shortly after each change, and every `IDLE_COMPARE_SECONDS`."""
+        self.is_listener_behind: Callable[[], bool] = lambda: False
+        """Whether a listener has skipped the last comparison, and needs another one soon."""
         self._engine = engine
         self._view = view
         self._events = events
@@ -146,7 +148,8 @@ class EventProducer:
 
     async def _compare_forever(self) -> None:
         while True:
-            if not await self._debouncer.wait(SETTLE_SECONDS if self._causes.pending else IDLE_COMPARE_SECONDS):
+            is_pending = self._causes.pending or self.is_listener_behind()
+            if not await self._debouncer.wait(SETTLE_SECONDS if is_pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
                 self._log_flapping(tuple(self._flapping))
                 await self._compare()

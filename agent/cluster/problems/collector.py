@@ -25,6 +25,7 @@ from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.problems.awaited_groups import AwaitedGroups
 from agent.cluster.problems.history import ProblemHistory, Sighting
+from agent.cluster.problems.log_lines import LoggedProblem, ProblemLog
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.problems.starts import ProblemStarts
@@ -43,6 +44,7 @@ from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
+from store.codes.entry import Severity
 from store.codes.finding import Finding, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, DISK_HANGS
 from store.codes.node_lifecycle import STARTUP_CODES
@@ -58,6 +60,11 @@ _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 _HISTORY_SECONDS = 2.0
 """The shortest pause between two updates of the history, each of which groups all findings. An alert takes longer to become due."""
+_WATCH_PAUSE_FACTOR = 100
+"""A list of all problems is too costly to build after every change, so `watch` pauses for this multiple of its duration."""
+_MAX_WATCH_PAUSE_SECONDS = 9.0
+_STARTUP_SECONDS = 9.0
+"""How long a starting agent waits for the reports of all nodes before it logs problems. Otherwise it would log every peer as offline."""
 
 
 class OwnFindings(NamedTuple):
@@ -96,6 +103,11 @@ class Problems:
         self._in_history: list[object] = []
         """A summary of the findings that the history has seen last."""
         self._history_due = 0.0
+        self._log = ProblemLog(self.history.fate)
+        self._for_log: list[LoggedProblem] = []
+        self._log_due = time.monotonic() + _STARTUP_SECONDS
+        self._watch_due = 0.0
+        self._has_skipped_watch = False
         self._hosts = hosts
         self._awaited_groups = AwaitedGroups()
 
@@ -106,15 +118,20 @@ class Problems:
         )
 
     def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
-        """Diagnose the whole evidence, and record its starts and its history. The alerts call this after every change."""
+        """Diagnose the whole evidence, record its starts and its history, and log it. The alerts call this after every change."""
         listed, now = problem_list(whole), time.monotonic()
         diagnosis = diagnose_cluster(whole, listed.resources)
         self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, now)
-        summary: list[object] = [(item.code, item.ids, item.nodes) for item in diagnosis.findings]
-        summary += [whole.reporters, *(cause.id for cause in whole.outages.all_causes)]
+        summary: list[object] = [(item.code, item.severity, item.ids, item.nodes) for item in diagnosis.findings]
+        summary += [whole.reporters, *self.view.maintenance(), *((cause.id, cause.planned) for cause in whole.outages.all_causes)]
         if summary != self._in_history and now >= self._history_due:
             self.record_history(listed, whole.reporters)
             self._in_history, self._history_due = summary, now + _HISTORY_SECONDS
+            self._for_log = list(_problems_to_log(listed, diagnosis))
+        if len(_fresh(whole.reporters)) == len(whole.reporters) and summary == self._in_history:
+            self._log_due = now
+        if now >= self._log_due and self._in_history:  # otherwise the history is newer than `_for_log`
+            self._log.update(self._for_log, now)
         return diagnosis
 
     def record_history(self, listed: ProblemList, reporters: Mapping[str, Freshness]) -> None:
@@ -125,10 +142,19 @@ class Problems:
         self.history.observe({problem.id: Sighting.of(problem) for problem in worst}, unknown, time.time())
         self._in_history = []
 
-    def watch_starts(self) -> None:
-        """Record the starts of new findings, unless that was done recently. It stands in for the alerts on a node that has none."""
-        if self.starts.is_due(time.monotonic()):
-            self.diagnose(self.snapshot())
+    def watch(self) -> None:
+        """Call `diagnose`, unless that was done recently. It stands in for the alerts on a node that has none."""
+        self._has_skipped_watch = time.monotonic() < max(self._watch_due, self._history_due)
+        if self._has_skipped_watch:
+            return
+        started = time.monotonic()
+        self.diagnose(self.snapshot())
+        pause = max(_HISTORY_SECONDS, _WATCH_PAUSE_FACTOR * (time.monotonic() - started))
+        self._watch_due = started + min(pause, _MAX_WATCH_PAUSE_SECONDS)
+
+    def is_watch_behind(self) -> bool:
+        """Return whether the last call of `watch` came too early, so that a change may not have been recorded."""
+        return self._has_skipped_watch
 
     async def current(self, *, including: str = "") -> Evidence:
         """Return all problems. The result is valid until the caller yields to the event loop."""
@@ -216,6 +242,15 @@ class Problems:
 def stale_view_reason(whole: Evidence) -> str:
     """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
     return next((f"{item.message} ({item.code})" for item in whole.own if item.code in OUTDATES_VIEW), "")
+
+
+def _problems_to_log(listed: ProblemList, diagnosis: ClusterDiagnosis) -> Iterator[LoggedProblem]:
+    """Yield all problems except those that only explain an unknown state, such as a late heartbeat."""
+    diagnosed = {item.code for item in diagnosis.findings}
+    for rank, problem in enumerate(listed.problems):
+        if problem.severity is not Severity.INFO or problem.outage is not None or problem.code in diagnosed:
+            message = problem.message if rank < limit("past_problems") else ""  # the history has built only these
+            yield LoggedProblem(problem.id, problem.severity, problem.code, message)
 
 
 def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:

@@ -16,8 +16,6 @@ from store.health.matrix import Freshness
 
 SETTLE_SECONDS = 30.0
 """How long after it has appeared a node may still report problems that it had all along. It is also the longest pause that is ignored."""
-WATCH_SECONDS = 9.0
-"""The pause between two observations that only record starts. A list of all problems is too costly to build after every change."""
 _WATCHED = (Freshness.FRESH, Freshness.SUSPECT)
 _NONE = ("",)
 """Stands for the nodes or the resources of a finding that has none."""
@@ -66,10 +64,6 @@ class ProblemStarts:
             of_causes[cause.id] = self._of_causes.get(cause.id) or max(links.values(), default=new)
             of_links |= links
         self._of_causes, self._of_links = of_causes, of_links
-
-    def is_due(self, now: float) -> bool:
-        """Return whether the last observation is so old that a new finding would get a late start."""
-        return self._observed_at is None or now - self._observed_at >= WATCH_SECONDS
 
     def of(self, problem: Problem, now: float) -> Start:
         """Return the earliest start of a problem's cause or of its leading findings."""

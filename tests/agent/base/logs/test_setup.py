@@ -121,3 +121,10 @@ def test_a_traceback_has_causes_and_group_members_and_reads_no_file(capsys: pyte
     assert __file__ not in linecache.cache
     text = capsys.readouterr().err
     assert [text.count(part) for part in ("OSError: cause", "KeyError: 'member'", __file__)] == [2, 2, 2]
+
+
+def test_a_pasted_join_token_is_masked(capsys: pytest.CaptureFixture[str]) -> None:
+    configure_logging(LogSettings())
+    structlog.get_logger().info("cluster event", message="changed because of pmj1.s3cret")
+    text = capsys.readouterr().err
+    assert "pmj1..." in text and "s3cret" not in text

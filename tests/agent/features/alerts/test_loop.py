@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from gossip.wire.keys import NodeKeys
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
@@ -14,6 +15,17 @@ from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 
 def start(node: Node) -> None:
     node.start_agent(prefix=confined.prefix(node.directory / "state", node.directory / "run", node.etc))
+
+
+def assert_debug_log_without_secrets(node: Node, *secrets: str) -> None:
+    text = node.log("agent")
+    lines = [json.loads(line) for line in text.splitlines()]
+    timed = {(line["event"], line["status"]) for line in lines if "seconds" in line and "status" in line}
+    assert {("connection", "up"), ("multipathd command", "ok")} <= timed
+    assert {"program", "problem began"} <= {line["event"] for line in lines}
+    keys = NodeKeys.load(node.directory / "keys")
+    key_texts = (keys.mesh_secret, keys.mesh_public, keys.join_secret, keys.signing_secret.hex())
+    assert [secret for secret in (*secrets, *key_texts) if secret in text] == []
 
 
 def codes(node: Node, of: str = "status") -> list[str]:
@@ -24,7 +36,9 @@ def codes(node: Node, of: str = "status") -> list[str]:
 def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox: Any, hook: Any, request: pytest.FixtureRequest) -> None:
     box, posts, program, fed = mailbox(), hook(), tmp_path / "s3cret", tmp_path / "n2/run/fed"
     alerts = {"mail_to": "ops@example.org", "smtp": box.address, "webhook": posts.url, "program": program}
-    cluster = Cluster(tmp_path, 2, settings={"alerts": alerts | {"gather_seconds": 1, "grace_seconds": 600}})
+    cluster = Cluster(
+        tmp_path, 2, settings={"alerts": alerts | {"gather_seconds": 1, "grace_seconds": 600}, "log": {"level": "debug", "format": "json"}}
+    )
     request.addfinalizer(cluster.stop)
     n1, n2 = cluster.nodes
     program.write_text(f'#!/bin/sh\nread -r line\ncase $line in *\'"demo","node":"n1"\'*) exit 3;; esac\nprintf "%s\\n" "$line" >> {fed}\n')
@@ -34,7 +48,8 @@ def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox:
         node.start_host()
     n1.run("init", "--cluster", "demo")
     start(n1)
-    n2.run("join", n1.ask("POST", "/v1/members/tokens", {"role": "admin"}).json["token"])
+    token = n1.ask("POST", "/v1/members/tokens", {"role": "admin"}).json["token"]
+    n2.run("join", token)
     start(n2)
     together(n1, n2)
     n1.run("lun", "add", LUN_A, "--alias", "vmpool-a")
@@ -65,6 +80,8 @@ def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox:
     assert reported == [("n1", "problem", []), ("n1", "test", []), ("n2", "change", ["n1"])] and len(box.got) == 3
     kept = [file.read_bytes() for pattern in ("n?/agent.log", "n?/state/pathmesh.db*") for file in tmp_path.glob(pattern)]
     assert not any(b"s3cret" in each or b"failed to check for alerts" in each for each in (*shown, *kept))
+    for node in cluster.nodes:
+        assert_debug_log_without_secrets(node, token, posts.url)
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
@@ -665,6 +666,21 @@ async def test_discovery_credentials_are_set_once(rig: Rig) -> None:
     assert [call for call in rig.calls("iscsiadm") if "discoverydb" in call] == [
         "iscsiadm --mode discoverydb --type sendtargets --portal 10.0.1.10:3260 --op new"
     ], "no portal that no storage uses"
+
+
+async def test_the_debug_log_has_no_chap_password(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("DEBUG", "apply")
+    record = rig.root / "etc/iscsi/send_targets/10.0.1.10,3260/st_config"
+    record.parent.mkdir(parents=True)
+    rig.program("iscsiadm", f'echo "auth.password = s3cret"; case "$*" in *discoverydb*) echo "# END RECORD" > {record};; esac')
+    rig.chap_file.write_text("[[discovery]]\nportals = '10.0.1.10'\nusername = 'ask'\npassword = 's3cret'\n")
+    rig.chap_file.chmod(0o600)
+    with capture_logs() as lines:
+        rig.configure({"storage/tgt": TGT | {"login": "yes"}})
+        await rig.until("the password is set", lambda: record.exists() and "s3cret" in record.read_text())
+        await rig.until("the login is logged", lambda: "logged in" in repr(lines))
+    logged = repr([*lines, *map(vars, caplog.records)])
+    assert "iscsiadm" in logged and "s3cret" not in logged
 
 
 async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
