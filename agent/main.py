@@ -40,6 +40,7 @@ from agent.base.statedir.recovery import OpenedState, open_state
 from agent.base.statedir.watermark import WatermarkFile
 from agent.base.statedir.watermarked_log import WatermarkedLog
 from agent.base.systemd import forbid_core_dumps, notify
+from agent.cluster.diagnosis.connections import explain_failures
 from agent.cluster.events.alarms import Alarms
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
@@ -83,6 +84,7 @@ from gossip.recording.recorder import EngineOptions, Recording, initial_image, r
 from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
 from gossip.wire.ed25519 import verify_signature
+from gossip.wire.failures import ConnectionFailure
 from gossip.wire.keys import NodeKeys
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
@@ -264,6 +266,7 @@ class _NodeBuilder:
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
         runner = self._runner = self._open_runner(transport, dispatcher)
+        view.connection_failures = lambda: explain_failures(state.identity.name, runner.connection_failures.by_node)
         writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached(), lambda: refresh_names(self._node))
         problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
         repairs = RepairReader(problems, writer, engine, self._records.deferred, self._skew.offsets)
@@ -317,9 +320,14 @@ class _NodeBuilder:
             if self._engine.is_retired_key(key):
                 on_event(Knocked(key))
 
+        def on_failure(key: str, failure: ConnectionFailure | None) -> None:
+            self._runner.connection_failures.record(key, failure, boottime_ms())
+
         # A copy must not answer with the node's key. If it got the original's address, the original would take itself for the copy.
         keys = NodeKeys.generate() if self._state.is_copy else self._state.keys
-        transport = ZeroMQTransport(keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused)
+        transport = ZeroMQTransport(
+            keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused, on_failure=on_failure
+        )
         self._stack.callback(transport.close)
         self._own_address.bound["gossip.listen"] = transport.endpoint
         return transport

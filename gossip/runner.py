@@ -12,6 +12,7 @@ from typing import Any, Protocol
 import msgspec
 
 from gossip import events
+from gossip.connection_failures import ConnectionFailures
 from gossip.connection_log import ConnectionLog
 from gossip.engine import TICK_MS, Engine
 from gossip.events import EngineEffect, EngineEvent
@@ -101,6 +102,7 @@ class Runner:
         self.writing_checkpoint = False
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine during the write."""
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
+        self.connection_failures = ConnectionFailures()
         self._transport = transport
         self._connection_log = ConnectionLog()
         self._log = log
@@ -145,6 +147,8 @@ class Runner:
         self._timer = None
         self.dispatch(events.Tick())
         if not self._closed:
+            peers = {} if self.withdrawn else self.engine.peers
+            self.connection_failures.update(peers, self.engine.failure_detector.status, boottime_ms())
             self._schedule_tick()
 
     async def stop(self) -> None:

@@ -93,6 +93,16 @@ class NodeReachJson(LivenessJson):
     sees: Mapping[str, str]
 
 
+class ConnectionFailureJson(TypedDict):
+    """The last reason why the connection from the answering `node` to `peer` has failed."""
+
+    node: str
+    peer: str
+    reason: str
+    message: str
+    hint: str
+
+
 class ReachJson(TypedDict):
     """The connections between all nodes."""
 
@@ -100,6 +110,7 @@ class ReachJson(TypedDict):
     one_way: list[dict[str, str]]
     cut: list[list[str]]
     problems: list[str]
+    failures: NotRequired[list[ConnectionFailureJson]]
 
 
 class LeaveJson(TypedDict):

@@ -13,10 +13,13 @@ returns after a long outage would have to wait for the longest delay.
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 import zmq
 
 from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
+from gossip.wire.attempts import NO_ANSWER_SECONDS, Attempts, FailureSink
+from gossip.wire.failures import FailureReason
 from gossip.wire.keys import NodeKeys
 from gossip.wire.resolver import Resolver
 from gossip.wire.sockets import CLIENT_EVENTS, CURVE_OVERHEAD_BYTES, Monitor, make_context, set_curve_client, set_dead_peer_options
@@ -43,6 +46,7 @@ REOPEN_MAX_SECONDS = 5.0
 MIN_ATTEMPT_SECONDS = 0.2
 """Minimum age of an attempt before `retry_now` may replace it. Doubles each time, up to `REOPEN_MAX_SECONDS`."""
 
+_LINK_EVENTS = CLIENT_EVENTS | zmq.EVENT_CONNECT_DELAYED | zmq.EVENT_CLOSED
 _FRAME_BYTES = limit("frame_bytes")
 # Plain integers, because enum flags would be combined in Python on every send.
 _FIRST, _LAST = int(zmq.NOBLOCK | zmq.SNDMORE), int(zmq.NOBLOCK)
@@ -65,10 +69,28 @@ def _try_send(dealer: zmq.Socket[bytes], header: bytes, body: bytes) -> bool:
     return True
 
 
+def _failure_reason(event: int, seconds: float) -> FailureReason | None:
+    """Return the reason for a monitor event that has ended a TCP attempt or a handshake after `seconds`, if the event shows it."""
+    if event == zmq.EVENT_CLOSED:
+        return FailureReason.NO_ANSWER if seconds >= NO_ANSWER_SECONDS else None
+    if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
+        return FailureReason.HANDSHAKE_REJECTED
+    # libzmq's own timeout has no event of its own, and starts before this thread learns of the connection.
+    return FailureReason.HANDSHAKE_TIMEOUT if seconds >= MESH_HANDSHAKE_SECONDS / 2 else FailureReason.HANDSHAKE_FAILED
+
+
 class PeerLink:
     """The outgoing connection to one peer."""
 
-    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], keys: NodeKeys, key: str, endpoint: str, sink: Sink) -> None:
+    def __init__(
+        self,
+        context: zmq.Context[zmq.Socket[bytes]],
+        keys: NodeKeys,
+        key: str,
+        endpoint: str,
+        sink: Sink,
+        on_failure: FailureSink | None = None,
+    ) -> None:
         self.endpoint = endpoint
         self.up = False
         self._context = context
@@ -82,7 +104,9 @@ class PeerLink:
         self._resolving: asyncio.Task[None] | None = None
         self._backoff = REOPEN_SECONDS
         self._resolver: Resolver | None = None
-        self._target: TcpEndpoint | None = None
+        self._attempts = Attempts(on_failure)
+        self._stage_began: float | None = None
+        """When the current TCP attempt, handshake or established connection began."""
         self._untried: list[TcpEndpoint] = []
         """The addresses of the name that remain to be tried before the next lookup."""
         self._down_reported = False
@@ -104,8 +128,9 @@ class PeerLink:
         if self._resolver is None or self._resolver.endpoint != endpoint:
             self._resolver = Resolver(endpoint)
             self._untried = []
+            self._attempts.reset()
         if endpoint.is_numeric:
-            self._connect(endpoint, CLIENT_EVENTS)
+            self._connect(self._resolver, endpoint)
         else:
             self._resolving = self._loop.create_task(self._resolve_and_connect(self._resolver))
 
@@ -141,18 +166,17 @@ class PeerLink:
         With `flush`, queued messages get a moment to be sent. That is how a member learns of its removal from the cluster.
         """
         self._drop(linger_ms=CLOSE_LINGER_MS if flush else 0)
+        self._attempts.reset()
         self._down_reported = True
 
     async def _resolve_and_connect(self, resolver: Resolver) -> None:
         self._untried = self._untried or await resolver.addresses(LOOKUP_SECONDS)
-        if not self._untried:
-            logger.info("cannot resolve node address %s: %s", self.endpoint, resolver.error)
-            self._retry()
-            return
-        # The name may resolve differently next time, so a failed connection resolves it again instead of retrying the old address.
-        self._connect(self._untried.pop(0), CLIENT_EVENTS | zmq.EVENT_CLOSED)
+        if self._untried:
+            self._connect(resolver, self._untried.pop(0))
+        else:
+            self._retry(resolver)
 
-    def _connect(self, target: TcpEndpoint, events: int) -> None:
+    def _connect(self, resolver: Resolver, target: TcpEndpoint) -> None:
         dealer = self._context.socket(zmq.DEALER)
         set_mesh_options(dealer)
         set_curve_client(dealer, target, self._key, (self._keys.mesh_public.encode(), self._keys.mesh_secret.encode()), MESH_ZAP_DOMAIN)
@@ -164,38 +188,52 @@ class PeerLink:
         # stopped permanently, and a stopped input answers no ZMTP PING (see `set_dead_peer_options`).
         dealer.rcvhwm = 1
         self._dealer = dealer
-        self._target = target
-        self._monitor = Monitor(dealer, events, self._on_event)
+        self._stage_began = None
+        self._monitor = Monitor(dealer, _LINK_EVENTS, partial(self._on_event, resolver, target))
         dealer.connect(str(target))
 
-    def _on_event(self, event: int, _value: int) -> None:
+    def _on_event(self, resolver: Resolver, target: TcpEndpoint, event: int, _value: int) -> None:
+        now = self._loop.time()
+        seconds = 0.0 if self._stage_began is None else now - self._stage_began
+        self._stage_began = None if event in (zmq.EVENT_CLOSED, zmq.EVENT_DISCONNECTED) else now
         if event == zmq.EVENT_CONNECTED:
             self._handshaking = True
-            self._set_timer(MESH_HANDSHAKE_SECONDS, self._retry)
+            self._set_timer(MESH_HANDSHAKE_SECONDS, partial(self._on_failed, resolver, target, FailureReason.HANDSHAKE_TIMEOUT))
         elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            self._cancel_timer()
-            self._backoff = REOPEN_SECONDS
-            self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
-            self._handshaking = False
-            self._untried = []
-            if self._resolver is not None:
-                self._resolver.last_working = self._target
-            self.up = True
-            self._down_reported = False
-            self._sink(PeerUp(self._key))
-        elif event == zmq.EVENT_DISCONNECTED:
-            self._cancel_timer()
-            self._handshaking = False
+            resolver.last_working = target
+            self._on_up()
+        elif event == zmq.EVENT_DISCONNECTED and not self._handshaking:
             self.up = False
+            self._attempts.lost(seconds)
             self._report_down()
-        else:  # a failed handshake, or for a named peer a failed connection
-            self._retry()
+        elif event != zmq.EVENT_CONNECT_DELAYED:
+            self._on_failed(resolver, target, _failure_reason(event, seconds))
 
-    def _retry(self) -> None:
+    def _on_up(self) -> None:
+        self._cancel_timer()
+        self._backoff = REOPEN_SECONDS
+        self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
+        self._handshaking = False
+        self._untried = []
+        self._attempts.succeeded(self.endpoint)
+        self.up = True
+        self._down_reported = False
+        self._sink(PeerUp(self._key))
+
+    def _on_failed(self, resolver: Resolver, target: TcpEndpoint, reason: FailureReason | None) -> None:
+        self._attempts.failed(target, reason)
+        # The DEALER repeats a failed TCP attempt automatically, but a name may resolve differently next time.
+        if resolver.endpoint.is_numeric and reason in (None, FailureReason.NO_ANSWER):
+            self._attempts.end_round(resolver)
+        else:
+            self._retry(resolver)
+
+    def _retry(self, resolver: Resolver) -> None:
         self._drop()
         if self._untried:
             self.open()
             return
+        self._attempts.end_round(resolver)
         self._set_timer(self._backoff, self.open)
         self._backoff = min(self._backoff * 2, REOPEN_MAX_SECONDS)
         self._report_down()

@@ -9,10 +9,12 @@ import asyncio
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 import zmq
 
 from gossip.wire.addresses import parse_endpoint
+from gossip.wire.failures import ConnectionFailure
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import MESH_ZAP_DOMAIN, PeerLink, set_mesh_options
 from gossip.wire.listener_limits import ListenerLimits
@@ -49,18 +51,26 @@ class ZeroMQTransport:
     """The production `Transport`. Create and use it on the event loop's thread.
 
     `listen` is `tcp://HOST:PORT`. Port 0 selects a free port, and `endpoint` holds the actual address. `allowed(key)` is called for
-    each handshake and each message, and `on_refused(key)` for each refusal. Raises UnavailableError (such as `address-in-use`) or
-    UsageError (`bad-endpoint`).
+    each handshake and each message, and `on_refused(key)` for each refusal. `on_failure(key, failure)` gets the reports of each link's
+    `Attempts`. Raises UnavailableError (such as `address-in-use`) or UsageError (`bad-endpoint`).
     """
 
     def __init__(
-        self, keys: NodeKeys, listen: str, allowed: Callable[[str], bool], sink: Sink, *, on_refused: Callable[[str], None] | None = None
+        self,
+        keys: NodeKeys,
+        listen: str,
+        allowed: Callable[[str], bool],
+        sink: Sink,
+        *,
+        on_refused: Callable[[str], None] | None = None,
+        on_failure: Callable[[str, ConnectionFailure | None], None] | None = None,
     ) -> None:
         self.counters = TransportCounters()
         self._keys = keys
         self._allowed = allowed
         self._sink = sink
         self._on_refused = on_refused
+        self._on_failure = on_failure
         self._loop = asyncio.get_running_loop()
         self._links: dict[str, PeerLink] = {}
         self._removed: set[str] = set()
@@ -94,7 +104,8 @@ class ZeroMQTransport:
         self._removed.discard(key)
         link = self._links.get(key)
         if link is None:
-            self._links[key] = link = PeerLink(self._context, self._keys, key, endpoint, self._sink)
+            on_failure = partial(self._on_failure, key) if self._on_failure is not None else None
+            self._links[key] = link = PeerLink(self._context, self._keys, key, endpoint, self._sink, on_failure)
             link.open()
         elif link.endpoint != endpoint:
             link.endpoint = endpoint

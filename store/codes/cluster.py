@@ -102,7 +102,7 @@ REACH = MEMBERSHIP_CODES.warning(
     "reach",
     "two nodes cannot communicate in one or both directions",
     "zwei Knoten können in einer oder beiden Richtungen nicht kommunizieren",
-    "Check the firewall rules between the two nodes in both directions. Run `pathmesh node reach` for details",
+    "Run `pathmesh node reach` on each of the two nodes to see why its connection fails",
 )
 ENDPOINT_DIFFERS = MEMBERSHIP_CODES.warning(
     "endpoint-differs",

@@ -8,7 +8,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, request_reason
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
-from agent.cluster.view.connectivity import connectivity_document, read_connectivity
+from agent.cluster.view.connectivity import connectivity_document, read_connectivity, with_own_failures
 from agent.features.membership.admins import admin_names
 from agent.node import Node
 from agent.reports.own_node.doctor import doctor_json, recommendations
@@ -124,7 +124,7 @@ def connectivity_json(node: Node) -> ReachJson:
     reports = {name: read_connectivity(view.cell(name, GOSSIP_REACH, "reach")) if name in reachable else None for name in members}
     if node.identity.name in reports:
         reports[node.identity.name] = node.host.connectivity
-    return connectivity_document(nodes, reports)
+    return with_own_failures(connectivity_document(nodes, reports), node.identity.name, view.connection_failures())
 
 
 async def post_leave(node: Node, request: Request) -> JsonResponse[LeaveJson]:

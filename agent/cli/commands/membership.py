@@ -150,10 +150,11 @@ _REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreache
 def reach(console: Console) -> None:
     """Show the connectivity between the nodes.
 
-    Each row shows how one node sees the others. `unheard` means that no messages arrive from the other node. `unreached` means that there
-    is no connection to the other node. `cut` means both.
+    Each row shows how one node sees the others. `unheard` means that no messages arrive from the other node, or that the connection
+    repeatedly falls silent. `unreached` means that there is no connection to the other node. `cut` means both.
 
-    Nodes report only connection problems, and only after they have detected a problem twice.
+    Nodes report only connection problems, and only after they have detected a problem twice. Below the table, this node gives
+    the reason and the next step for each of its own failed connections.
     """
     body: ReachJson = console.get("/v1/members/reach")
     if console.output == "json":
@@ -177,6 +178,8 @@ def reach(console: Console) -> None:
     console.table(header, rows, empty="all nodes see each other")
     for line in body.get("problems") or ():
         console.info(str(line))
+    for failure in body.get("failures") or ():
+        console.info(f"{failure['message']}. {failure['hint']}.")
 
 
 def _broken_links(sees: dict[str, str]) -> str:

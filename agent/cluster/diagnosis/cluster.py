@@ -10,6 +10,7 @@ from itertools import chain
 from typing import Protocol
 
 from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
+from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
 from agent.cluster.diagnosis.distributions import with_host_commands
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
@@ -76,6 +77,8 @@ class Evidence:
     outages: Outages = NO_OUTAGES
     reasons: Reasons = NO_REASONS
     """Why paths are down. It affects only the next steps, never a finding or an ID."""
+    connection_failures: Mapping[str, ExplainedFailure] = field(default_factory=dict)
+    """Why the local node cannot reach other nodes. It too affects only the next steps, because each node observes something else."""
     contributed: Sequence[Finding] = ()
     """The findings of features that belong to no row."""
     last_findings: Sequence[Finding] = ()

@@ -230,6 +230,7 @@ class Problems:
             setups=found.setups,
             outages=view.outages(),
             reasons=current_reasons(view, _fresh(found.reporters)),
+            connection_failures=view.connection_failures(),
             contributed=found.without_row,
             last_findings=[item for contribution in found.contributions for item in contribution.last_findings],
             san_errors=san_errors(view, _fresh(found.reporters)),

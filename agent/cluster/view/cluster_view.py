@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from msgspec import UNSET
 
+from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.graph import San
@@ -66,6 +67,8 @@ class ClusterView(ReportedCells):
         """The snapshot of the local multipathd from the last apply."""
         self.device_names: Callable[[], Mapping[str, str]] = dict
         """Returns the current local device names, each with the WWID of its LUN."""
+        self.connection_failures: Callable[[], Mapping[str, ExplainedFailure]] = dict
+        """Returns why this node's connections fail, by the name of the peer."""
         self.volume_groups = ReportedVolumeGroups()
         self.volume_groups.update(engine.health.streams)
         self.proxmox = ReportedProxmoxStorages()

@@ -8,10 +8,12 @@ only one direction.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.responses.cells import LivenessJson
-from agent.responses.membership import ReachJson
+from agent.responses.membership import ConnectionFailureJson, ReachJson
 from gossip.engine import Engine
 from gossip.peers.failure_detector import PeerStatus
+from gossip.wire.failures import FailureReason
 from store.health.cells import GOSSIP_REACH, Cell, CellView
 from store.health.detail import Detail
 
@@ -25,6 +27,7 @@ In a quiet cluster, each pair of nodes talks about once per round of pulls. Roun
 detector probes a peer that has been silent for a while (gossip/peers/failure_detector.py).
 """
 MAX_REPORTED_PEERS = 256
+_STATE_OF_FAILURE = {FailureReason.SILENT: "unheard", FailureReason.REPEATED_SILENCE: "unheard"}
 
 
 class Connectivity(NamedTuple):
@@ -172,3 +175,19 @@ def connectivity_document(nodes: Mapping[str, LivenessJson], reports: Mapping[st
         "cut": [list(pair) for pair in cut_links(reports)],
         "problems": describe_broken_links(reports),
     }
+
+
+def with_own_failures(document: ReachJson, own: str, failures: Mapping[str, ExplainedFailure]) -> ReachJson:
+    """Return the document with the reasons that the node `own` has observed. None of its links with a reason remains `ok`."""
+    rows = []
+    for row in document["nodes"]:
+        sees = dict(row["sees"])
+        for peer, failure in failures.items() if row["node"] == own else ():
+            if sees.get(peer) == "ok":
+                sees[peer] = _STATE_OF_FAILURE.get(failure.reason, "unreached")
+        rows.append(row | {"sees": sees})
+    listed = [
+        ConnectionFailureJson(node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.hint)
+        for peer, failure in failures.items()
+    ]
+    return {**document, "nodes": rows, "failures": listed}

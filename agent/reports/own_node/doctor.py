@@ -8,6 +8,7 @@ from agent.base.settings.file import DEFAULT_PATH, load_settings
 from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
+from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.problems.documents import listed_problem_json, problems_including
@@ -25,6 +26,7 @@ from apply.options.option import Scope
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
+from gossip.wire.failures import FailureReason
 from gossip.wire.sockets import check_file_limit
 from store.codes.cluster import DISK_LOW, NOT_CONNECTED, REACH
 from store.codes.entry import Severity
@@ -170,11 +172,14 @@ def _check_connections(node: Node) -> Iterator[Finding]:
     if engine.member is None or not engine.member.active or node.runner.withdrawn:
         return
     in_maintenance, reach = node.view.maintenance(), node.host.connectivity
+    failures = node.view.connection_failures()
     for peer in sorted(engine.peers.values(), key=lambda peer: peer.name):
         lost = engine.failure_detector.status(peer.name) is not PeerStatus.ONLINE or peer.name in reach.unheard | reach.unreached
-        if peer.contested or peer.guest or not lost:
+        failure = failures.get(peer.name)
+        is_unstable = failure is not None and failure.reason is FailureReason.REPEATED_SILENCE  # the peer is online part of the time
+        if peer.contested or peer.guest or not (lost or is_unstable):
             continue
-        yield _not_connected(node, peer, Severity.INFO if peer.name in in_maintenance else None, now)
+        yield _not_connected(node, peer, failure, Severity.INFO if peer.name in in_maintenance else None, now)
     flapping = [peer.name for peer in engine.peers.values() if engine.failure_detector.flapping(peer.name, now)]
     if flapping:
         yield finding(
@@ -187,8 +192,8 @@ def _check_connections(node: Node) -> Iterator[Finding]:
         yield finding(REACH, line)
 
 
-def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) -> Finding:
-    """Return a finding that describes the direction in which the connection to a peer is broken.
+def _not_connected(node: Node, peer: Peer, failure: ExplainedFailure | None, severity: Severity | None, now: int) -> Finding:
+    """Return a finding that describes why the connection to a peer is broken, or else in which direction.
 
     For a peer that is not online, either direction may be broken. The only known fact is whether a connection to it is open.
     """
@@ -207,6 +212,9 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
             f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
             f"first run `{shell_command('pathmesh', 'node', 'find', peer.name, 'ADDRESS')}` on {node.identity.name}"
         )
+    elif failure is not None:
+        problem = failure.message + (f". No message has arrived from it {since}" if no_inbound else "")
+        hint = failure.hint + (_key_advice(node, peer, age) if no_inbound and no_outbound else "")
     elif no_inbound and no_outbound:
         problem = f"no connection in either direction {since}"
         hint = (

@@ -977,7 +977,7 @@ async def test_peer_down_is_reported_first_however_quick_the_new_connection_is(m
         await connected(a, b)
         a.events.clear()
         made, loop = a.transport._links[b.key], asyncio.get_running_loop()
-        monkeypatch.setattr(made, "open", lambda: loop.call_soon(made._on_event, zmq.EVENT_HANDSHAKE_SUCCEEDED, 0))
+        monkeypatch.setattr(made, "open", lambda: loop.call_soon(made._on_up))
         a.transport.reconnect(b.key)
         await until(lambda: len(a.events) == 2)
         assert a.events == [PeerDown(b.key), PeerUp(b.key)]

@@ -3,6 +3,7 @@
 from functools import cached_property
 
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, CONNECTIONS_WORK, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
+from agent.cluster.diagnosis.connections import connection_advice
 from agent.cluster.diagnosis.grouped.affected import problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
@@ -126,6 +127,8 @@ class Problem(ProblemExtent):
             return ARRIVING_HINT
         if self.reason_step is not None:
             return self._with_removal(of_reason)
+        if not self.evidence.connection_failures.keys().isdisjoint(self.silent_nodes):
+            return connection_advice(self.lead, self.silent_nodes, self.evidence.connection_failures)
         if self.outage is None:
             steps = Advice.of(self._with_id(self.lead).first_steps())  # without a key: the page translates only the steps of causes
             return self._with_removal(steps) if self.code in LOSS_CODES and not self._removal.offers_acceptance else steps

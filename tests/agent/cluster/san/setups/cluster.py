@@ -24,6 +24,7 @@ from agent.cli.client import AgentClient, _ResponseReader
 from agent.cli.root import root
 from agent.main import open_agent
 from apply.simulated.server import serve_simulated_host
+from gossip.wire.failures import ConnectionFailure
 from gossip.wire.zeromq import TransportCounters
 from scripts.cluster.seed_database import seed_database
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
@@ -55,6 +56,7 @@ class VirtualCluster:
         self._network: MemoryNetwork
         self._mesh_keys: dict[str, str] = {}
         """The key of each agent's transport, by its endpoint."""
+        self._failure_sinks: dict[str, Any] = {}
         init_cluster(self._settings["n1"], "n1", "san")
         for number in range(2, count + 1):
             asyncio.run(self._join(f"n{number}"))
@@ -66,8 +68,9 @@ class VirtualCluster:
             network, receive = MemoryNetwork(later=self._loop.call_later), _ResponseReader._receive
             self._network = network
 
-            def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, **_: Any) -> MemoryTransport:
+            def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, on_failure: Any, **_: Any) -> MemoryTransport:
                 self._mesh_keys[listen] = keys.mesh_public
+                self._failure_sinks[listen] = on_failure
                 transport = MemoryTransport(network, keys.mesh_public, listen, allowed, sink)
                 transport.counters = TransportCounters()  # for the dump
                 return transport
@@ -122,6 +125,11 @@ class VirtualCluster:
         own = self._mesh_keys[self._settings[node].gossip.listen] if node else None
         for key in set(self._mesh_keys.values()) - {own} if own else ():
             self._network.cut(own, key)
+
+    def report_failure(self, node: str, peer: str, failure: ConnectionFailure) -> None:
+        """Let a node's transport report why its connection to a peer has failed."""
+        report = self._failure_sinks[self._settings[node].gossip.listen]
+        report(self._mesh_keys[self._settings[peer].gossip.listen], failure)
 
     def get(self, path: str, *, on: str = "n1") -> Any:
         """Send a GET request and return its JSON body."""
