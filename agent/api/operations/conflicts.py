@@ -8,14 +8,14 @@ from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.cluster.view.history.edit_json import explain_winner
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.cluster.view.time_format import format_timestamp
-from agent.edits.merge import merge_sides
+from agent.edits.merge import Ancestor, merge_sides
 from agent.node import Node
 from agent.reports.used_names import add_name_warnings
 from agent.responses.config import ConflictJson, ConflictsJson, SiblingJson
 from agent.responses.writes import WriteJson
 from apply.options.normalize import option_texts
 from store.document import TRIAL_KEY, WWID_PREFIX, Options, in_document
-from store.errors import ConflictError, UsageError
+from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.audit_user import audit_user_of
 from store.shell import shell_command
 
@@ -37,7 +37,10 @@ async def get_conflicts(node: Node, _: Request) -> JsonResponse[ConflictsJson]:
     sides = {key: registers.siblings(key) for key in registers.conflicts}
     winners = {key: registers.value(key) for key in sides}
     conflicts = {key: _conflict_json(node, key) for key in sides}
-    ancestors = await node.history.ancestors(sides) if sides else {}
+    try:
+        ancestors = await node.history.ancestors(sides) if sides else {}
+    except UnavailableError as error:
+        ancestors = dict.fromkeys(sides, Ancestor(doubt=f"this node cannot read its history: {error.message}"))
     for key, ancestor in ancestors.items():
         merge = merge_sides(key, ancestor, [side.value for side in sides[key]], winners[key])
         conflicts[key]["ancestor"] = {"known": not ancestor.doubt, "value": _options_json(ancestor.value)}

@@ -9,6 +9,8 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
+from store.database.pending_calls import PendingCalls
+from store.errors import UnavailableError
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -62,6 +64,12 @@ def test_the_common_ancestor_is_the_value_that_all_writers_had_seen(conflicted: 
     assert resolve(conflicted, {"dots": [siblings["n1"], siblings["n2"]], "value": {"alias": "merged"}}).status == 200
     left = conflict(conflicted)
     assert len(left["siblings"]) == 2 and left["ancestor"] == {"known": True, "value": {"alias": "start"}}
+
+
+def test_conflicts_are_listed_without_a_merge_while_the_disk_hangs(conflicted: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(PendingCalls, "hang_error", lambda _: UnavailableError("the disk hangs", code="disk-hangs"))
+    listed = conflict(conflicted)
+    assert len(listed["siblings"]) == 3 and not listed["ancestor"]["known"] and listed["merge"]["refusal"]
 
 
 def test_a_write_of_a_key_in_conflict_is_refused(conflicted: Any) -> None:
