@@ -51,6 +51,10 @@ def test_an_outage_is_reported_and_alerted_while_the_disks_of_all_nodes_hang():
             assert incidents["incidents"] and "store-failed" in str(incidents["unobserved"])
             with pytest.raises(ApiError, match="has been waiting"):
                 cluster.get("/v1/incidents/00000000")
+            cluster.isolate("n2")
+            site.wait(60)
+            assert "n2" in [alert["node"] for alert in alerts(site)], "the second sender has waited for its disk"
+            cluster.isolate(None)
         site.wait(30)
         assert not site.problems() and alerts(site)[-1]["kind"] == "resolved"
 

@@ -12,7 +12,7 @@ from scripts.drills.drill import drill
 from scripts.drills.files import read_tree
 from scripts.drills.harness import DrillHarness
 from scripts.drills.machine import Requirement
-from scripts.drills.waits import assert_refused, until, wait_for_finding, wait_for_maps
+from scripts.drills.waits import assert_refused, until, wait_for_maps
 
 
 def _small_disk(directory: Path) -> Path:
@@ -58,6 +58,10 @@ def _frozen(disk: Path) -> Iterator[None]:
 @drill(48, "a node whose state disk hangs reports failed paths, changes nothing, and catches up", need=Requirement.LOOP, long=True)
 def state_disk_frozen(rig: DrillHarness) -> str:
     n1, n2 = rig.prepare(2)
+
+    def shows_hanging_disk() -> bool:
+        return any(item["code"] == "disk-hangs" for item in n1.get("/v1/status")["findings"])
+
     disk = _freezable_disk(n2.directory / "state")
     n1.start_host()
     n2.start_host()
@@ -68,14 +72,14 @@ def state_disk_frozen(rig: DrillHarness) -> str:
         before = read_tree(n2.etc)
         rig.edits.write(n1, LUN_B, alias="second")
         n2.ask_host("fail path sda")
-        wait_for_finding(n1, "path-failed")
-        wait_for_finding(n1, "disk-hangs")
+        until("n1 shows the failed path", lambda: "degraded" in n1.get("/v1/nodes/n2")["cells"])
+        until("n1 shows the hanging disk", shows_hanging_disk)
         n2.get("/v1/dump?sections=all")
         assert read_tree(n2.etc) == before, "the host's files changed"
         n2.ask_host("reinstate path sda")
     with rig.timed_recovery():
         wait_for_maps(n2, "first", "second")
-    until("the problem ends", lambda: all(item["code"] != "disk-hangs" for item in n1.get("/v1/status")["findings"]))
+    until("the problem ends", lambda: not shows_hanging_disk())
     return "the peer showed the failed path and the hanging disk; the dump worked; the edit was applied after the thaw"
 
 
