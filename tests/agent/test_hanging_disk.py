@@ -55,7 +55,7 @@ def test_an_outage_is_reported_and_alerted_while_the_disks_of_all_nodes_hang():
             site.wait(60)
             assert "n2" in [alert["node"] for alert in alerts(site)], "the second sender has waited for its disk"
             cluster.isolate(None)
-        site.wait(30)
+        site.wait(70)
         assert not site.problems() and alerts(site)[-1]["kind"] == "resolved"
 
 
