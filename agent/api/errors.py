@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.edits.history.log import ChangedSince
-from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest
+from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.features.tasks.retirement import RetirementRefused
 from agent.responses.writes import ErrorDetailsJson, ErrorJson
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 
-from agent.edits.writer import EditRejected
+from agent.edits.write_errors import EditRejected
 from store.codes.finding import Finding
 from store.text_decoding import position_prefix
 

@@ -14,6 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple
 
 from agent.base.access.usernames import acting_user
 from agent.cluster.san.labels import CONFIRMED_PREFIX
@@ -23,8 +24,9 @@ from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_d
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
 from agent.edits.rename_checks import moves_a_name, rename_errors
-from agent.edits.renames import find_renames
+from agent.edits.renames import Renames, find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
+from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.edits.write_result import WriteResult
 from apply.config.login_portals import PortalPolicy
 from apply.config.message_aliases import findings_with_aliases
@@ -47,6 +49,8 @@ from store.threads import run_in_worker
 
 MAX_INLINE_SECTIONS = 256
 """The largest number of sections that is validated on the event loop. Validating them blocks the loop for about 20 ms."""
+WORKER_ATTEMPTS = 2
+"""How often a large write is validated in the worker thread, if remote edits outdate the result."""
 ChangeFunction = Callable[[Mapping[str, Options]], Changes]
 """A function that computes the changes from the document as it is at the time of the write."""
 Covers = Mapping[str, tuple[Dot, ...]]
@@ -61,49 +65,33 @@ _PREFIX_LEVELS = {
 """The feature level that the keys with each prefix require."""
 
 
-class EditRejected(UsageError):
-    """The edit failed validation. `problems` lists all errors."""
-
-    def __init__(self, problems: list[Finding]) -> None:
-        first = problems[0]
-        more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-        super().__init__(f"{first.message}{more}", code=first.code, hint=first.hint)
-        self.problems = problems
-
-
-class StaleDigest(ConflictError):
-    """The write is based on an outdated digest. `current` is the current digest."""
-
-    def __init__(self, document: str, current: str, given: str) -> None:
-        super().__init__(
-            f"the {document} changed in the meantime (from version {given[:12]} to {current[:12]})",
-            code="stale-digest",
-            hint="Review the current version, then repeat your change",
-        )
-        self.current = current
-
-
-class ConflictOpen(ConflictError):
-    """The write touches a key that has an unresolved conflict."""
-
-    def __init__(self, key: str) -> None:
-        step = f"`{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`"
-        if is_config_key(key):
-            step = f"`{shell_command('pathmesh', 'resolve', key, '--merge')}` to keep all changes, or --take N to keep one version"
-        super().__init__(
-            f"cannot change {key}, because it has an open conflict",
-            code="conflict-open",
-            hint=f"Run `pathmesh conflicts` to compare the versions, then {step}",
-        )
-        self.key = key
-
-
 @dataclass(frozen=True, slots=True)
 class ExpectedDigests:
     """The digests that a write is based on. The digest of a document that the write does not touch is None."""
 
     config: str | None = None
     overrides: str | None = None
+
+
+class _WriteRequest(NamedTuple):
+    """A write, with the options of `EditWriter.change`. `prepare` computes its changes, and is called again for each attempt."""
+
+    prepare: Callable[[], Changes]
+    reason: str
+    dry_run: bool
+    covers: Covers | None = None
+    stored: bool = False
+    whole: bool = False
+    trial: TrialRequest | None = None
+
+
+class _Proposal(NamedTuple):
+    """A draft with everything that its submission needs. The summary of a large one is built in a worker thread."""
+
+    draft: Draft
+    context: ValidationContext
+    is_large: bool
+    covers: Covers | None = None
 
 
 class EditWriter:
@@ -192,7 +180,7 @@ class EditWriter:
             return change(self._view.config.document) if callable(change) else change
 
         async with self._lock:
-            return await self._write(prepare, reason=reason, dry_run=dry_run, stored=stored, whole=whole, trial=trial)
+            return await self._write(_WriteRequest(prepare, reason, dry_run, stored=stored, whole=whole, trial=trial))
 
     async def replace(
         self,
@@ -220,7 +208,7 @@ class EditWriter:
             return changes | wanted
 
         async with self._lock:
-            return await self._write(prepare, reason=reason, dry_run=dry_run, stored=stored, trial=trial)
+            return await self._write(_WriteRequest(prepare, reason, dry_run, stored=stored, trial=trial))
 
     async def resolve(
         self, key: str, dots: list[str], *, take: int | None, value: Options | None, reason: str, dry_run: bool = False
@@ -235,7 +223,7 @@ class EditWriter:
                 return await self._submit_draft(self._trial_resolution(hold, chosen, reason), reason, dry_run=dry_run)
             covers = {key: tuple(_parse_user_dot(dot) for dot in dots)}
             prepare = partial(self._resolution_changes, key, dots, take, value)
-            return await self._write(prepare, reason=reason, dry_run=dry_run, covers=covers, stored=take is not None, whole=True)
+            return await self._write(_WriteRequest(prepare, reason, dry_run, covers=covers, stored=take is not None, whole=True))
 
     async def end_trial(self, edit: Dot | None, *, abort: bool, reason: str = "", dry_run: bool = False) -> WriteResult:
         """Continue or abort the trial that `edit` started, and abort all trials that conflict with it. None means the current trial."""
@@ -311,80 +299,93 @@ class EditWriter:
                 check_overrides_not_emptied(value.get("text", ""), sibling.value, "pathmesh resolve overrides --value /dev/null")
         return {key: value}
 
-    async def _write(
-        self,
-        prepare: Callable[[], Changes],
-        *,
-        reason: str,
-        dry_run: bool,
-        covers: Covers | None = None,
-        stored: bool = False,
-        whole: bool = False,
-        trial: TrialRequest | None = None,
-    ) -> WriteResult:
-        """Validate and submit the changes that `prepare` computes. `prepare` is called again for each attempt."""
-        validate = partial(self._validate, prepare, reason=reason, covers=covers, stored=stored, whole=whole, trial=trial)
-        validated, context, large = await validate()
-        renames = find_renames(self._view.config.document, validated.changes, self._view)
+    async def _write(self, request: _WriteRequest) -> WriteResult:
+        """Validate and submit a write. Nothing may yield to the event loop between the last validation and the submission."""
+        proposal = await self._validate(request)
+        renames = self._renames(proposal.draft)
         if self._refresh_names is not None and moves_a_name(renames, self._view):
             await self._refresh_names()
-            validated, context, large = await validate()  # edits may have arrived in the meantime
-            renames = find_renames(self._view.config.document, validated.changes, self._view)
-        before = self._view.config.document
-        if errors := rename_errors(renames, self._view, validated.after):
-            raise EditRejected([*findings_with_aliases(errors, before)])
-        hold = self._engine.replica.hold
-        if trial is not None and any(map(in_document, validated.changes)):
-            trial.check(before, validated.after)
-            validated = start_draft(validated, trial, self._max_bytes(reason))
-        elif hold is not None and covers is None:
-            check_independent(hold, before, validated)
-        elif covers is not None and (record := resolution_record(hold, *covers)):
-            validated, covers = replace(validated, parts=({**validated.changes, **record},)), {**covers, TRIAL_KEY: ()}
-        return await self._submit(validated, context, reason, covers, dry_run=dry_run, large=large)
+            proposal = await self._validate(request)
+            renames = self._renames(proposal.draft)
+        self._reject(rename_errors(renames, self._view, proposal.draft.after))
+        return await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)
 
-    async def _validate(
-        self, prepare: Callable[[], Changes], *, reason: str, covers: Covers | None, stored: bool, whole: bool, trial: TrialRequest | None
-    ) -> tuple[Draft, ValidationContext, bool]:
-        """Return a valid draft, its context, and whether it is large. The draft is current only until the caller yields."""
-        for may_yield in (True, True, False):  # the last attempt does not yield, so that constant remote edits cannot starve it
-            if trial is not None:
-                check_may_start(self._view)
-                self.check_level([TRIAL_KEY])
-            changes, registers = storages_by_wwid(prepare(), self._view), self._engine.replica.registers
-            self.check_level(changes)
-            if covers is None:
-                for key in changes:
-                    if registers.in_conflict(key):
-                        raise ConflictOpen(key)
-                changes = {key: value for key, value in changes.items() if in_document(key) or registers.value(key) != value}
-            before, clock = self._view.config.document, dict(registers.clock)
-            large = len(before) + len(changes) > MAX_INLINE_SECTIONS
-            context = self._validation_context(in_worker=large)
-            validated = make_small_draft(before, self._view.config.order, changes, context, stored=stored) if not whole else None
-            if validated is not None:
-                large = large and not validated.changes.keys() <= before.keys()  # a new LUN is searched among all reported LUNs
+    async def _validate(self, request: _WriteRequest) -> _Proposal:
+        """Return a valid proposal, which is current only until the caller yields."""
+        for _ in range(WORKER_ATTEMPTS):
+            clock = dict(self._engine.replica.registers.clock)
+            proposal = await self._propose(request, may_yield=True)
+            if self._engine.replica.registers.clock == clock:
                 break
-            work = partial(make_draft, before, changes, context, self._max_bytes(reason, covers), whole=whole, stored=stored)
-            validated = await run_in_worker(work) if may_yield and large else work()
-            if not (may_yield and large) or self._engine.replica.registers.clock == clock:
-                break
-        assert validated is not None, "the last attempt always returns a result"
-        if validated.errors:
-            raise EditRejected([*findings_with_aliases(validated.errors, before)])
-        return validated, context, large
+        else:
+            # Remote edits keep arriving. Block the loop once, so that they cannot starve this write.
+            proposal = await self._propose(request, may_yield=False)
+        self._reject(proposal.draft.errors)
+        return proposal
+
+    async def _propose(self, request: _WriteRequest, *, may_yield: bool) -> _Proposal:
+        """Build the draft from the current state. A large one is built in a worker thread if the call `may_yield`."""
+        changes = self._permitted_changes(request)
+        before = self._view.config.document
+        is_large = len(before) + len(changes) > MAX_INLINE_SECTIONS
+        context = self._validation_context(in_worker=is_large)
+        if not request.whole:
+            small = make_small_draft(before, self._view.config.order, changes, context, stored=request.stored)
+            if small is not None:
+                adds_section = not small.changes.keys() <= before.keys()  # a new LUN is searched among all reported LUNs
+                return _Proposal(small, context, is_large and adds_section, request.covers)
+        max_bytes = self._max_bytes(request.reason, request.covers)
+        work = partial(make_draft, before, changes, context, max_bytes, whole=request.whole, stored=request.stored)
+        draft = await run_in_worker(work) if may_yield and is_large else work()
+        return _Proposal(draft, context, is_large, request.covers)
+
+    def _permitted_changes(self, request: _WriteRequest) -> Changes:
+        """Compute the changes. Raises an error if another trial, the feature level or an open conflict forbids them."""
+        if request.trial is not None:
+            check_may_start(self._view)
+            self.check_level([TRIAL_KEY])
+        changes = storages_by_wwid(request.prepare(), self._view)
+        self.check_level(changes)
+        if request.covers is not None:
+            return changes
+        registers = self._engine.replica.registers
+        for key in changes:
+            if registers.in_conflict(key):
+                raise ConflictOpen(key)
+        return {key: value for key, value in changes.items() if in_document(key) or registers.value(key) != value}
+
+    def _reject(self, errors: Sequence[Finding]) -> None:
+        if errors:
+            raise EditRejected([*findings_with_aliases(errors, self._view.config.document)])
+
+    def _renames(self, draft: Draft) -> Renames:
+        return find_renames(self._view.config.document, draft.changes, self._view)
+
+    def _with_trial(self, proposal: _Proposal, request: _WriteRequest) -> _Proposal:
+        """Add the record of a trial that the write starts or affects. Raises an error if the write would disturb an open trial."""
+        before = self._view.config.document
+        hold = self._engine.replica.hold
+        draft = proposal.draft
+        if request.trial is not None and any(map(in_document, draft.changes)):
+            request.trial.check(before, draft.after)
+            return proposal._replace(draft=start_draft(draft, request.trial, self._max_bytes(request.reason)))
+        if request.covers is not None and (record := resolution_record(hold, *request.covers)):
+            one_edit = {**draft.changes, **record}
+            return proposal._replace(draft=replace(draft, parts=(one_edit,)), covers={**request.covers, TRIAL_KEY: ()})
+        if request.covers is None and hold is not None:
+            check_independent(hold, before, draft)
+        return proposal
 
     async def _submit_draft(self, draft: Draft, reason: str, *, dry_run: bool) -> WriteResult:
         """Submit a draft that needs no validation."""
-        large = len(draft.after) + len(draft.changes) > MAX_INLINE_SECTIONS
-        return await self._submit(draft, self._validation_context(in_worker=large), reason, None, dry_run=dry_run, large=large)
+        is_large = len(draft.after) + len(draft.changes) > MAX_INLINE_SECTIONS
+        proposal = _Proposal(draft, self._validation_context(in_worker=is_large), is_large)
+        return await self._submit(proposal, self._renames(draft), reason, dry_run=dry_run)
 
-    async def _submit(
-        self, validated: Draft, context: ValidationContext, reason: str, covers: Covers | None, *, dry_run: bool, large: bool
-    ) -> WriteResult:
-        """Submit the edits of a draft that is based on the current state, and summarize it."""
+    async def _submit(self, proposal: _Proposal, renames: Renames, reason: str, *, dry_run: bool) -> WriteResult:
+        """Submit the edits of a proposal that is based on the current state, and summarize it."""
         before = self._view.config.document
-        edits = [_local_edit(part, reason, covers) for part in validated.parts]
+        edits = [_local_edit(part, reason, proposal.covers) for part in proposal.draft.parts]
         if not edits and self._engine.outcome_unknown:  # the user may be trying to undo the edit whose outcome is unknown
             message = (
                 "nothing was written: the request changes nothing here, but other nodes may have a change that this node failed to save"
@@ -392,10 +393,11 @@ class EditWriter:
             raise UnavailableError(message, code=STORAGE_FAILED, hint="Make the change on another node")
         if len(edits) > 1:
             edits = [replace(edit, reason=_part_reason(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
-        renames = find_renames(before, validated.changes, self._view)
         dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()
-        summarize = partial(summarize_draft, before, validated, context)  # runs after the edit is sent, so only the client waits for it
-        return WriteResult(validated, await run_in_worker(summarize) if large else summarize(), dots, dry_run, renames)
+        # This runs after the edit is sent, so only the client waits for it.
+        summarize = partial(summarize_draft, before, proposal.draft, proposal.context)
+        summary = await run_in_worker(summarize) if proposal.is_large else summarize()
+        return WriteResult(proposal.draft, summary, dots, dry_run, renames)
 
     def _validation_context(self, *, in_worker: bool) -> ValidationContext:
         """Return the context for validating a draft. For use in a worker thread, the host facts are frozen."""

@@ -23,7 +23,8 @@ from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Oper
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.lun_references import storages_by_wwid
-from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests
+from agent.edits.write_errors import EditRejected
+from agent.edits.writer import ChangeFunction, ExpectedDigests
 from agent.node import Node
 from agent.responses.config import (
     DefaultsJson,

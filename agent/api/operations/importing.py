@@ -12,7 +12,8 @@ from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
-from agent.edits.writer import EditRejected, ExpectedDigests
+from agent.edits.write_errors import EditRejected
+from agent.edits.writer import ExpectedDigests
 from agent.node import Node
 from agent.responses.writes import ImportJson
 from apply.config.effective_changes import effective_changes, truncate_changes

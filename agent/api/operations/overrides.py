@@ -7,7 +7,8 @@ from agent.api.config_write import TRIAL_QUERY, ConfigWrite
 from agent.api.requests import JsonResponse, body_text, etag_header, if_match_digest, json_response, request_reason, wants_text
 from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
 from agent.edits.empty_input_check import check_overrides_not_emptied
-from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests
+from agent.edits.write_errors import EditRejected
+from agent.edits.writer import ChangeFunction, ExpectedDigests
 from agent.node import Node
 from agent.responses.config import OverridesCheckJson, OverridesJson
 from agent.responses.writes import WriteJson

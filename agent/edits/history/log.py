@@ -21,8 +21,9 @@ from agent.edits.history.discarded import LostSection, find_lost_sections
 from agent.edits.history.effects import EditEffects, needs_history
 from agent.edits.merge import Ancestor, common_ancestor
 from agent.edits.trial_writes import TrialRequest
+from agent.edits.write_errors import ConflictOpen
 from agent.edits.write_result import WriteResult
-from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests
+from agent.edits.writer import EditWriter, ExpectedDigests
 from agent.responses.history import EditDetailsJson, HistoryPageJson
 from gossip.engine import Engine
 from store.document import DEFAULTS, OVERRIDES, SAN_PREFIX, STORAGE_PREFIX, TASK_PREFIXES, TRIAL_KEY, WWID_PREFIX, Options, in_document

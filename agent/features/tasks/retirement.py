@@ -10,7 +10,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.retired_luns import has_map
 from agent.edits.trial_writes import check_may_retire
-from agent.edits.writer import EditRejected
+from agent.edits.write_errors import EditRejected
 from agent.features.tasks.dependents import dependents
 from agent.features.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task, check_node_names, lun_name
 from apply.cells.multipath_map import MapDetail

@@ -16,7 +16,7 @@ from agent.cluster.view.matrix.cell_json import map_problem_codes
 from agent.cluster.view.queries.agentless_nodes import agentless_users
 from agent.cluster.view.queries.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
 from agent.edits.trial_writes import TrialInProgress
-from agent.edits.writer import ConflictOpen
+from agent.edits.write_errors import ConflictOpen
 from agent.host.removal_gate import RemovalGate
 from agent.host.storage.poll import StorageLoop
 from agent.responses.storages import ActivatedGroupJson, ActivatedMapsJson, CreatedGroupJson, LogicalVolumesJson, VolumeDeviceJson

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from agent.edits import writer
-from agent.edits.writer import ExpectedDigests, StaleDigest
+from agent.edits.write_errors import StaleDigest
+from agent.edits.writer import ExpectedDigests
 from store.document import WWID_PREFIX, Options
 from store.errors import UsageError
 from store.limits import LIMITS, Limit

@@ -5,7 +5,8 @@ import asyncio
 import pytest
 
 from agent.edits.trial_writes import TrialInProgress, TrialRequest
-from agent.edits.writer import ConflictOpen, ExpectedDigests
+from agent.edits.write_errors import ConflictOpen
+from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.edits import create_task
 from apply.tasks.task import Operation, Task
 from store.document import TRIAL_KEY

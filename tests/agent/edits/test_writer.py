@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from agent.edits.empty_input_check import NoSection
-from agent.edits.writer import ConflictOpen, EditRejected, ExpectedDigests, StaleDigest
+from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
+from agent.edits.writer import ExpectedDigests
 from apply.config.host_facts import ArrayModel
 from apply.config.model import Model, build_model
 from store.document import OVERRIDES, WWID_PREFIX

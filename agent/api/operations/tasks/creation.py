@@ -9,7 +9,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.edits.writer import ConflictOpen
+from agent.edits.write_errors import ConflictOpen
 from agent.features.membership.admins import require_admin
 from agent.features.tasks.agentless import agentless_warnings
 from agent.features.tasks.edits import create_task, new_task_id

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from agent.cluster.san.labels import LABEL_PREFIX, PortLabel, label_changes, read_labels
-from agent.edits.writer import ConflictOpen, ExpectedDigests
+from agent.edits.write_errors import ConflictOpen
+from agent.edits.writer import ExpectedDigests
 from agent.features.membership.feature_level import FeatureLevels
 from scripts.golden.host.ports import LABEL
 from store.errors import PathmeshError

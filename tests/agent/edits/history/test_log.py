@@ -11,7 +11,8 @@ import pytest
 
 from agent.base.access.usernames import acting_for
 from agent.edits.history.log import ChangedSince, EditHistory
-from agent.edits.writer import ConflictOpen, ExpectedDigests, StaleDigest
+from agent.edits.write_errors import ConflictOpen, StaleDigest
+from agent.edits.writer import ExpectedDigests
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UsageError
 from store.limits import limit

@@ -7,7 +7,8 @@ import pytest
 
 from agent.cluster.view.history.edit_json import edit_line
 from agent.edits.history.log import EditHistory
-from agent.edits.writer import ConflictOpen, ExpectedDigests
+from agent.edits.write_errors import ConflictOpen
+from agent.edits.writer import ExpectedDigests
 from agent.features.membership.feature_level import FeatureLevels
 from agent.features.tasks.cleanup import STANDBY_SECONDS, TaskCleanup
 from agent.features.tasks.edits import cancel_task, create_task

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from agent.cluster.problems.sources import Scope
-from agent.edits.writer import EditRejected, ExpectedDigests
+from agent.edits.write_errors import EditRejected
+from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.edits import create_task
 from agent.features.tasks.plans import Plan, plan_rescan, plan_resize
 from agent.features.tasks.report import task_report

@@ -12,7 +12,8 @@ from agent.base.settings.file import check_settings
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.root import root
 from agent.cluster.view.config_view import ConfigView
-from agent.edits.writer import EditRejected, EditWriter, ExpectedDigests
+from agent.edits.write_errors import EditRejected
+from agent.edits.writer import EditWriter, ExpectedDigests
 from agent.host.storage import allowed_portals
 from agent.host.storage.allowed_portals import AllowedPortals
 from agent.host.storage.iscsi_logins import IscsiLogins

@@ -1,0 +1,43 @@
+"""The reasons for which a write is refused before it becomes an edit."""
+
+from store.codes.finding import Finding
+from store.document import is_config_key
+from store.errors import ConflictError, UsageError
+from store.shell import shell_command
+
+
+class EditRejected(UsageError):
+    """The edit failed validation. `problems` lists all errors."""
+
+    def __init__(self, problems: list[Finding]) -> None:
+        first = problems[0]
+        more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
+        super().__init__(f"{first.message}{more}", code=first.code, hint=first.hint)
+        self.problems = problems
+
+
+class StaleDigest(ConflictError):
+    """The write is based on an outdated digest. `current` is the current digest."""
+
+    def __init__(self, document: str, current: str, given: str) -> None:
+        super().__init__(
+            f"the {document} changed in the meantime (from version {given[:12]} to {current[:12]})",
+            code="stale-digest",
+            hint="Review the current version, then repeat your change",
+        )
+        self.current = current
+
+
+class ConflictOpen(ConflictError):
+    """The write touches a key that has an unresolved conflict."""
+
+    def __init__(self, key: str) -> None:
+        step = f"`{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`"
+        if is_config_key(key):
+            step = f"`{shell_command('pathmesh', 'resolve', key, '--merge')}` to keep all changes, or --take N to keep one version"
+        super().__init__(
+            f"cannot change {key}, because it has an open conflict",
+            code="conflict-open",
+            hint=f"Run `pathmesh conflicts` to compare the versions, then {step}",
+        )
+        self.key = key
