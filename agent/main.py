@@ -41,6 +41,7 @@ from agent.base.statedir.watermark import WatermarkFile
 from agent.base.statedir.watermarked_log import WatermarkedLog
 from agent.base.systemd import forbid_core_dumps, notify
 from agent.cluster.diagnosis.connections import explain_failures
+from agent.cluster.diagnosis.last_outage import is_used_without_path
 from agent.cluster.events.alarms import Alarms
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
@@ -158,6 +159,7 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     notify("STOPPING=1")
                     listeners.close()
                 log.info("stopping" if stopping.is_set() else "restarting with new keys")
+                await announce_stop(node)
                 node.dispatcher.flush()
                 server.finish()
                 for port in ports:
@@ -169,6 +171,14 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     task.cancel()
         except* PathmeshError as errors:
             raise _first_error(errors) from None
+
+
+async def announce_stop(node: Node) -> None:
+    """Tell the peers about an orderly stop if they would take the silence for an error. Any other stop is not delayed."""
+    name = node.identity.name
+    luns = (*node.view.maps(name).cells.values(), *node.view.namespaces(name).values())
+    if any(map(is_used_without_path, luns)):
+        await node.host.publisher.announce_stop()
 
 
 def _metrics_service(node: Node, listeners: Listeners) -> PortService | None:
@@ -401,6 +411,8 @@ def _subscribe(node: Node, health_writeback: HealthWriteback, watermark: Waterma
         if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
             watermark.update_members(replica.registry.active)
 
+    node.event_producer.after_comparison.append(node.host.publisher.follow_snapshot)
+    node.event_producer.after_comparison.append(lambda: node.view.replication_lag.update(boottime_ms()))
     node.event_producer.after_comparison.append(node.incidents.observe)
     node.dispatcher.immediate += [node.view.on_change, lambda _: node.events.wake_followers()]
     listeners = (node.host, health_writeback, node.clock_skew, node.departure, node.address, node.event_producer)

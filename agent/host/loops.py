@@ -135,6 +135,7 @@ class Host:
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
+        self.publisher = self._poll_loop.publisher
         self.tasks = self._create_task_loop(records.durable, engine)
         self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)

@@ -12,6 +12,7 @@ from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.documents import problem_json
+from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.cell_json import map_cell_json
 from agent.cluster.view.matrix.lun_naming import DisplayNames
@@ -30,7 +31,7 @@ from agent.reports.silences import acceptance_counts, maintenance_json
 from agent.responses.cells import CellJson
 from agent.responses.host import ApplyJson, FaultJson
 from agent.responses.status import AffectedLunJson, GroupedLunJson, LunIdentityJson, LunJson, NodeJson, StatusJson
-from apply.cells.apply_outcome import ApplyDetail, ReportedError
+from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from apply.cells.situations import split_cell
 from apply.options.wwid import device_path
 from gossip.runner import boottime_ms
@@ -174,7 +175,7 @@ def node_json(node: Node, name: str) -> NodeJson:
     is_fresh = node.runner.engine.freshness(name, boottime_ms()) is Freshness.FRESH
     facts, direct = view.node_facts(name), view.direct_disks(name)
     apply_cell = view.cell(name, MULTIPATH_APPLY, "config")
-    apply = apply_json(apply_cell)
+    apply = node_apply_json(view, name)
     observed_at = view.matrix.observed_at(name)
     document: NodeJson = {
         "node": name,
@@ -194,6 +195,14 @@ def node_json(node: Node, name: str) -> NodeJson:
     if not is_fresh:
         document["last"] = {"daemon": facts.daemon, "apply": apply["state"] if apply_cell is not None else None}
     return document
+
+
+def node_apply_json(view: ClusterView, name: str) -> ApplyJson:
+    """Return a node's apply state. A node that is behind is not in sync, although it has applied all that it has."""
+    apply = apply_json(view.cell(name, MULTIPATH_APPLY, "config"))
+    if apply["state"] == ApplyState.IN_SYNC and view.replication_lag.is_behind(name):
+        apply["state"] = ApplyState.PENDING.value
+    return apply
 
 
 def apply_json(cell: CellView | None) -> ApplyJson:

@@ -61,6 +61,7 @@ from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
 from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
 from scripts.golden.health_rows import health_row_files
+from scripts.golden.host.activity import activity_files
 from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
 from scripts.golden.host.attachments import attachment_files, namespace_attachment_files
 from scripts.golden.host.audit import audit_files, fault_files
@@ -204,7 +205,7 @@ def main(arguments: Sequence[str]) -> None:
             )
             create_files(directory, {"outage_mounts-1": outage_mount_files, "audit_layers-1": layer_fact_files})
             create_files(directory, {"current_mounts-1": current_mount_files})
-            create_files(directory, {"kept_names-1": kept_name_files})
+            create_files(directory, {"kept_names-1": kept_name_files, "activity-1": activity_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

@@ -68,6 +68,13 @@ CONFIG_BEHIND = MEMBERSHIP_CODES.error(
     "dieser Knoten ist für einige Änderungen zu alt, ist daher schreibgeschützt und wendet nichts an",
     "Upgrade Pathmesh on this node",
 )
+NODE_BEHIND = MEMBERSHIP_CODES.warning(
+    "node-behind",
+    "the node is online, but lacks a change and has stored none for a minute or more",
+    "der Knoten ist online, aber ihm fehlt eine Änderung, und er hat seit mindestens einer Minute keine gespeichert",
+    "Run `pathmesh doctor` on that node, and check that the disk of its state directory works and has space",
+    harmless_in_trial=True,
+)
 LEVEL_ABOVE = MEMBERSHIP_CODES.error(
     "level-above",
     "this version does not support the cluster's feature level",

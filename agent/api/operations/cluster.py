@@ -16,7 +16,7 @@ from agent.cluster.view.matrix.cell_json import cell_json, map_json
 from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.node import Node
-from agent.reports.status import apply_json, grouped_status_body, node_json, status_body
+from agent.reports.status import grouped_status_body, node_apply_json, node_json, status_body
 from agent.responses.cells import MapListJson
 from agent.responses.history import TraceJson
 from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
@@ -26,7 +26,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.files.render import render_drop_ins
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
+from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
 from store.threads import run_in_thread
 
@@ -146,7 +146,7 @@ async def get_render(node: Node, request: Request) -> JsonResponse[OwnRenderJson
 
 
 async def get_apply(node: Node, _: Request) -> JsonResponse[ApplyStateJson]:
-    return json_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
+    return json_response({"apply": node_apply_json(node.view, node.identity.name)})
 
 
 async def post_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:

@@ -30,7 +30,16 @@ _GROUPS_BY_PAGE: Mapping[str, tuple[CodeGroup, ...]] = {
 CODES_BY_PAGE: Mapping[str, tuple[str, ...]] = {
     "paths-down": ("proxmox-lun-degraded", "proxmox-lun-lost", "proxmox-no-session", "vg-lun-lost", "no-usable-path"),
     "lun-missing": ("wwid-not-visible", "wwid-blacklisted", "wwid-create-failed", "lun-not-seen", "device-missing", "proxmox-missing"),
-    "change-not-applied": ("conflicts", "conflict-open", "config-behind", "diverged", "frozen", "map-differs", "stale-digest"),
+    "change-not-applied": (
+        "conflicts",
+        "conflict-open",
+        "config-behind",
+        "node-behind",
+        "diverged",
+        "frozen",
+        "map-differs",
+        "stale-digest",
+    ),
     "node-offline": ("version-mismatch", "clock-skew"),
     "disaster-recovery": ("split", "no-admin", "edits-damaged", "edits-mended", "clone", "database-corrupt", "key-missing"),
     "compromised-node": ("equivocation", "bad-peer"),

@@ -230,6 +230,7 @@ USUAL_CAUSES: Mapping[str, str] = {
         "Only one node compacted the record of a removal, a checkpoint is damaged, or a node signed two changes with one change ID."
     ),
     "frozen": "A checkpoint is damaged, or a node signed two different changes with one change ID.",
+    "node-behind": "The node's own disk hangs, is full or returns errors, or the network lets only small messages through.",
     "floor-blocked": (
         "A node has been offline for a long time, or was decommissioned without being retired. Changes are kept until all nodes have them."
     ),

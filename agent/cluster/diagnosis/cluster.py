@@ -16,11 +16,12 @@ from agent.cluster.diagnosis.distributions import with_host_commands
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.impact.namespaces import LunRows
+from agent.cluster.diagnosis.last_outage import as_error, nodes_with_outage
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
 from store.codes.advice import as_advice
-from store.codes.cluster import CONFLICTS
+from store.codes.cluster import CONFLICTS, NODE_BEHIND
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
@@ -94,6 +95,8 @@ class Evidence:
     """The nodes that learn the paths of every map, which they do in monitor mode. They do not report that they are still learning."""
     undecided_nodes: Set[str] = frozenset()
     """The nodes that may have a problem which is not confirmed yet, such as a needed LUN that is late after a boot."""
+    excused_nodes: Set[str] = frozenset()
+    """The nodes whose silence is never an error, because they have stopped in order or are in maintenance."""
     whole: ProblemIds | None = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 
@@ -101,6 +104,12 @@ class Evidence:
     def luns(self) -> LunRows:
         """The rows of the maps and of the NVMe namespaces."""
         return LunRows(self.rows)
+
+    @cached_property
+    def silent_in_outage(self) -> Set[str]:
+        """The nodes whose silence is an error."""
+        silent = {node for node, freshness in self.reporters.items() if freshness in _UNREACHABLE_CODES} - self.excused_nodes
+        return nodes_with_outage(self.luns, silent) if silent else frozenset()
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings for display. A hint that offers `pathmesh accept` gets the ID of the finding's problem."""
@@ -179,7 +188,7 @@ def _general_contributions(evidence: Evidence) -> Iterator[Finding]:
 def host_findings(evidence: Evidence) -> Iterator[Finding]:
     """Yield the ungrouped findings about nodes: whether they are reachable, their applies and their notes."""
     of_applies = (problem for row in _troubled_rows(evidence, MULTIPATH_APPLY) for problem in row.findings)
-    findings = chain(_unreachable_findings(evidence.reporters), of_applies, _note_findings(evidence))
+    findings = chain(_unreachable_findings(evidence), of_applies, _note_findings(evidence))
     return with_host_commands(findings, evidence.distributions)
 
 
@@ -210,7 +219,8 @@ def _best_state_with(problem: Finding) -> RollUp:
     """
     if problem.severity is Severity.ERROR and problem.code in HIDES_STATE:
         return RollUp.UNKNOWN  # a node that cannot query multipathd does not know its state
-    return RollUp.DEGRADED if problem.severity is Severity.ERROR or problem.code in (APPLY_BEHIND, PATH_USED_DIRECTLY) else RollUp.UNUSED
+    degrades = problem.severity is Severity.ERROR or problem.code in (APPLY_BEHIND, NODE_BEHIND, PATH_USED_DIRECTLY)
+    return RollUp.DEGRADED if degrades else RollUp.UNUSED
 
 
 def _config_findings(evidence: Evidence) -> Iterator[Finding]:
@@ -230,10 +240,11 @@ def _section_name(key: str, evidence: Evidence) -> str:
     return f"LUN {evidence.name_of(key.removeprefix(WWID_PREFIX))}" if key.startswith(WWID_PREFIX) else key
 
 
-def _unreachable_findings(reporters: Mapping[str, Freshness]) -> Iterator[Finding]:
-    for node, freshness in sorted(reporters.items()):
+def _unreachable_findings(evidence: Evidence) -> Iterator[Finding]:
+    for node, freshness in sorted(evidence.reporters.items()):
         if freshness in _UNREACHABLE_CODES:
-            yield finding(_UNREACHABLE_CODES[freshness], nodes=(node,))
+            silence = finding(_UNREACHABLE_CODES[freshness], nodes=(node,))
+            yield as_error(silence) if node in evidence.silent_in_outage else silence
 
 
 def _note_findings(evidence: Evidence) -> Iterator[Finding]:

@@ -36,13 +36,14 @@ from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.cluster.view.queries.trials import overdue_trials
 from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
+from apply.cells.activity import Activity
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
-from store.codes.cluster import LEVEL_ABOVE
+from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.entry import Severity
 from store.codes.finding import Finding, decode_note, encode_note
@@ -177,7 +178,7 @@ class Problems:
         weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
         whole = replace(
             self._evidence(found),
-            notes={name: _notes(self.view, name) for name in _fresh(found.reporters)},
+            notes={name: [*_notes(self.view, name), *_lag_notes(self.view, name)] for name in _fresh(found.reporters)},
             problems=(
                 *config.problems,
                 *overdue_trials(config, time.time()),
@@ -235,6 +236,7 @@ class Problems:
             last_findings=[item for contribution in found.contributions for item in contribution.last_findings],
             san_errors=san_errors(view, _fresh(found.reporters)),
             distributions=other_distributions(view),
+            excused_nodes=_excused_nodes(view),
             learning_nodes=_learning_nodes(view),
             undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},
         )
@@ -284,6 +286,11 @@ def other_distributions(view: ClusterView) -> dict[str, Distribution]:
     return {name: reported_distribution(family) for name, family in reported.items() if family and family != Distribution.DEBIAN}
 
 
+def _excused_nodes(view: ClusterView) -> set[str]:
+    stopped = {name for name in view.node_names() if view.activity(name) == Activity.STOPPING}
+    return stopped.union(view.maintenance())
+
+
 def _learning_nodes(view: ClusterView) -> frozenset[str]:
     if view.config.model.settings.expected_paths == "none":
         return frozenset()
@@ -296,6 +303,10 @@ def _notes(view: ClusterView, name: str) -> list[str]:
     if _needs_no_multipath(view, name):
         return [note for note in notes if decode_note(note).code in _ABOUT_THE_AGENT]
     return [*notes, *_feature_level_notes(view, name)]
+
+
+def _lag_notes(view: ClusterView, name: str) -> list[str]:
+    return [NODE_BEHIND] if view.replication_lag.is_behind(name) else []
 
 
 def _feature_level_notes(view: ClusterView, name: str) -> Iterator[str]:

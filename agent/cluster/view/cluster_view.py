@@ -22,6 +22,7 @@ from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTE
 from agent.cluster.view.expiry.timers import ExpiryTimers
 from agent.cluster.view.matrix.json_cache import RowJsonCache
 from agent.cluster.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
+from agent.cluster.view.replication_lag import ReplicationLag
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.reported_storages import ReportedProxmoxLuns, ReportedProxmoxStorages, ReportedVolumeGroups
 from agent.cluster.view.san.index import SanIndex
@@ -77,6 +78,7 @@ class ClusterView(ReportedCells):
         self._proxmox_luns = ReportedProxmoxLuns()
         self._proxmox_luns.update(engine.health.streams)
         self.link_age_arrivals = LinkAgeArrivals()
+        self.replication_lag = ReplicationLag(engine, self)
         self.matrix = Matrix(engine, self)
         self.json_cache = RowJsonCache(self.matrix, self, lambda: self.config, self.seq)
         self.san_index = SanIndex(self)

@@ -5,6 +5,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from apply.cells.activity import ACTIVITY_CELL, read_activity
 from apply.cells.direct_disks import DirectDiskReport, read_direct_disks
 from apply.cells.map_reports import UNREADABLE_MAPS_NOTE
 from apply.cells.namespace_pages import SubsystemReader
@@ -79,6 +80,10 @@ class ReportedCells(Protocol):
         facts = cell.read(NodeFacts) if cell is not None else NodeFacts()
         notes = [note for note in facts.notes if note != UNREADABLE_MAPS_NOTE]
         return replace(facts, notes=notes if self.maps(node).complete else [*notes, UNREADABLE_MAPS_NOTE])
+
+    def activity(self, node: str) -> str:
+        """Return the `Activity` that the node's agent last reported. An older version reports nothing."""
+        return read_activity(self.cell(node, *ACTIVITY_CELL))
 
     def port_facts(self, node: str) -> PortFacts:
         """Return what the node last reported about the ports of its paths. An older version reports nothing."""

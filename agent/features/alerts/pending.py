@@ -7,6 +7,7 @@ that cannot be matched, for example because it changed during a restart, counts 
     state of a problem    event                                      next state    pending change
     absent or reported    it begins or gets worse                    unreported    NEW_ERROR or WORSE
     unreported            it ends or gets milder before an alert     transient     WORSE
+    unreported            the state of its node becomes unknown      unreported    none
     unreported            an alert lists it                          reported      none
     transient             an alert lists it as cleared               absent        none
     reported              it ends or gets milder                     improved      BETTER or BETTER_BUT_FLAPPING
@@ -149,6 +150,8 @@ class PendingChanges:
         self._reported: dict[ProblemId, AlertProblem] = {}
         self._unreported: dict[ProblemId, AlertProblem] = {}
         """The worst that each problem has been since the last alert, if that was worse than reported."""
+        self._ended: set[ProblemId] = set()
+        """The unreported problems that were seen to end. A problem that has only vanished with its node's report has not ended."""
         self._reported_flaps: dict[ProblemId, AlertProblem] = {}
         """The problems of flapping LUNs that were reported as transient. Another flap of the same depth does not trigger an alert."""
         self._timers: dict[Hashable, float] = {}
@@ -233,11 +236,17 @@ class PendingChanges:
             problem_id: problem for problem_id, problem in self._unreported.items() if problem.node not in snapshot.maintenance
         }
         present = {problem.id: problem for key in {key for key, _ in self._unreported} for problem in snapshot.problems.get(key, ())}
-        self.transient = [
-            problem if problem_id not in present else _as_dip(problem)
-            for problem_id, problem in self._unreported.items()
-            if problem_id not in present or is_milder(present[problem_id], problem)
-        ]
+        transient = []
+        ended = set()
+        for problem_id, problem in self._unreported.items():
+            if problem_id in present:
+                if is_milder(present[problem_id], problem):
+                    transient.append(_as_dip(problem))
+            elif problem_id in self._ended or not problem.node or problem.node not in snapshot.uncertain_nodes:
+                transient.append(problem)
+                ended.add(problem_id)
+        self.transient = transient
+        self._ended = ended
 
 
 def _as_dip(problem: AlertProblem) -> AlertProblem:

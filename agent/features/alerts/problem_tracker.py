@@ -12,7 +12,7 @@ from typing import NamedTuple
 from agent.features.alerts.delivery_state import Fingerprints
 from store.codes.entry import Severity
 from store.codes.finding import Finding
-from store.codes.maps import FLAPPING, IO_HANGS
+from store.codes.maps import FLAPPING, IO_HANGS, REPORTER_OFFLINE, REPORTER_STALE
 from store.codes.storages import LVM_BLOCKED
 from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO
 from store.health.matrix import CellState
@@ -188,6 +188,8 @@ class ProblemTracker:
 def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
     """Return whether a problem needs no grace period, because a restart cannot have caused it."""
     code = problem.finding.code
+    if code in (REPORTER_OFFLINE, REPORTER_STALE) and problem.finding.severity is Severity.ERROR:
+        return True  # the node may have fallen silent before its outage was reported
     return code in DESCRIBES_MAP or not (code in FOLLOWS_RESTART or problem.from_agent or problem.node in settling)
 
 

@@ -24,6 +24,7 @@ from agent.host.health.map_format import MapFormat
 from agent.host.health.path_questions import PathQuestions
 from agent.host.health.poll_context import PollContextBuilder, UsageSource
 from agent.host.health.poll_pacing import PollPacing
+from agent.host.health.publisher import HealthPublisher
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
@@ -123,7 +124,7 @@ class PollLoop:
         self._engine = runner.engine
         self._add_storage_cells = storages
         self._usage = usage
-        self._runner = runner
+        self.publisher = HealthPublisher(runner)
         self._cells: list[Cell] = []
         self._polled: Sequence[Cell] = ()
         self._last_report: tuple[ConfigView, list[Cell]] | None = None
@@ -185,7 +186,7 @@ class PollLoop:
                 outcome_cell = apply_cell(self._state.outcome, time.time())
                 index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
                 self._last_report = (config, [*cells[:index], outcome_cell, *cells[index + 1 :]])
-                self._runner.observe(self._format.encode(self._last_report[1]))
+                self.publisher.publish(self._format.encode(self._last_report[1]))
                 return
         self._state.poll.set()
 
@@ -194,7 +195,7 @@ class PollLoop:
         if self._last_report is not None:
             config, cells = self._last_report
             self._last_report = (config, [*(cell for cell in cells if cell.key != PATH_REASONS_CELL), *reasons])
-            self._runner.observe(self._format.encode(self._last_report[1]))
+            self.publisher.publish(self._format.encode(self._last_report[1]))
 
     @property
     def connectivity(self) -> Connectivity:
@@ -278,7 +279,7 @@ class PollLoop:
         self.link_ages.record_poll(self._cells if observed else None, now)
         report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
         report += [self._connectivity_cell(), *self._baselines.offers(), *task_cells, *self._state.extra_cells]
-        self._runner.observe(self._format.encode(self._stamp_changed(report, wall)))
+        self.publisher.publish(self._format.encode(self._stamp_changed(report, wall)))
         self._last_report = (config, report) if config is self._view.host_config else None
         self._pacing.last_duration = time.perf_counter() - started
 

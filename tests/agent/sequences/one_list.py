@@ -132,11 +132,18 @@ def _check_level(interface: str, result: Json, expected: set[Entry]) -> None:
     _holds(interface, status == level or (status == UNKNOWN and level < Level.CRITICAL), (result, expected))
 
 
+def _silence_for(lun: dict, silence: Entry, answers: Answers) -> Entry:
+    """A node's silence can be an error only for the LUNs that had an error in its last report."""
+    last_errors = [error for problem in answers.status_json["problems"] for error in problem["last_reported"]]
+    had_error = any(lun["id"] in error["ids"] and silence.node in error["nodes"] for error in last_errors)
+    return silence if had_error and lun["status"] == "CRITICAL" else silence._replace(level=Level.WARNING)
+
+
 def _check(truth: Truth, answers: Answers) -> None:
     listed, name = answers.listed, answers.name
     _check_level("check", answers.check_json, listed.entries)
     for lun in answers.check_json["luns"]:
-        unreachable = {entry for entry in listed.entries if entry.code.startswith("reporter-")}
+        unreachable = {_silence_for(lun, entry, answers) for entry in listed.entries if entry.code.startswith("reporter-")}
         expected = {entry for entry in listed.entries if entry.wwid == lun["id"]}
         _check_level("check --lun", lun, expected | {entry for entry in unreachable if (entry.node, lun["id"]) in answers.matrix_cells})
     own = set() if name in truth.maintenance else _seen_from(name, listed, _own_luns(answers))

@@ -54,6 +54,11 @@ def shrunk_then_agent_stops(steps: Sequences) -> None:
     steps.agent_stops("n2")
 
 
+def outage_then_agent_stops(steps: Sequences) -> None:
+    warning_then_outage(steps)
+    steps.agent_stops("n2")
+
+
 def shrunk_then_reboot(steps: Sequences) -> None:
     steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
     steps.agent_restarts("n2", reboot=True)
@@ -187,6 +192,7 @@ SCENARIOS: list[Scenario] = [
     outage_then_recovery_node_by_node,
     failure_then_maintenance,
     shrunk_then_agent_stops,
+    outage_then_agent_stops,
     shrunk_then_reboot,
     shrunk_then_accepted_then_shrunk_again,
     disk_confirmed_then_another_serial_number,

@@ -1,6 +1,7 @@
 """The errors and guests in the last report of a node that no longer reports. This module does no I/O.
 
-They are no findings, because nobody knows whether they still apply. They change no severity, no ID and no alert's fingerprint.
+They are no findings, because nobody knows whether they still apply. They change no ID. For the severity of the silence, see
+`agent.cluster.diagnosis.last_outage`.
 """
 
 from collections import defaultdict
@@ -9,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.impact.collect import guests_json
 from agent.cluster.diagnosis.impact.namespaces import LunRows
+from agent.cluster.diagnosis.last_outage import is_used_without_path
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson
@@ -61,7 +63,11 @@ def last_guests(luns: LunRows, selected: Rows, node: str, errors: Iterable[Findi
 
 
 def _worst_error(kind: str, cell: CellView) -> Code | None:
-    if cell.state not in (CellState.FAILED, CellState.DEGRADED, CellState.MISSING) or RECOVERING in cell.reasons:
+    if cell.state == CellState.UNEXPECTED:
+        is_impaired = kind == MULTIPATH_MAP and is_used_without_path(cell)
+    else:
+        is_impaired = cell.state in (CellState.FAILED, CellState.DEGRADED, CellState.MISSING)
+    if not is_impaired or RECOVERING in cell.reasons:
         return None
     codes = set(cell.reasons)
     if kind == STORAGE:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
 from agent.cluster.diagnosis.grouped.attribution import attribute
 from agent.cluster.diagnosis.grouped.group import Group, on_nodes, restricted_to
+from agent.cluster.diagnosis.grouped.last_report import NOT_REPORTING
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
@@ -95,7 +96,10 @@ class ProblemList:
             for member in members:
                 if member.group not in parts:
                     parts[member.group] = replace(member.group, leads=[], symptoms=[])
-                (parts[member.group].leads if member.is_lead else parts[member.group].symptoms).append(member.finding)
+                listed = member.finding
+                if item.code in NOT_REPORTING and item.severity is not listed.severity:  # the last outage was on other LUNs
+                    listed = listed._replace(severity=item.severity, advice=item.advice)
+                (parts[member.group].leads if member.is_lead else parts[member.group].symptoms).append(listed)
             unlisted += missing
         groups = [_with_leads(part, whole) for whole, part in parts.items()]
         further = attribute([item._replace(cause="") for item in unlisted if item.nodes], [item for item in unlisted if not item.nodes])

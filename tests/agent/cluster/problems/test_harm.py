@@ -59,7 +59,7 @@ def test_an_offline_node_keeps_the_errors_and_guests_of_its_last_report():
             night.cluster.wait(6 * POLL_SECONDS)
             dead, offline = problems(night)
             assert (dead["nodes"], dead["guests"]) == (["n1"], [])
-            assert (offline["id"], offline["severity"]) == (healthy_before["id"], "warning")
+            assert (offline["id"], offline["severity"]) == (healthy_before["id"], "error")
             assert (list(harms(offline).items()), offline["guests_without_disk"]) == ([(104, "unknown"), (102, "unknown")], 0)
             assert [(error["ids"], error["nodes"]) for error in offline["last_reported"]] == [([night.hosts.wwids["vm-04"]], ["n2"])]
             screen = night.cluster.run("status").stdout

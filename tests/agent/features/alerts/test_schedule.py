@@ -110,6 +110,16 @@ def test_a_problem_that_passed_between_two_messages_is_reported(world: World) ->
     assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
 
 
+@pytest.mark.parametrize(("healthy_seconds", "cleared"), [(0, []), (1, [ALL_PATHS_FAILED])])
+def test_an_outage_is_cleared_only_if_it_ended_before_its_node_fell_silent(world: World, healthy_seconds: int, cleared: list[str]) -> None:
+    other = lun("b", node="n2")
+    world.run(10, other)
+    assert world.run(1, other, lun("a", 0, code=ALL_PATHS_FAILED)) + world.run(healthy_seconds, other) == []
+    world.sides = [("n1", "n2")]
+    assert len(world.run(400, other)) == 1
+    assert [finding["code"] for finding in world.last["passed"]] == cleared
+
+
 def test_state_changes_of_a_flapping_lun_send_no_alert(world: World) -> None:
     world.run(200, lun("a"), lun("a", code=FLAPPING))
     assert world.run(200, lun("a", 2, code=FLAPPING)) == []
