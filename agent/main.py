@@ -85,7 +85,7 @@ from gossip.recording.recorder import EngineOptions, Recording, initial_image, r
 from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
 from gossip.wire.ed25519 import verify_signature
-from gossip.wire.failures import ConnectionFailure
+from gossip.wire.failures import LinkReport
 from gossip.wire.keys import NodeKeys
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
@@ -330,8 +330,8 @@ class _NodeBuilder:
             if self._engine.is_retired_key(key):
                 on_event(Knocked(key))
 
-        def on_failure(key: str, failure: ConnectionFailure | None) -> None:
-            self._runner.connection_failures.record(key, failure, boottime_ms())
+        def on_failure(key: str, report: LinkReport) -> None:
+            self._runner.connection_failures.record(key, report, boottime_ms())
 
         # A copy must not answer with the node's key. If it got the original's address, the original would take itself for the copy.
         keys = NodeKeys.generate() if self._state.is_copy else self._state.keys

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from gossip.peers.failure_detector import PROCESS_PAUSE_MS, PeerStatus
 from gossip.peers.peer import Peer
-from gossip.wire.failures import ConnectionFailure, FailureReason
+from gossip.wire.failures import Connected, ConnectionFailure, FailureReason, LinkReport
 
 logger = logging.getLogger(__name__)
 
@@ -30,16 +30,14 @@ SERIES_GAP_MS = 30_000
 class _History:
     failed_attempt: ConnectionFailure | None = None
     last_up_ms: int = 0
-    endpoint: str = ""
-    """The address of the last silent connection."""
+    connection: Connected | None = None
     silent_since_ms: int | None = None
     silences: int = 0
     last_silence_ms: int = 0
     logged: tuple[FailureReason, bool] | None = None
     """The reason in the last line of the log, and whether the lookup had failed."""
 
-    def count_silence(self, endpoint: str, now_ms: int) -> None:
-        self.endpoint = endpoint
+    def count_silence(self, now_ms: int) -> None:
         self.silences += 1
         self.last_silence_ms = now_ms
 
@@ -56,12 +54,14 @@ class _History:
             self.silences = 0
         if self.silent_since_ms is None and _is_silent(peer, status, now_ms):
             self.silent_since_ms = now_ms
-            self.count_silence(peer.endpoint, now_ms)
+            self.count_silence(now_ms)
         elif self.silent_since_ms is not None and peer.received_ms >= self.silent_since_ms:
             self.silent_since_ms = None
-        if self.silences >= SERIES_LENGTH:
-            return ConnectionFailure(FailureReason.REPEATED_SILENCE, self.endpoint)
-        return None if self.silent_since_ms is None else ConnectionFailure(FailureReason.SILENT, self.endpoint)
+        is_repeated = self.silences >= SERIES_LENGTH
+        if self.connection is None or (self.silent_since_ms is None and not is_repeated):
+            return None
+        reason = FailureReason.REPEATED_SILENCE if is_repeated else FailureReason.SILENT
+        return ConnectionFailure(reason, self.connection.endpoint, self.connection.address, lookup_error=self.connection.lookup_error)
 
 
 def _is_silent(peer: Peer, status: PeerStatus, now_ms: int) -> bool:
@@ -80,13 +80,16 @@ class ConnectionFailures:
         self._histories: dict[str, _History] = {}
         self._updated_ms = 0
 
-    def record(self, key: str, failure: ConnectionFailure | None, now_ms: int) -> None:
-        """Record a report of the transport (see `gossip.wire.attempts.Attempts`)."""
+    def record(self, key: str, report: LinkReport, now_ms: int) -> None:
+        """Record a report of the transport."""
         history = self._histories.setdefault(key, _History())
-        if failure is not None and failure.reason is FailureReason.SILENT:
-            history.count_silence(failure.endpoint, now_ms)
-        else:
-            history.failed_attempt = failure
+        if not isinstance(report, Connected):
+            history.failed_attempt = report
+            return
+        history.failed_attempt = None
+        history.connection = report
+        if report.follows_stall:
+            history.count_silence(now_ms)
 
     def update(self, peers: Mapping[str, Peer], status_of: Callable[[str], PeerStatus], now_ms: int) -> None:
         """Examine the peers, which are given by key. Call this after each tick of the engine."""

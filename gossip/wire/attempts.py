@@ -12,7 +12,7 @@ import socket
 from collections.abc import Callable
 
 from gossip.wire.addresses import TcpEndpoint
-from gossip.wire.failures import ConnectionFailure, FailureReason
+from gossip.wire.failures import Connected, ConnectionFailure, FailureReason, LinkReport
 from gossip.wire.resolver import Resolver
 from gossip.wire.sockets import TCP_USER_TIMEOUT_MS
 
@@ -22,14 +22,13 @@ PROBE_INTERVAL_SECONDS = 60.0
 _NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EACCES, errno.EPERM)
 _TCP_REASONS = (FailureReason.NO_ANSWER, FailureReason.REFUSED)
 
-FailureSink = Callable[[ConnectionFailure | None], None]
+FailureSink = Callable[[LinkReport], None]
 
 
 class Attempts:
     """The outcomes of one link's attempts. A *round* tries each address of the peer once.
 
-    `report` gets each new failure, or None if the last one no longer applies. `SILENT` is a single event: a connection was lost after
-    TCP's timeout could have expired, although the very next attempt succeeded. Without `report`, no probe is made.
+    `report` gets each new outcome. Without `report`, no probe is made.
     """
 
     def __init__(self, report: FailureSink | None) -> None:
@@ -47,11 +46,13 @@ class Attempts:
         self._may_have_stalled = False
         self._conclude(None)
 
-    def succeeded(self, endpoint: str) -> None:
+    def succeeded(self, resolver: Resolver, target: TcpEndpoint) -> None:
         """Record a successful handshake."""
-        if self._may_have_stalled:
-            self._conclude(ConnectionFailure(FailureReason.SILENT, endpoint))
+        connected = Connected(str(resolver.endpoint), _resolved_address(resolver, target), resolver.error, self._may_have_stalled)
+        self._failure = None  # `connected` replaces it
         self.reset()
+        if self._report is not None:
+            self._report(connected)
 
     def lost(self, seconds: float) -> None:
         """Record the loss of a connection that has lasted `seconds`."""
@@ -77,7 +78,7 @@ class Attempts:
             return has_connected, target == resolver.last_working, not target.is_ipv6, target.host
 
         target = max(outcomes, key=relevance)
-        failure = failure._replace(address="" if resolver.endpoint.is_numeric else target.host)
+        failure = failure._replace(address=_resolved_address(resolver, target))
         if reason := outcomes[target]:
             self._conclude(failure._replace(reason=reason))
         else:
@@ -112,6 +113,10 @@ class Attempts:
         if self._report is not None and failure != self._failure:
             self._failure = failure
             self._report(failure)
+
+
+def _resolved_address(resolver: Resolver, target: TcpEndpoint) -> str:
+    return "" if resolver.endpoint.is_numeric else target.host
 
 
 async def connect_error(target: TcpEndpoint) -> int:

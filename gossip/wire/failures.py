@@ -28,3 +28,17 @@ class ConnectionFailure(NamedTuple):
     """The kernel's error for the TCP connection, if it adds to the reason."""
     lookup_error: str = ""
     """Why the host name did not resolve. `address` is then the last one that worked."""
+
+
+class Connected(NamedTuple):
+    """The circumstances of a successful handshake, which help to explain a later silence. See `ConnectionFailure` for the texts."""
+
+    endpoint: str
+    address: str = ""
+    lookup_error: str = ""
+    follows_stall: bool = False
+    """Whether the previous connection lasted long enough for TCP's timeout, and was lost although the very next attempt succeeded."""
+
+
+LinkReport = ConnectionFailure | Connected | None
+"""A link's latest outcome. None means that the last failure no longer applies."""

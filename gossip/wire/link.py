@@ -201,6 +201,7 @@ class PeerLink:
             self._set_timer(MESH_HANDSHAKE_SECONDS, partial(self._on_failed, resolver, target, FailureReason.HANDSHAKE_TIMEOUT))
         elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
             resolver.last_working = target
+            self._attempts.succeeded(resolver, target)
             self._on_up()
         elif event == zmq.EVENT_DISCONNECTED and not self._handshaking:
             self.up = False
@@ -215,7 +216,6 @@ class PeerLink:
         self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
         self._handshaking = False
         self._untried = []
-        self._attempts.succeeded(self.endpoint)
         self.up = True
         self._down_reported = False
         self._sink(PeerUp(self._key))

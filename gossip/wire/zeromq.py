@@ -14,7 +14,7 @@ from functools import partial
 import zmq
 
 from gossip.wire.addresses import parse_endpoint
-from gossip.wire.failures import ConnectionFailure
+from gossip.wire.failures import LinkReport
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import MESH_ZAP_DOMAIN, PeerLink, set_mesh_options
 from gossip.wire.listener_limits import ListenerLimits
@@ -51,7 +51,7 @@ class ZeroMQTransport:
     """The production `Transport`. Create and use it on the event loop's thread.
 
     `listen` is `tcp://HOST:PORT`. Port 0 selects a free port, and `endpoint` holds the actual address. `allowed(key)` is called for
-    each handshake and each message, and `on_refused(key)` for each refusal. `on_failure(key, failure)` gets the reports of each link's
+    each handshake and each message, and `on_refused(key)` for each refusal. `on_failure(key, report)` gets the reports of each link's
     `Attempts`. Raises UnavailableError (such as `address-in-use`) or UsageError (`bad-endpoint`).
     """
 
@@ -63,7 +63,7 @@ class ZeroMQTransport:
         sink: Sink,
         *,
         on_refused: Callable[[str], None] | None = None,
-        on_failure: Callable[[str, ConnectionFailure | None], None] | None = None,
+        on_failure: Callable[[str, LinkReport], None] | None = None,
     ) -> None:
         self.counters = TransportCounters()
         self._keys = keys

@@ -7,7 +7,7 @@ import pytest
 from gossip.connection_failures import ConnectionFailures
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import Peer
-from gossip.wire.failures import ConnectionFailure, FailureReason
+from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
 
 
 class Observer:
@@ -17,6 +17,10 @@ class Observer:
         self.failures = ConnectionFailures()
         self.peer = Peer("key", "n2", "tcp://192.0.2.2:7946", "n2", b"", up=True, hello=object())
         self.now_ms = 0
+        self.connect()
+
+    def connect(self, **details):
+        self.failures.record("key", Connected(self.peer.endpoint, **details), self.now_ms)
 
     def record(self, reason):
         self.failures.record("key", reason and ConnectionFailure(reason, self.peer.endpoint), self.now_ms)
@@ -37,6 +41,14 @@ def test_a_quiet_peer_that_others_vouch_for_is_silent_only_after_a_long_time():
     assert node.after(20) is None
     assert node.after(100) is FailureReason.SILENT
     assert node.after(1, receives=True) is None
+
+
+def test_a_silence_at_a_remembered_address_includes_the_failed_lookup():
+    node = Observer()
+    node.record(FailureReason.REFUSED)
+    node.connect(lookup_error="no answer in time")
+    assert node.after(5, PeerStatus.OFFLINE) is FailureReason.SILENT
+    assert node.failures.by_node["n2"].lookup_error == "no answer in time"
 
 
 def test_a_pause_of_this_process_is_no_silence_of_the_peer():
@@ -73,7 +85,7 @@ def test_stalled_connections_count_although_the_peers_messages_arrive(gap, expec
     node = Observer()
     for _ in range(3):
         assert node.after(gap, receives=True) is None
-        node.record(FailureReason.SILENT)
+        node.connect(follows_stall=True)
     assert node.after(1, receives=True) is expected
 
 

@@ -86,7 +86,7 @@ def _explain(own: str, peer: str, failure: ConnectionFailure) -> ExplainedFailur
     }
     message, hint = _WORDING[failure.reason]
     if failure.lookup_error and failure.reason is not FailureReason.UNRESOLVED:
-        message += ". This is the last address that worked, because the name does not resolve ({lookup_error})"
+        message += ". This is the last address that worked, because the name did not resolve ({lookup_error})"
         hint += f". {_CHECK_NAME}"
     return ExplainedFailure(failure.reason, message.format_map(values), hint.format_map(values))
 

@@ -10,7 +10,7 @@ import pytest
 from gossip.wire import attempts, link
 from gossip.wire.addresses import TcpEndpoint
 from gossip.wire.attempts import Attempts
-from gossip.wire.failures import ConnectionFailure, FailureReason
+from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
 from gossip.wire.keys import NodeKeys
 from gossip.wire.resolver import Resolver
 from gossip.wire.transport import PeerUp
@@ -67,7 +67,7 @@ async def test_a_closed_port_is_refused_until_the_peer_starts(caller):
     assert (await caller.failure()).reason is FailureReason.REFUSED
     caller.start_peer()
     await caller.connected()
-    assert caller.reports[1:] == [None]
+    assert list(map(type, caller.reports)) == [ConnectionFailure, Connected]
 
 
 async def test_dropped_packets_are_no_answer_without_a_probe(caller, monkeypatch):
@@ -119,13 +119,14 @@ async def test_a_name_is_unresolved_only_until_one_of_its_addresses_has_worked(c
     assert (await caller.failure()).reason is FailureReason.UNRESOLVED
     names.addresses["n2.example"] = ["127.0.0.2", "127.0.0.1"]
     await caller.connected()
-    assert caller.reports[1:] == [None]
+    assert list(map(type, caller.reports)) == [ConnectionFailure, Connected]
     names.addresses.clear()
     peer.close()
     await until(lambda: caller.reports[-1] and caller.reports[-1].lookup_error)
     assert (caller.reports[-1].reason, caller.reports[-1].address) == (FailureReason.REFUSED, "127.0.0.1")
     caller.start_peer()
     await caller.connected(2)
+    assert caller.reports[-1].lookup_error
 
 
 def fail_quickly(outcomes):
@@ -168,9 +169,9 @@ async def test_neither_an_old_reason_nor_a_late_probe_outlives_a_newer_outcome(p
     outcomes.end_round(Resolver(TARGET))
     fail_quickly(outcomes)
     assert reports[1:] == [None]
-    outcomes.succeeded(str(TARGET))
+    outcomes.succeeded(Resolver(TARGET), TARGET)
     await asyncio.sleep(0)
-    assert reports[1:] == [None]
+    assert reports[2:] == [Connected(str(TARGET))]
 
 
 @pytest.mark.parametrize(("seconds", "was_closed", "has_stalled"), [(7, False, True), (1, False, False), (7, True, False)])
@@ -180,5 +181,5 @@ async def test_a_restart_or_a_short_connection_is_no_stall(probe_errors, seconds
     outcomes.lost(seconds)
     if was_closed:
         fail_quickly(outcomes)
-    outcomes.succeeded(str(TARGET))
-    assert reports == ([ConnectionFailure(FailureReason.SILENT, str(TARGET)), None] if has_stalled else [])
+    outcomes.succeeded(Resolver(TARGET), TARGET)
+    assert reports == [Connected(str(TARGET), follows_stall=has_stalled)]

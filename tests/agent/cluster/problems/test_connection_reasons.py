@@ -3,7 +3,7 @@
 import pytest
 
 from agent.cluster.diagnosis.connections import connection_advice, explain_failures
-from gossip.wire.failures import ConnectionFailure, FailureReason
+from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
 from store.codes.advice import Advice
 from store.codes.finding import finding
 from store.codes.hints import commands_in
@@ -45,7 +45,7 @@ def test_a_reason_replaces_only_the_general_steps():
 def test_every_interface_shows_the_reason_and_it_changes_no_problem_id():
     with running_site() as site:
         for _ in range(3):
-            site.cluster.report_failure("n1", "n2", ConnectionFailure(FailureReason.SILENT, ENDPOINT))
+            site.cluster.report_failure("n1", "n2", Connected(ENDPOINT, follows_stall=True))
         site.cluster.wait(1)
         assert site.json("node", "reach")["nodes"][0]["sees"] == {"n1": "self", "n2": "unheard", "n3": "ok"}
         assert [item["hint"] for item in site.json("doctor")["findings"]] == [explained(FailureReason.REPEATED_SILENCE).hint]

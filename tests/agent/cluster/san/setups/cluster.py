@@ -24,7 +24,7 @@ from agent.cli.client import AgentClient, _ResponseReader
 from agent.cli.root import root
 from agent.main import open_agent
 from apply.simulated.server import serve_simulated_host
-from gossip.wire.failures import ConnectionFailure
+from gossip.wire.failures import LinkReport
 from gossip.wire.zeromq import TransportCounters
 from scripts.cluster.seed_database import seed_database
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
@@ -126,7 +126,7 @@ class VirtualCluster:
         for key in set(self._mesh_keys.values()) - {own} if own else ():
             self._network.cut(own, key)
 
-    def report_failure(self, node: str, peer: str, failure: ConnectionFailure) -> None:
+    def report_failure(self, node: str, peer: str, failure: LinkReport) -> None:
         """Let a node's transport report why its connection to a peer has failed."""
         report = self._failure_sinks[self._settings[node].gossip.listen]
         report(self._mesh_keys[self._settings[peer].gossip.listen], failure)
