@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 import click
 
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
-from agent.cli.param_types import Seconds
+from agent.cli.param_types import Seconds, with_bare_values
 from agent.cli.process import EXIT_INTERRUPTED, run_command
 from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
@@ -71,7 +71,7 @@ class Command(click.Command):
         self.global_params = [option for option in global_options(environment=False) if not own_names & set(option.opts)]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        rest = super().parse_args(ctx, args)
+        rest = super().parse_args(ctx, list(with_bare_values(args, self.params)))
         if ctx.resilient_parsing:
             from agent.cli.completion import attach_completion
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import NotRequired, TypedDict
 
-from agent.responses.cells import LivenessJson
+from agent.responses.cells import GuestsJson, LivenessJson
 from agent.responses.host import ApplyOutcomeJson
 from agent.responses.writes import RecordedJson
 from store.codes.finding_json import ProblemJson
@@ -46,10 +46,28 @@ class MembersJson(TypedDict):
 
 
 class MaintenanceChangeJson(RecordedJson):
-    """The result of starting or ending a node's maintenance."""
+    """The result of starting or ending a node's maintenance. A start lists the `guests` in the node's current report."""
 
     name: str
     maintenance: NodeMaintenanceJson | None
+    guests: NotRequired[GuestsJson]
+
+
+class ObstacleJson(TypedDict):
+    """A reason why a node does not count as back."""
+
+    code: str
+    message: str
+    hint: str
+
+
+class ReadinessJson(TypedDict):
+    """Whether a node is back. If only its new report is missing, pass `request` to the next query to go on waiting for it."""
+
+    name: str
+    ready: bool
+    waiting_for: list[ObstacleJson]
+    request: int | None
 
 
 class TokenJson(TypedDict):

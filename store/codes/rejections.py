@@ -130,6 +130,7 @@ MEMBERSHIP_ERRORS = described_codes(
         "token-revoked": "the join token was revoked",
         "bad-level": "the cluster cannot change to that feature level",
         "level-not-spoken": "some nodes do not support that feature level",
+        "not-ready": "the node was not back in time, so its maintenance was not ended",
         "level-too-low": "the command requires a higher feature level",
         "bad-text": "the key request or vote is incomplete, mistyped, or from another cluster",
         "keys-changing": "a key rotation is still in progress",

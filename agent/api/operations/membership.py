@@ -6,11 +6,13 @@ import msgspec
 from msgspec import Meta
 from starlette.requests import Request
 
-from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, request_reason
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, query_int, request_reason
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
 from agent.cluster.view.connectivity import connectivity_document, read_connectivity, with_own_failures
+from agent.cluster.view.queries.guests import guests_on
 from agent.features.membership.admins import admin_names
 from agent.node import Node
+from agent.reports.node_readiness import readiness_json
 from agent.reports.own_node.doctor import doctor_json, recommendations
 from agent.responses.cells import LivenessJson
 from agent.responses.membership import (
@@ -21,6 +23,7 @@ from agent.responses.membership import (
     NewTokenJson,
     RaisedLevelJson,
     ReachJson,
+    ReadinessJson,
     RevokedTokenJson,
     TokensJson,
 )
@@ -106,7 +109,14 @@ async def put_maintenance(node: Node, request: Request) -> JsonResponse[Maintena
     dot = await node.members.set_maintenance(name, body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run)
     maintenance = node.view.maintenance().get(name)
     entry = maintenance and node.members.maintenance_json(name, maintenance)
-    return json_response({"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run})
+    answer: MaintenanceChangeJson = {"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run}
+    if body.on and name in node.view.fresh_nodes():
+        answer["guests"] = guests_on(node.view, name)
+    return json_response(answer)
+
+
+async def get_readiness(node: Node, request: Request) -> JsonResponse[ReadinessJson]:
+    return json_response(await readiness_json(node, request.path_params["name"], query_int(request, "request", 0, 2**53)))
 
 
 async def get_reach(node: Node, _: Request) -> JsonResponse[ReachJson]:
@@ -172,6 +182,13 @@ OPERATIONS = (
         WRITE,
         MaintenanceBody,
         query=DRY_RUN,
+    ),
+    Operation(
+        "GET",
+        "/v1/members/{name}/readiness",
+        get_readiness,
+        "Whether a new report shows a node without a problem, even if it is in maintenance",
+        query=(QueryParam("request", ParameterKind.NUMBER),),
     ),
     Operation("GET", "/v1/members/reach", get_reach, "Which nodes can reach each other"),
     Operation("POST", "/v1/leave", post_leave, "Remove this node from the cluster", WRITE, LeaveBody, query=DRY_RUN),

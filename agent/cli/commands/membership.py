@@ -4,9 +4,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from agent.cli.base import CliUsageError, Command, CommandGroup
+from agent.cli.base import Command, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.member_recovery import evict, find, force_new, list_revoked, promote, split, take_over, vote
+from agent.cli.commands.node_maintenance import maintenance
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
 from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
     from agent.responses.membership import (
         LeaveJson,
         LevelJson,
-        MaintenanceChangeJson,
         MembersJson,
         NewTokenJson,
         RaisedLevelJson,
@@ -79,7 +79,7 @@ def list_members(console: Console) -> None:
     console.table(header, rows, empty="no nodes")
 
 
-for command in (evict, find, list_revoked, promote, split, take_over, vote):
+for command in (maintenance, evict, find, list_revoked, promote, split, take_over, vote):
     member.add_command(command)
 
 
@@ -110,36 +110,6 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
         console.json_bytes(response)
     else:
         console.info(f"{name} was removed from the cluster")
-
-
-@member.command("maintenance")
-@click.argument("name")
-@click.argument("state", type=click.Choice(["on", "off"]))
-@click.option("--expires", type=Duration(), metavar="D", help="End the maintenance automatically after this time, for example 2h.")
-@write_options
-@click.pass_obj
-def maintenance(console: Console, name: str, state: str, expires: int | None, write: WriteOptions) -> None:
-    """Start or end maintenance for a node.
-
-    The status of a node in maintenance is still shown, but does not affect the overall state of any LUN or of the cluster.
-
-    \b
-    Example:
-      pathmesh node maintenance n3 on --expires 2h --reason "new HBA"
-    """
-    if state == "off" and expires is not None:
-        raise CliUsageError("--expires can be used only with `on`")
-    path = f"/v1/members/{percent_encode(name)}/maintenance"
-    answer: MaintenanceChangeJson = write.send(checked_client(console, write), "PUT", path, on=state == "on", expires_seconds=expires)
-    if console.output == "json":
-        console.json(answer)
-    elif write.dry_run:
-        console.info(f"dry run: maintenance of {name} would be {state}, nothing was written")
-    elif answer.get("edit") is None:
-        console.info(f"{name} is {'already in maintenance' if state == 'on' else 'not in maintenance'}: nothing to change")
-    else:
-        until = window["expires"] if (window := answer.get("maintenance")) else None
-        console.info(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
 
 
 _REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreached": "degraded", "cut": "failed", "offline": "offline"}

@@ -221,15 +221,19 @@ class MemberAdmin:
         winner = replica.registers.winner(MAINTENANCE_PREFIX + name)
         return {**maintenance.json(), "author": winner and winner.author, "person": winner and audit_user_of(replica.signed(winner.dot))}
 
-    async def set_maintenance(
-        self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
-    ) -> Dot | None:
-        """Start, change or end a member's maintenance. Returns the edit, or None if nothing was written."""
+    def require_active(self, name: str) -> None:
+        """Raise UsageError `not-found` unless the cluster has an active member with this name."""
         member = self._engine.replica.registry.by_name.get(name)
         if member is not None and member.state is MemberState.LEFT:
             raise UsageError(f"{name} has left the cluster", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         if member is None or not member.active:
             raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
+
+    async def set_maintenance(
+        self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
+    ) -> Dot | None:
+        """Start, change or end a member's maintenance. Returns the edit, or None if nothing was written."""
+        self.require_active(name)
         current = self._view.config.maintenance.get(name)
         if not on and current is None:
             return None

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.diagnosis.impact.text import guest_label
 from agent.cluster.view.reported_cells import ReportedCells
+from agent.responses.cells import GuestsJson
 from agent.responses.guests import RunningGuestJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
@@ -66,6 +67,16 @@ def running_guests(cells: ReportedCells, fresh_nodes: Collection[str]) -> list[R
                     running.direct.append(disk)
     current = {running.guest for running in guests.values() if running.current and running.guest.id}
     return [running for _, running in sorted(guests.items()) if running.current or running.guest not in current]
+
+
+def guests_on(cells: ReportedCells, node: str) -> GuestsJson:
+    """Return the guests in one node's report."""
+    guests = [running.guest for running in running_guests(cells, [node]) if running.node == node]
+    return {
+        "running": [{"type": guest.type, "id": guest.id, "name": guest.name} for guest in guests],
+        "omitted": 0,
+        "complete": cells.maps(node).complete and not luns_with_unlisted_guests(cells, node),
+    }
 
 
 def luns_with_unlisted_guests(cells: ReportedCells, node: str) -> set[str]:

@@ -1,0 +1,100 @@
+"""The answer to "is this node back?", which lets a rolling reboot continue. A yes needs a report that is newer than the question."""
+
+from collections.abc import Iterator
+
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence
+from agent.cluster.diagnosis.nagios import diagnose_current
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.scope import scope_to_node
+from agent.cluster.problems.collector import stale_view_reason
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
+from agent.features.audit.report.refresh import await_facts
+from agent.node import Node
+from agent.responses.membership import ObstacleJson, ReadinessJson
+from apply.cells.apply_outcome import ApplyDetail, ApplyState
+from apply.cells.situations import split_cell
+from apply.health.classify import PathClass
+from store.codes.entry import Severity
+from store.errors import abbreviate_list
+from store.health.cells import MULTIPATH_APPLY
+from store.health.matrix import CellState, EffectiveCell, Freshness
+
+_MAX_LISTED = 3
+
+
+async def readiness_json(node: Node, name: str, request: int) -> ReadinessJson:
+    """Return what a node still lacks. If that is nothing, ask for a new report, or go on waiting for the one of an earlier `request`."""
+    node.members.require_active(name)
+    obstacles = await _obstacles(node, name)
+    if not obstacles:
+        request = request or node.host.request_polls()
+        refresh = await await_facts(node.view, node.host, request, including=name)
+        if name in refresh.late or name in refresh.waiting:
+            waiting = _obstacle("no-new-report", f"{name} has not sent a new report yet")
+            return {"name": name, "ready": False, "waiting_for": [waiting], "request": request}
+        obstacles = await _obstacles(node, name)
+    return {"name": name, "ready": not obstacles, "waiting_for": obstacles, "request": None}
+
+
+async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
+    view = node.view
+    whole = await node.problems.copy(including=name)
+    if reason := stale_view_reason(whole):
+        return [_obstacle("view-outdated", f"{view.own_name} cannot tell: {reason}")]
+    if len(view.config.members) > 1 and not node.runner.engine.caught_up:
+        return [_obstacle("view-outdated", f"{view.own_name} has not synchronized with another node since its start")]
+    if whole.reporters.get(name) is not Freshness.FRESH:
+        return [_obstacle("not-reporting", f"{name} is offline, or has no current report")]
+    evidence = scope_to_node(whole, name)
+    obstacles = [*_problems(view, evidence, name), *_unsettled(evidence, name)]
+    if not _has_applied(view, name):
+        obstacles.append(_obstacle("not-applied", f"{name} has not applied the current configuration"))
+    return obstacles
+
+
+def _problems(view: ClusterView, evidence: Evidence, name: str) -> Iterator[ObstacleJson]:
+    """Yield the warnings and errors that would name the node without its maintenance."""
+    for item in diagnose_current(evidence).findings:
+        if item.severity is not Severity.INFO and name in item.nodes:
+            yield _obstacle(item.code, item.message, item.hint)
+    if name != view.own_name and (cell := view.cell(name, *AGENT_CELL)) is not None:
+        for code in cell.read(AgentFindings).codes:
+            yield _obstacle(code, f"the agent of {name} reports {code}", f"Run `pathmesh doctor` on {name}")
+
+
+def _unsettled(evidence: Evidence, name: str) -> Iterator[ObstacleJson]:
+    """Yield what may still become a problem. During a grace period, a missing path is no warning yet."""
+    resources = []
+    for kind in RESOURCE_KINDS:
+        for row in evidence.rows[kind].values():
+            if _is_unsettled(row.nodes[name]):
+                resources.append(evidence.name_of(row.id))
+    if resources:
+        yield _obstacle("unsettled", f"pending or unknown on {name}: {abbreviate_list(sorted(resources), _MAX_LISTED)}")
+    if name in evidence.undecided_nodes:
+        yield _obstacle("unsettled", f"{name} has not confirmed yet that its LUNs and mounts have returned")
+
+
+def _is_unsettled(effective: EffectiveCell) -> bool:
+    if effective.state in (CellState.PENDING, CellState.UNKNOWN):
+        return True
+    if effective.state is not CellState.HEALTHY or effective.cell is None or effective.cell.kind not in KINDS_WITH_PATHS:
+        return False
+    detail = split_cell(effective.cell).situation.detail
+    return bool(detail.blocked_paths or detail.path_ids(PathClass.SUSPECT))
+
+
+def _has_applied(view: ClusterView, name: str) -> bool:
+    """Return whether a node has applied the configuration that is meant for it, or has nothing to apply."""
+    cell = view.cell(name, MULTIPATH_APPLY, "config")
+    if cell is None:
+        return False
+    apply = cell.read(ApplyDetail)
+    if apply.state in (ApplyState.MONITOR, ApplyState.NOT_APPLICABLE):
+        return True
+    return apply.state in (ApplyState.IN_SYNC, ApplyState.HELD) and apply.applied == view.config.for_node(name).apply_digest
+
+
+def _obstacle(code: str, message: str, hint: str = "") -> ObstacleJson:
+    return {"code": code, "message": message, "hint": hint}
