@@ -13,10 +13,10 @@ pytestmark = pytest.mark.slow
 
 
 @contextmanager
-def two_nodes(luns):
-    """Yield a healthy cluster, its hosts, and a function that lets time pass and returns the new lines of both agents."""
-    with virtual_nodes(2) as cluster:
-        hosts = Hosts(cluster.directory, 2, luns, setup="pure-fc")
+def logging_cluster(nodes, luns):
+    """Yield a healthy cluster, its hosts, and a function that lets time pass and returns the new lines of all agents."""
+    with virtual_nodes(nodes) as cluster:
+        hosts = Hosts(cluster.directory, nodes, luns, setup="pure-fc")
         hosts.write()
         with cluster.running():
             configure(cluster.run, hosts)
@@ -39,7 +39,7 @@ def names(lines):
 
 
 def test_faults_a_silent_peer_and_a_conflict_are_each_logged_once():
-    with two_nodes(1) as (cluster, hosts, lines_after):
+    with logging_cluster(nodes=2, luns=1) as (cluster, hosts, lines_after):
         assert lines_after(30) == []
 
         hosts.fail("n2-hba0")
@@ -71,7 +71,7 @@ def test_faults_a_silent_peer_and_a_conflict_are_each_logged_once():
 
 @pytest.mark.nightly
 def test_a_fabric_failure_under_a_thousand_luns_takes_a_few_lines():
-    with two_nodes(1000) as (_, hosts, lines_after):
+    with logging_cluster(nodes=1, luns=1000) as (_, hosts, lines_after):
         hosts.fail(hosts.wiring.fabrics[0])
         lines = lines_after(40)
         assert "problem began" in names(lines)
