@@ -92,6 +92,7 @@ from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.codes.finding import Finding
 from store.errors import PathmeshError
+from store.health.cells import CellView
 from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
 from store.health.streams import HealthStream
 from store.kv import Records
@@ -176,7 +177,7 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
 async def announce_stop(node: Node) -> None:
     """Tell the peers about an orderly stop if they would take the silence for an error. Any other stop is not delayed."""
     name = node.identity.name
-    luns = (*node.view.maps(name).cells.values(), *node.view.namespaces(name).values())
+    luns: list[CellView] = [*node.view.maps(name).cells.values(), *node.view.namespaces(name).values()]
     if any(map(is_used_without_path, luns)):
         await node.host.publisher.announce_stop()
 

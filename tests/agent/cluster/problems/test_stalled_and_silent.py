@@ -85,7 +85,7 @@ def test_a_sender_that_falls_silent_before_it_has_sent_its_outage_is_an_error(mo
         assert [problem.severity for problem in problems_in(other_lun)] == ["warning"]
         peer.run("node", "maintenance", "n1", "on", "--reason", "repair")
         assert problems(peer.get("/v1/status")) == []
-        assert peer.run("check", "--node", "n1", check=False).returncode != 2
+        assert not cluster._nodes["n2"].problems.snapshot(including="n1").silent_in_outage
 
 
 def test_a_real_agent_announces_an_orderly_stop_during_an_outage(tmp_path, request):
