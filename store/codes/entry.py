@@ -66,6 +66,11 @@ class CodeEntry(NamedTuple):
     """The node has no map, namespace or working disk for a LUN that it needs, so nothing can queue I/O."""
     risks_data: bool = False
     """A write can damage data. The problem concerns every node that sees the LUN, and outlasts the loss of the map."""
+    forbids_reassurance: bool = False
+    """While this error lasts, no interface may call its guest, LUN, node or cluster sound, and no maintenance hides it.
+
+    With `risks_data`, that always applies. Otherwise the code means that a LUN serves no I/O, and it applies where a guest runs on it.
+    """
     hides_state: bool = False
     """The node cannot query multipathd. As an error, the problem makes the cluster's state unknown instead of degraded."""
     outdates_view: bool = False

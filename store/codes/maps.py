@@ -221,6 +221,7 @@ STANDBY_ONLY = MAP_CODES.error(
     "nur Standby-Pfade sind übrig, daher ist kein I/O möglich",
     "Restore a path to the active controller, or fail over to the other controller on the array",
     stops_io=True,
+    forbids_reassurance=True,
 )
 ALL_PATHS_FAILED = MAP_CODES.error(
     "all-paths-failed",
@@ -231,6 +232,7 @@ ALL_PATHS_FAILED = MAP_CODES.error(
         RETIRE_IF_REMOVED,
     ),
     stops_io=True,
+    forbids_reassurance=True,
 )
 NO_PATHS = MAP_CODES.error(
     "no-paths",
@@ -241,6 +243,7 @@ NO_PATHS = MAP_CODES.error(
         RETIRE_IF_REMOVED,
     ),
     stops_io=True,
+    forbids_reassurance=True,
 )
 SUSPENDED = MAP_CODES.error(
     "suspended",
@@ -249,6 +252,7 @@ SUSPENDED = MAP_CODES.error(
     "Check with `dmsetup info MAP` on NODE that no operation is in progress, then run `dmsetup resume MAP`",
     hangs_io=True,
     names_path_fault=True,
+    forbids_reassurance=True,
 )
 UNMANAGEABLE_WWID = MAP_CODES.info(
     "unmanageable-wwid",
@@ -276,6 +280,7 @@ NAMESPACE_LOST = MAP_CODES.error(
     "If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
     stops_io=True,
     lacks_device=True,
+    forbids_reassurance=True,
 )
 NAMESPACE_NOT_VISIBLE = MAP_CODES.info(
     "namespace-not-visible",
@@ -289,6 +294,7 @@ NAMESPACE_REPLACED = MAP_CODES.error(
     "Stop the guests, unmount the file systems and deactivate the logical volumes that use the old device. Then start them again",
     failover=Effect.DOUBTS,
     reboot=Effect.DOUBTS,
+    forbids_reassurance=True,
 )
 ANA_INACCESSIBLE = MAP_CODES.warning(
     "ana-inaccessible",
@@ -320,6 +326,7 @@ NOT_VISIBLE = NO_MAP_CODES.error(
     "die LUN ist auf dem Knoten nicht sichtbar",
     "Check the LUN masking, and the zoning or the logins of this node, then rescan",
     lacks_device=True,
+    forbids_reassurance=True,
 )
 MAP_VANISHED = NO_MAP_CODES.error(
     "map-vanished",
@@ -328,6 +335,7 @@ MAP_VANISHED = NO_MAP_CODES.error(
     "Check the array and the paths of NODE. If the LUN was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
     stops_io=True,
     lacks_device=True,
+    forbids_reassurance=True,
 )
 NOT_ASSEMBLED = NO_MAP_CODES.error(
     "not-assembled",
@@ -450,6 +458,7 @@ IO_HANGS = FLAG_CODES.error(
     hangs_io=True,
     describes_map=True,
     follows_lun=True,
+    forbids_reassurance=True,
 )
 DIRECT_PATH_DOWN = FLAG_CODES.error(
     "direct-path-down",
@@ -457,6 +466,7 @@ DIRECT_PATH_DOWN = FLAG_CODES.error(
     "die Platte wird ohne Map genutzt, und ihr Pfad ist ausgefallen",
     "Restore the path (`pathmesh san ls` shows the ports). Then check the guests and file systems on the disk, and move them to a map",
     lacks_device=True,
+    forbids_reassurance=True,
 )
 LAST_PATH_IN_MAINTENANCE = FLAG_CODES.error(
     "last-path-in-maintenance",

@@ -14,6 +14,7 @@ MOUNTED_TWICE = MOUNT_CODES.error(
     "Stop the programs that use the file system on all of these nodes now, and take a snapshot on the array. An unmount writes too, so "
     "decide which node has the data to keep before you unmount. Check the file system before one node mounts it again",
     risks_data=True,
+    forbids_reassurance=True,
 )
 MOUNTED_BESIDE_WRITER = MOUNT_CODES.warning(
     "mounted-beside-writer",

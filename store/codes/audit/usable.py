@@ -9,6 +9,7 @@ IO_FAILING = AUDIT_USABLE_CODES.error(
     "reads or writes fail on every path in use, although the paths are up",
     "Lese- oder Schreibzugriffe schlagen auf allen genutzten Pfaden fehl, obwohl die Pfade verfügbar sind",
     "Check the kernel log for reservation conflicts. For a passive node of a failover cluster, accept the warning of `pathmesh audit`",
+    forbids_reassurance=True,
 )
 FILE_SYSTEM_ERRORS = AUDIT_USABLE_CODES.error(
     "file-system-errors",

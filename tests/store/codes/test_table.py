@@ -89,3 +89,8 @@ def test_a_problem_that_does_harm_is_never_excused() -> None:
     excused = table.FOLLOWS_PATH_LOSS | table.FOLLOWS_RESTART | table.NO_INCIDENT | table.NOT_IN_EFFECT | table.HARMLESS_IN_TRIAL
     assert harmful & excused == set()
     assert {CONDITIONS[code].severity for code in harmful} == {Severity.ERROR}
+
+
+def test_every_loss_of_a_disk_forbids_reassurance_and_only_errors_do() -> None:
+    assert table.STOPS_IO | table.HANGS_IO | table.LACKS_DEVICE <= table.FORBIDS_REASSURANCE
+    assert {CONDITIONS[code].severity for code in table.FORBIDS_REASSURANCE} == {Severity.ERROR}

@@ -2,16 +2,13 @@
 
 from collections.abc import Mapping, Set
 
-from agent.cluster.diagnosis.grouped.group import NO_ACCESS
 from agent.responses.cells import GuestsJson
 from agent.responses.problems import AffectedGuestJson, Harm
-from store.codes.audit.usable import IO_FAILING
-from store.codes.maps import NAMESPACE_REPLACED
-from store.codes.table import HANGS_IO
+from store.codes.table import FORBIDS_REASSURANCE, RISKS_DATA
 
 MAX_GUESTS = 100
 """How many guests a problem lists. The others are counted."""
-TAKES_DISK = NO_ACCESS | HANGS_IO | {IO_FAILING, NAMESPACE_REPLACED}
+TAKES_DISK = FORBIDS_REASSURANCE - RISKS_DATA
 """The codes of a LUN that serves no I/O on a node, with or without paths."""
 
 GuestsByNode = Mapping[str, GuestsJson | None]
