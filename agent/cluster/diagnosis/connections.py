@@ -8,9 +8,8 @@ from typing import NamedTuple
 
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.failures import ConnectionFailure, FailureReason
-from store.codes.advice import Advice, as_advice
+from store.codes.advice import Advice
 from store.codes.finding import Finding
-from store.codes.table import CODE_TABLE
 from store.shell import shell_command
 
 _JUMBO_MTU = 9000
@@ -59,7 +58,7 @@ class ExplainedFailure(NamedTuple):
 
     reason: FailureReason
     message: str
-    hint: str
+    step: str
 
 
 def explain_failures(own: str, failures: Mapping[str, ConnectionFailure]) -> dict[str, ExplainedFailure]:
@@ -84,20 +83,19 @@ def _explain(own: str, peer: str, failure: ConnectionFailure) -> ExplainedFailur
         "ping": shell_command("ping", "-c", 3, "-M", "do", "-s", _JUMBO_MTU - header_bytes, endpoint.host),
         "standard_size": _STANDARD_MTU - header_bytes,
     }
-    message, hint = _WORDING[failure.reason]
+    message, step = _WORDING[failure.reason]
     if failure.lookup_error and failure.reason is not FailureReason.UNRESOLVED:
         message += ". This is the last address that worked, because the name did not resolve ({lookup_error})"
-        hint += f". {_CHECK_NAME}"
-    return ExplainedFailure(failure.reason, message.format_map(values), hint.format_map(values))
+        step += f". {_CHECK_NAME}"
+    return ExplainedFailure(failure.reason, message.format_map(values), step.format_map(values))
 
 
 def connection_advice(silence: Finding, nodes: Sequence[str], failures: Mapping[str, ExplainedFailure]) -> Advice:
     """Return the next step for nodes that do not report. At least one of them must have a failure, and the first one is shown.
 
-    It replaces only the general steps of the finding. Others, such as restoring the node's paths, still come first.
+    It replaces only general advice. Other advice, such as restoring the node's paths, still comes first.
     """
     failure = next(failures[node] for node in nodes if node in failures)
-    general = CODE_TABLE[silence.code].advice.steps
-    special = as_advice(silence.advice).only(lambda step: step not in general)
+    special = "" if silence.has_general_advice else silence.first_steps()
     others = "Run `pathmesh node reach` for the other nodes" if len(nodes) > 1 else ""
-    return Advice.of(silence._replace(advice=special).first_steps(), failure.message, failure.hint, others)
+    return Advice.of(special, failure.message, failure.step, others)

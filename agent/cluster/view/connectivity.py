@@ -187,7 +187,7 @@ def with_own_failures(document: ReachJson, own: str, failures: Mapping[str, Expl
                 sees[peer] = _STATE_OF_FAILURE.get(failure.reason, "unreached")
         rows.append(row | {"sees": sees})
     listed = [
-        ConnectionFailureJson(node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.hint)
+        ConnectionFailureJson(node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.step)
         for peer, failure in failures.items()
     ]
     return {**document, "nodes": rows, "failures": listed}

@@ -214,7 +214,7 @@ def _not_connected(node: Node, peer: Peer, failure: ExplainedFailure | None, sev
         )
     elif failure is not None:
         problem = failure.message + (f". No message has arrived from it {since}" if no_inbound else "")
-        hint = failure.hint + (_key_advice(node, peer, age) if no_inbound and no_outbound else "")
+        hint = failure.step + (_key_advice(node, peer, age) if no_inbound and no_outbound else "")
     elif no_inbound and no_outbound:
         problem = f"no connection in either direction {since}"
         hint = (

@@ -18,7 +18,7 @@ def explained(reason, endpoint=ENDPOINT, **details):
 
 
 def test_each_reason_has_its_own_step_and_only_a_fitting_cause():
-    hints = {reason: explained(reason).hint for reason in FailureReason}
+    hints = {reason: explained(reason).step for reason in FailureReason}
     assert len(set(hints.values())) == len(FailureReason)
     assert [reason for reason, hint in hints.items() if "firewall" in hint] == ["no-answer", "refused"]
     assert [reason for reason, hint in hints.items() if "MTU" in hint] == ["repeated-silence"]
@@ -26,19 +26,19 @@ def test_each_reason_has_its_own_step_and_only_a_fitting_cause():
 
 @pytest.mark.parametrize(("endpoint", "arguments"), [(ENDPOINT, "8972 192.0.2.2"), ("tcp://[2001:db8::2]:7946", "8952 2001:db8::2")])
 def test_the_ping_fills_a_jumbo_frame(endpoint, arguments):
-    assert commands_in(explained(FailureReason.REPEATED_SILENCE, endpoint).hint) == [f"ping -c 3 -M do -s {arguments}"]
+    assert commands_in(explained(FailureReason.REPEATED_SILENCE, endpoint).step) == [f"ping -c 3 -M do -s {arguments}"]
 
 
 def test_a_failure_at_a_remembered_address_also_shows_the_failed_lookup():
     failure = explained(FailureReason.REFUSED, "tcp://n2.example:7946", address="192.0.2.2", lookup_error="no answer in time")
     assert "192.0.2.2" in failure.message and "no answer in time" in failure.message
-    assert "getent ahosts n2.example" in commands_in(failure.hint)
+    assert "getent ahosts n2.example" in commands_in(failure.step)
 
 
-def test_a_reason_replaces_only_the_general_steps():
+def test_a_reason_replaces_no_special_advice():
     failure = explained(FailureReason.SILENT)
-    silence = finding(REPORTER_OFFLINE, hint=Advice.of("Restore the paths", finding(REPORTER_OFFLINE).advice), nodes=["n2"])
-    assert connection_advice(silence, ["n2"], {"n2": failure}).text == f"Restore the paths. {failure.message}. {failure.hint}"
+    silence = finding(REPORTER_OFFLINE, hint=Advice.of("Restore the paths"), nodes=["n2"])
+    assert connection_advice(silence, ["n2"], {"n2": failure}).text == f"Restore the paths. {failure.message}. {failure.step}"
 
 
 @pytest.mark.slow
@@ -48,7 +48,7 @@ def test_every_interface_shows_the_reason_and_it_changes_no_problem_id():
             site.cluster.report_failure("n1", "n2", Connected(ENDPOINT, follows_stall=True))
         site.cluster.wait(1)
         assert site.json("node", "reach")["nodes"][0]["sees"] == {"n1": "self", "n2": "unheard", "n3": "ok"}
-        assert [item["hint"] for item in site.json("doctor")["findings"]] == [explained(FailureReason.REPEATED_SILENCE).hint]
+        assert [item["hint"] for item in site.json("doctor")["findings"]] == [explained(FailureReason.REPEATED_SILENCE).step]
 
         site.cluster.stop("n2", "agent")
         site.cluster.stop("n3", "agent")
