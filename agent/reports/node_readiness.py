@@ -8,10 +8,10 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.collector import stale_view_reason
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.features.audit.report.refresh import await_facts
 from agent.node import Node
 from agent.responses.membership import ObstacleJson, ReadinessJson
+from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.situations import split_cell
 from apply.health.classify import PathClass

@@ -3,19 +3,16 @@
 This state never contains a URL, a password or a program name.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Annotated
 
 import msgspec
 
-from store.codes.entry import Code
-from store.health.cells import ALERT_AGENT, ALERT_DESTINATION
+from store.health.cells import ALERT_DESTINATION
 from store.health.detail import Detail
 
 DESTINATION_KIND = ALERT_DESTINATION
 """The kind of the cells that contain a `DeliveryReport` and of the records that contain a `SentAlert`. Both are keyed by destination id."""
-AGENT_CELL = (ALERT_AGENT, "agent")
-"""The kind and id of the cell that contains `AgentFindings`."""
 
 Fingerprints = Mapping[str, str]
 """A summary of a set of problems: maps each key (`NODE CODE`) to a hash of the problems under that key."""
@@ -49,12 +46,6 @@ class DeliveryReport(Detail, frozen=True):
     sent: SentAlert = msgspec.field(default_factory=SentAlert)
     failed: _Count = 0
     cleared: _Count | msgspec.UnsetType = msgspec.UNSET
-
-
-class AgentFindings(Detail, frozen=True):
-    """The codes of problems that only the affected agent can detect. They are shared so that any node can send the alert."""
-
-    codes: Sequence[Code] = []
 
 
 def decode_sent(record: bytes) -> SentAlert:

@@ -15,8 +15,8 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails
 from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
-from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import split_cell
 from apply.health.classify import PathClass

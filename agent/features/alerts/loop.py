@@ -20,7 +20,7 @@ from agent.cluster.problems.collector import Problems
 from agent.cluster.problems.documents import problem_since
 from agent.cluster.problems.history import Sighting
 from agent.cluster.view.queries.display_names import display_names
-from agent.features.alerts.delivery_state import AGENT_CELL, DESTINATION_KIND, AgentFindings, DeliveryReport, SentAlert, decode_sent
+from agent.features.alerts.delivery_state import DESTINATION_KIND, DeliveryReport, SentAlert, decode_sent
 from agent.features.alerts.destinations import DeliveryError, Destination, Shortened, configured_destinations
 from agent.features.alerts.findings_by_node import ProblemCollector
 from agent.features.alerts.message import Origin, compose, compose_large_test
@@ -29,6 +29,7 @@ from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.responses.cells import ImpactJson
 from agent.responses.problems import ClusterProblemJson
 from agent.responses.service import DeliveryJson
+from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.entry import Severity

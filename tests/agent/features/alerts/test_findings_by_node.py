@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.features.alerts.message import Origin, compose
 from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert
+from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.multipath_map import no_paths
 from store.codes.cluster import FLOOR_BLOCKED
 from store.codes.entry import Code
