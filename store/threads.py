@@ -1,6 +1,8 @@
 """Running blocking or CPU-heavy work in threads. No other module of the agent starts a thread, but `pathmesh demo` has its own pool.
 
-- `run_in_thread` is the usual case. It uses the event loop's shared pool.
+- `run_in_thread` is the usual case. It uses the event loop's shared pool, which fills with hanging readers if the host's disk hangs.
+- `run_in_own_thread` is for the work of health and alerts, which must not wait for that pool.
+- `run_query` is for building an answer from memory, for the same reason.
 - `run_uninterrupted` is for writes that must not continue after their caller was cancelled.
 - `run_in_worker` is for CPU-heavy request work.
 - `WorkerThread` is for a resource that needs its calls in order, on one thread.
@@ -87,6 +89,24 @@ class DaemonExecutor(Executor):
                 _complete(*call)
             del call  # release the result while the thread is idle
         self._calls.put(None)  # stop the next thread
+
+
+class _ThreadPerCall(Executor):
+    def submit(self, work: Callable[_Params, _Result], /, *args: _Params.args, **kwargs: _Params.kwargs) -> Future[_Result]:
+        return start_daemon("call", partial(work, *args, **kwargs))
+
+
+def run_in_own_thread(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> asyncio.Future[_Result]:
+    """Run `work` in a new daemon thread. The caller must bound its calls in progress. Raises RuntimeError if no thread can be started."""
+    return asyncio.get_running_loop().run_in_executor(_ThreadPerCall(), partial(work, *args, **kwargs))
+
+
+_query_threads = DaemonExecutor(2, "queries")
+
+
+async def run_query(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> _Result:
+    """Build the answer to a query in a thread. `work` must not touch any file, because all clients share two threads."""
+    return await asyncio.get_running_loop().run_in_executor(_query_threads, partial(work, *args, **kwargs))
 
 
 _Calls = SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None]

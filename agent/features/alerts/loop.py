@@ -20,8 +20,9 @@ from agent.cluster.problems.collector import Problems
 from agent.cluster.problems.documents import problem_since
 from agent.cluster.problems.history import Sighting
 from agent.cluster.view.queries.display_names import display_names
+from agent.features.alerts.delivery_error import DeliveryError
 from agent.features.alerts.delivery_state import DESTINATION_KIND, DeliveryReport, SentAlert, decode_sent
-from agent.features.alerts.destinations import DeliveryError, Destination, Shortened, configured_destinations
+from agent.features.alerts.destinations import Destination, Shortened, configured_destinations, keep_inputs_ready
 from agent.features.alerts.findings_by_node import ProblemCollector
 from agent.features.alerts.message import Origin, compose, compose_large_test
 from agent.features.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
@@ -117,6 +118,7 @@ class Alerts:
         """Check for due alerts until cancelled."""
         idle_seconds = 0.0
         async with asyncio.TaskGroup() as group:
+            group.create_task(keep_inputs_ready([channel.destination for channel in self._channels]))
             while True:
                 if not await self._debouncer.wait(idle_seconds):
                     self._debouncer.trigger()  # a periodic check is delayed like any other

@@ -69,7 +69,7 @@ def test_apprise_gets_the_certificates_of_the_host(kind_file, tmp_path, monkeypa
     kind_file.write_text("archive\n")
     monkeypatch.setattr(standalone, "CERTIFICATE_FILES", (certificates,))
     monkeypatch.setattr(client, "WORKER_COMMAND", ("tee", str(request)))
-    asyncio.run(client._ask({"urls": []}, 30))
+    asyncio.run(client._ask(client.HostProgramRunner(), {"urls": []}, 30))
     assert f'"certificates":"{certificates}"' in request.read_text()
     for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"):
         monkeypatch.setenv(name, "")  # restores the variable after the test

@@ -13,6 +13,7 @@ from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.short_message import short_body, short_title
 from apply.host.run_command import HostProgramRunner
 from store.codes.host import PROGRAM_TIMEOUT
+from store.disk_read import DiskRead
 from store.errors import PathmeshError
 
 WORKER_COMMAND = (sys.executable, "-I", str(Path(__file__).with_name("worker.py")))
@@ -24,6 +25,7 @@ _REQUEST_ERRORS = {
     "ReadTimeout": "timed out waiting for a response",
     "ConnectionError": "cannot connect to the server",
 }
+_certificates = DiskRead(host_certificates)
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -64,10 +66,10 @@ class Reply(msgspec.Struct, frozen=True):
         return f"the server returned status {self.status}" if self.status >= 300 else "the service did not accept the message"
 
 
-async def notify(url: str, message: AlertMessage, seconds: float) -> Reply:
+async def notify(programs: HostProgramRunner, url: str, message: AlertMessage, seconds: float) -> Reply:
     """Send the short form of an alert to one URL."""
     kind = "info" if message["kind"] == "test" else _TYPES[message["severity"]]
-    return await _ask({"urls": [url], "title": short_title(message), "body": short_body(message), "type": kind}, seconds)
+    return await _ask(programs, {"urls": [url], "title": short_title(message), "body": short_body(message), "type": kind}, seconds)
 
 
 async def check_notify_file(file: Path) -> list[SettingIssue]:
@@ -76,18 +78,22 @@ async def check_notify_file(file: Path) -> list[SettingIssue]:
     issues = notify_issues(content)
     if not content.urls or any(issue.message == APPRISE_MISSING for issue in issues):
         return issues
-    reply, numbers = await _ask({"urls": list(content.urls.values())}, _CHECK_SECONDS), list(content.urls)
+    reply, numbers = await _ask(HostProgramRunner(), {"urls": list(content.urls.values())}, _CHECK_SECONDS), list(content.urls)
     if reply.missing or reply.crash:
         return [*issues, SettingIssue(SETTING, reply.reason, f"Check the installation of Apprise ({install_step(verb='')})")]
     return [invalid_line(number) for number in sorted([*content.malformed, *(numbers[index] for index in reply.invalid)])]
 
 
-async def _ask(request: dict[str, Any], seconds: float) -> Reply:
+async def _ask(programs: HostProgramRunner, request: dict[str, Any], seconds: float) -> Reply:
     program, *arguments = WORKER_COMMAND
-    if (certificates := host_certificates()) is not None:
+    try:
+        certificates = await _certificates.latest()
+    except (TimeoutError, RuntimeError):
+        return Reply(crash="its process could not be started")
+    if certificates is not None:
         request = {**request, "certificates": str(certificates)}
     try:
-        output = await HostProgramRunner().run_with_input(program, msgspec.json.encode(request), *arguments, seconds=seconds)
+        output = await programs.run_with_input(program, msgspec.json.encode(request), *arguments, seconds=seconds)
     except PathmeshError as error:
         return Reply(crash=f"timed out after {seconds:g} s" if error.code == PROGRAM_TIMEOUT else "its process could not be started")
     try:

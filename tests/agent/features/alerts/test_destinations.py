@@ -1,25 +1,26 @@
 """Delivery to a real mail server, webhook and program, and validation of their settings."""
 
+import asyncio
 import json
+import shutil
 import socket
 import ssl
+import subprocess
 import threading
-from datetime import UTC, datetime, timedelta
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
 import pytest
 from aiosmtpd.smtp import AuthResult
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from agent.base import standalone
 from agent.base.settings.file import check_settings
 from agent.base.settings.schema import AlertsSettings, effective_settings
-from agent.features.alerts.destinations import DeliveryError, configured_destinations, full_host_name
+from agent.features.alerts import delivery_inputs
+from agent.features.alerts.delivery_inputs import full_host_name
+from agent.features.alerts.destinations import DeliveryError, configured_destinations
+from store import disk_read
+from tests.support.certificates import certificate_with_key
 
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
 
@@ -43,11 +44,7 @@ def write_file(file: Path, text: str, mode: int = 0o600) -> Path:
 
 @pytest.fixture
 def tls(tmp_path: Path) -> ssl.SSLContext:
-    key, name, now = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test"), datetime.now(UTC)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(1), now + timedelta(1))
-    builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
-    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    (tmp_path / "pem").write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM) + private)
+    (tmp_path / "pem").write_bytes(certificate_with_key())
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "pem")
     return context
@@ -200,3 +197,41 @@ def test_settings_are_checked_and_show_no_secret(tmp_path: Path, lines: str, key
     settings, faults = check_settings(write_file(tmp_path / "settings", f"[alerts]\n{lines}\n"))
     assert [error.key for error in faults] == ([f"alerts.{key}"] if key else [])
     assert "s3cret" not in f"{settings.alerts} {effective_settings(settings)} {faults}"
+
+
+@pytest.mark.anyio
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
+async def test_the_last_inputs_are_used_while_the_disk_hangs(hook, tls, tmp_path, monkeypatch):
+    old, new, has_returned = hook(tls), hook(), threading.Event()
+    name = subprocess.check_output(["openssl", "x509", "-noout", "-hash", "-in", tmp_path / "pem"], text=True).strip()
+    authority = (tmp_path / "pem").rename(tmp_path / f"{name}.0")
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
+    url_file = write_file(tmp_path / "url", old.url)
+    [destination] = configured_destinations(AlertsSettings(webhook=str(url_file)), "c", 15)
+    await destination.read_ahead()
+    authority.unlink()
+    write_file(url_file, new.url)
+    with monkeypatch.context() as patch:
+        patch.setattr(disk_read, "PATIENCE_SECONDS", 0.01)
+        patch.setattr(delivery_inputs, "_read_secret", lambda *_: has_returned.wait(30) and new.url)
+        await destination.send(MESSAGE)
+    has_returned.set()
+    await destination.send(MESSAGE)
+    assert old.got == new.got == [MESSAGE]
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("method", ["mail", "webhook"])
+async def test_a_delivery_that_has_timed_out_sends_nothing_later(method, mailbox, hook, monkeypatch):
+    receiver = mailbox() if method == "mail" else hook()
+    settings = AlertsSettings(mail_to=["root"], smtp=receiver.address) if method == "mail" else AlertsSettings(webhook=receiver.url)
+    has_returned, connect = threading.Event(), delivery_inputs.Server.connect
+    monkeypatch.setattr(delivery_inputs.Server, "connect", lambda server, *_, **__: has_returned.wait(30) and connect(server, 15))
+    monkeypatch.setattr(disk_read, "PATIENCE_SECONDS", 0)
+    [destination] = configured_destinations(settings, "c", 0.3)
+    await destination.read_ahead()
+    with pytest.raises(DeliveryError, match="timed out"):
+        await destination.send(MESSAGE)
+    has_returned.set()
+    await asyncio.to_thread(destination.send._result.exception, 30)
+    assert receiver.got == []
