@@ -31,6 +31,7 @@ from agent.api.server import LocalServer, make_server
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
 from agent.base.logs.setup import configure_logging
+from agent.base.memory_lock import lock_memory
 from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
@@ -77,6 +78,8 @@ from agent.reports.used_names import refresh_names
 from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
 from apply.cells.audit.repairs import RepairFacts
+from apply.host.distribution import host_distribution
+from apply.multipathd.socket_activation import ADDRESSES
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.join.server import JoinServer
@@ -115,6 +118,9 @@ def run_daemon(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT and return the exit status. Raises PathmeshError if it cannot start."""
     configure_logging(settings.log)
     forbid_core_dumps()
+    host_distribution()  # fills its cache, so that the event loop need not read the file
+    if settings.multipath.socket in ADDRESSES:
+        lock_memory()
     gc.set_threshold(*GC_THRESHOLDS)
     uvloop.run(_main(settings))
     return 0

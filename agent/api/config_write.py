@@ -1,7 +1,5 @@
 """The query parameters and the response that all writes to the configuration share: dry run, preview and trial."""
 
-from typing import TYPE_CHECKING
-
 from starlette.requests import Request
 
 from agent.api.requests import query_flag, query_int
@@ -9,6 +7,8 @@ from agent.api.routes import ParameterKind, QueryParam
 from agent.edits.draft_preview import affected_guests, prepare_preview
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
+from agent.features.trials.scope import unequal_option
+from agent.features.trials.watch import TrialWatch, prepare_watch
 from agent.node import Node
 from agent.reports.used_names import add_name_warnings
 from agent.responses.writes import PreviewJson, WriteJson
@@ -17,9 +17,6 @@ from store.codes.finding import Finding, finding_at
 from store.document import Document, in_document
 from store.errors import UsageError, abbreviate_list
 from store.threads import run_in_worker
-
-if TYPE_CHECKING:
-    from agent.features.trials.watch import TrialWatch
 
 TRIAL_QUERY = (QueryParam("canary", ParameterKind.LIST), QueryParam("soak", ParameterKind.NUMBER))
 """The nodes that try a change first, separated by commas, and the seconds for which they are watched."""
@@ -69,8 +66,6 @@ class ConfigWrite:
         return body
 
     def _hold_warning(self, after: Document) -> Finding:
-        from agent.features.trials.scope import unequal_option
-
         config = self._node.view.config
         held = abbreviate_list(sorted(filter(config.is_held, config.members)), 5)
         message, hint = f"a trial is open, so this change reaches {held} only when the trial ends", "See `pathmesh config rollout`"
@@ -81,8 +76,6 @@ class ConfigWrite:
         return finding_at("held-by-trial", "", message, hint=hint, severity=Severity.WARNING)
 
     def _check_trial(self, before: Document, after: Document) -> None:
-        from agent.features.trials.watch import prepare_watch  # imported lazily, because trials are rare
-
         assert self.trial is not None
         self._watch = prepare_watch(self._node.problems, self._node.host, self.trial.canaries, before, after)
 

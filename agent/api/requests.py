@@ -27,7 +27,7 @@ from store.text_decoding import (
     finish_decoding,
     has_undecoded_bytes,
 )
-from store.threads import run_in_thread
+from store.threads import run_query
 
 _Body = TypeVar("_Body")
 _Document = TypeVar("_Document")
@@ -105,7 +105,7 @@ async def body_text(request: Request, own_words: FreeTextLocator) -> str:
 
     Raises UsageError: `malformed` with the positions of undecodable input, or `unsupported-type` unless the body is `text/plain`.
     """
-    return await run_in_thread(finish_decoding, await body_partly_decoded(request), own_words)
+    return await run_query(finish_decoding, await body_partly_decoded(request), own_words)
 
 
 async def body_partly_decoded(request: Request) -> str:

@@ -9,6 +9,7 @@ from enum import Enum
 from itertools import accumulate, pairwise
 
 from agent.cluster.view.config_text_cache import ConfigTextCache
+from agent.edits.diff import edit_diff
 from agent.responses.writes import LunChangeJson
 from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
 from apply.config.checks.validate import canonical_document, check_affected_sections, check_edit, has_errors, sections_to_check
@@ -173,8 +174,6 @@ def _downgrade_for_stored(problems: tuple[Finding, ...]) -> tuple[Finding, ...]:
 
 def summarize_draft(before: Document, validated: Draft, context: ValidationContext) -> DraftSummary:
     """Compute the digests, warnings, diff and LUN changes that result from a draft."""
-    from agent.edits.diff import edit_diff  # imported lazily, because it loads difflib
-
     _, expected = expected_nodes(validated.excerpt.new if validated.excerpt else context.models(validated.after, {}), context.members)
     old, new = map(context.texts.by_section, (before, validated.after))
     previous = {key: before[key] for key in validated.changes if key in before}

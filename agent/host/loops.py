@@ -9,7 +9,6 @@ import os
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.base.settings.schema import Settings
@@ -68,6 +67,7 @@ from apply.health.sick.monitor import PathIo
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.reconciler import Reconciler
+from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.direct.disks import HostDisks
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -75,9 +75,7 @@ from gossip.runner import Runner
 from store.document import TRIAL_KEY
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import Records
-
-if TYPE_CHECKING:
-    from apply.tasks.writes.guard import WriteGuard
+from store.threads import run_in_thread
 
 
 class Host:
@@ -296,9 +294,7 @@ class Host:
         tasks = await self.tasks.open_retirements(self._view.config)
         return {task.wwid for task in tasks} | self._state.tasks.retiring | self._state.tasks.retired
 
-    def _write_guard(self, wwid: str, ignored: Collection[str]) -> "WriteGuard":
-        from apply.tasks.writes.guard import WriteGuard  # imported lazily, like the operations of tasks
-
+    def _write_guard(self, wwid: str, ignored: Collection[str]) -> WriteGuard:
         inspect = partial(self.tasks.inspect_before_write, wwid)
         name = self._view.config.model.name_of(wwid)
         return WriteGuard(host=self._access.task_host, wwid=wwid, name=name, inspect_everywhere=inspect, ignored=ignored)
@@ -423,10 +419,10 @@ class Host:
             tools_version=version,
             backports=self._poll_loop.backports.keywords or (),
             retained=preview.kept_names,
-            host_files=self.host_files(),
+            host_files=await run_in_thread(self.host_files),
             pin_strict=not self._state.keeps_find_multipaths,
         )
-        return preview_json(rendered, preview, self._paths, self._state.settings.mode)
+        return await run_in_thread(preview_json, rendered, preview, self._paths, self._state.settings.mode)
 
 
 def _busy_timeout(model: Model) -> float:

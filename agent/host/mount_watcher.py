@@ -21,7 +21,7 @@ from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
 from apply.volumes.unmounts import Unmounts
 from gossip.runner import aligned_delay
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 MIN_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 0.1, 5.0
 PAUSE_FACTOR = 50
@@ -55,7 +55,7 @@ class MountWatcher:
     async def _read(self) -> bool:
         """Read the table, and return whether the mounts of block devices have changed."""
         started, before = time.monotonic(), self._mounts
-        self._mounts = await run_in_thread(self._examine, before)
+        self._mounts = await run_in_own_thread(self._examine, before)
         self._due.pause(min(max(PAUSE_FACTOR * (time.monotonic() - started), MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS))
         return self._mounts != before
 

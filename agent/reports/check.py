@@ -23,7 +23,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, RollUp, Row
 from store.shell import shell_command
-from store.threads import run_in_thread
+from store.threads import run_query
 
 
 def scope_to_storage(whole: Evidence, storage: StorageJson) -> Evidence:
@@ -52,9 +52,9 @@ async def services_document(node: Node, *, on: str | None) -> ServicesCheckJson:
     if stale_view_reason(whole):
         return {**overall, "services": [cluster_service(overall)]}
     nodes = [on] if on is not None else sorted({*whole.reporters, *node.view.maintenance()})
-    part = whole if on is None else await run_in_thread(scope_to_node, whole, on)
+    part = whole if on is None else await run_query(scope_to_node, whole, on)
     san = await node.view.prepare_san()
-    return {**overall, "services": await run_in_thread(check_services, part, nodes, san.parts, overall)}
+    return {**overall, "services": await run_query(check_services, part, nodes, san.parts, overall)}
 
 
 async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None, storage: str | None, per_lun: bool) -> CheckJson:
@@ -66,9 +66,9 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
             raise UsageError(
                 f"the cluster has no node named {on[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes"
             )
-        part = await run_in_thread(scope_to_node, part, on)
+        part = await run_query(scope_to_node, part, on)
     if storage is not None:
-        part = await run_in_thread(scope_to_storage, part, _find_storage(node, storage, on))
+        part = await run_query(scope_to_storage, part, _find_storage(node, storage, on))
     if lun is not None:
         part = _scope_to_lun(node, part, lun)
     notes = _silence_notes(node.view, whole_cluster=(lun, on, storage) == (None, None, None))
@@ -88,7 +88,7 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
             return _check_json(overall, None)
         return _check_json(overall, [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)])
 
-    return await run_in_thread(document)
+    return await run_query(document)
 
 
 def _used_without_map(view: ClusterView, part: Evidence, *, only_rows: bool) -> set[str]:

@@ -33,7 +33,7 @@ from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, count_states
-from store.threads import run_in_thread
+from store.threads import run_query
 
 _STATUS_LEGEND = "0 OK, 1 warning, 2 critical, 3 unknown"
 _PATH_METRICS = {
@@ -127,7 +127,7 @@ async def metrics_text(node: Node) -> bytes:
         _add_port_samples(scrape, port_counts(node.view, name))
         _add_audit_samples(scrape, (await run_audit(node.view, whole)).outcomes)
     storages = [entry for entry in storages_json(node) if name in entry["status"]]
-    return await run_in_thread(_render, scrape, whole, node.view.config.model, storages, node.host.path_io)
+    return await run_query(_render, scrape, whole, node.view.config.model, storages, node.host.path_io)
 
 
 def _render(

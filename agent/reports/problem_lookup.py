@@ -13,6 +13,8 @@ from agent.features.accept.status_ids import open_weaknesses, weaknesses_by_prob
 from agent.features.accept.stored import acceptance_json, stored_acceptances
 from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.checks.san_report import all_weaknesses
+from agent.features.audit.report.cluster import run_audit
+from agent.features.audit.report.document import warning_json
 from agent.node import Node
 from agent.responses.problems import ProblemDetailsJson
 from store.codes.entry import Code, Severity
@@ -81,10 +83,6 @@ async def _in_maintenance(node: Node, name: str, in_maintenance: str) -> Problem
 
 
 async def _of_audit(node: Node, name: str, evidence: Evidence, including: str = "") -> ProblemDetailsJson | None:
-    # The audit's report is loaded on request. The problems of the status do not need it.
-    from agent.features.audit.report.cluster import run_audit
-    from agent.features.audit.report.document import warning_json
-
     audit = await run_audit(node.view, evidence, including=including)
     for check, item in ((outcome.check, item) for outcome in audit.outcomes for item in outcome.warnings if item.id == name):
         if repeated := audit.links.problems_of(check, item):

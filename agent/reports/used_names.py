@@ -7,6 +7,7 @@ from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
 from agent.edits.rename_checks import rename_warnings
 from agent.edits.renames import Renames, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
+from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS
 from agent.host.new_polls import poll_all_nodes
 from agent.node import Node
 from agent.responses.writes import WriteJson
@@ -60,8 +61,6 @@ def _is_starting(view: ClusterView, name: str) -> bool:
 
 async def refresh_names(node: Node) -> Collection[str]:
     """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
-    from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS  # imported lazily, because renames are rare
-
     if sum(len(node.view.maps(name).cells) for name in node.view.node_names()) > MAX_REFRESHED_MAPS:
         return ()
     return await poll_all_nodes(node.view, node.host, REFRESH_SECONDS)

@@ -12,7 +12,7 @@ import fcntl
 import os
 import struct
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -21,7 +21,7 @@ from store import atomic_file
 from store.codes.host import WRITE_FAILED, WWIDS_READONLY
 from store.errors import UnavailableError
 from store.shell import shell_command
-from store.threads import run_uninterrupted
+from store.threads import run_in_thread, run_uninterrupted
 
 ALLOW_LIST_LOCK_SECONDS = 30.0
 """How long to wait for the lock, as the tools do."""
@@ -77,7 +77,7 @@ async def disable(path: Path, wwids: Collection[str], *, wait: float = ALLOW_LIS
 
     A second line for the same WWID is left alone. Someone else added it to keep the LUN allowed regardless of Pathmesh.
     """
-    if not wwids or not path.exists():
+    if not wwids or not await run_in_thread(path.exists):
         return frozenset()
     return await _run_locked(path, wait, lambda fd: _disable(fd, wwids))
 
@@ -139,19 +139,24 @@ def _write(fd: int, data: bytes, offset: int) -> None:
 async def _run_locked(path: Path, wait: float, work: Callable[[int], _Result]) -> _Result:
     """Run `work` on the open file in a thread, under the write lock. The wait for the lock is on the event loop and is cancellable."""
     try:
-        path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        is_new = not path.exists()
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
+        is_new = not await run_in_thread(path.exists)
+        with ExitStack() as stack:
+            fd = await run_uninterrupted(_open, path, stack)
             async with _lock(path, fd, wait):
                 result = await run_uninterrupted(work, fd)
             if is_new:
                 await run_uninterrupted(atomic_file.sync_directory, path.parent)
             return result
-        finally:
-            os.close(fd)
     except OSError as error:
         raise _to_wwids_error(path, error) from error
+
+
+def _open(path: Path, stack: ExitStack) -> int:
+    """Open or create the file. `stack` closes it, also if the caller is cancelled before it gets the descriptor."""
+    path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    stack.callback(os.close, fd)
+    return fd
 
 
 @asynccontextmanager

@@ -6,25 +6,31 @@ processes do not pile up.
 
 A program that modifies something is never killed, because that would leave its work half done. After the timeout it continues
 unattended. It runs in its own session and writes to a memory file instead of a pipe, so that it also survives the agent's exit.
+
+The lookup and the start of a program hang if its own disk does, so they run in a thread. The one exception is the start of a modifying
+program: a thread could complete it long after the caller has given up, and a kill would come too late. That start stays on the event
+loop, and happens only if a thread has just read the program's file in time.
 """
 
 import asyncio
 import contextlib
 import os
 import shutil
-import signal
 import subprocess
 import time
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
 from apply.host.call_log import logged_call
+from apply.host.child_process import ChildProcess
 from apply.host.distribution import install_hint
 from store.codes.host import PROGRAM_FAILED, PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import MonitorModeError, UnavailableError
 from store.limits import limit
+from store.threads import run_in_own_thread
 
 PROGRAM_SEARCH_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 """The search path for programs. A service's own PATH may not include the sbin directories.
@@ -35,8 +41,11 @@ KILL_WAIT_SECONDS = 2.0
 """How long a killed program may take to exit. One that takes longer is considered hung in the kernel."""
 CANCEL_GRACE_SECONDS = 3.0
 """How long a modifying program is still awaited after a cancellation. It is short because the agent must stop in time."""
+LOOKUP_SECONDS = 5.0
+"""How long the lookup of a program may take. After a longer wait, the checks that permit a change would be stale."""
 _POLL_SECONDS = 0.05
 _MFD_CLOEXEC = 1
+_TIMEOUT_HINT = "A device may not be responding. Run `pathmesh matrix` to check the paths"
 _DEVICE_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd", "blkid", "partx"})
 """Programs that open devices briefly, which must not be mistaken for the devices being in use."""
 
@@ -60,8 +69,8 @@ class ProgramOutput:
 class ProgramRunner(Protocol):
     """The interface for running programs. Tests use the real implementation, with their own executables on its search path."""
 
-    def has(self, name: str) -> bool:
-        """Return whether the program is installed."""
+    async def has(self, name: str) -> bool:
+        """Return whether the program is installed. If that is unknown, return True, so that the caller skips no check."""
 
     async def run(self, *argv: str, seconds: float, directory: Path | None = None) -> ProgramOutput:
         """Run a program and return its output, whatever its exit status. `directory` becomes its TMPDIR.
@@ -86,23 +95,29 @@ class HostProgramRunner:
 
     search: str = PROGRAM_SEARCH_PATH
     read_only: bool = False
-    _stuck: dict["asyncio.Task[object]", str] = field(default_factory=dict)
-    """A task for each killed process, which completes when the process has exited, with the name of its program."""
+    _stuck: dict[ChildProcess, str] = field(default_factory=dict)
+    """The killed processes, each with the name of its program."""
+    _lookups: dict[str, "asyncio.Future[str]"] = field(default_factory=dict)
+    """The lookups that have timed out, by program."""
     _overdue: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
     """Modifying programs that are still running after their timeout."""
-    _device_readers: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
+    _device_readers: list[tuple["subprocess.Popen[bytes] | ChildProcess", float]] = field(default_factory=list)
     """Programs that may have devices open, each with its deadline in monotonic seconds. Siblings share this list."""
 
     def sibling(self) -> "HostProgramRunner":
         """Return a runner that shares the record of device readers with this one, but is not blocked by this one's hung programs."""
         return HostProgramRunner(self.search, self.read_only, _device_readers=self._device_readers)
 
-    def has(self, name: str) -> bool:
-        return shutil.which(name, path=self.search) is not None
+    async def has(self, name: str) -> bool:
+        try:
+            await self._look_up(name)
+        except UnavailableError as error:
+            return error.code != PROGRAM_MISSING
+        return True
 
     async def run(self, *argv: str, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()) -> ProgramOutput:
         """See `ProgramRunner`. A `launcher` is a command that gets the program's path and arguments, and replaces itself with it."""
-        return await _logged(argv, self._run(argv, asyncio.subprocess.DEVNULL, seconds, directory, launcher))
+        return await _logged(argv, self._run(argv, None, seconds, directory, launcher))
 
     async def run_with_input(self, program: str, data: bytes, *arguments: str, seconds: float) -> ProgramOutput:
         """Like `run`, with `data` on the program's standard input. This delivers alerts, so the log does not name the program."""
@@ -110,42 +125,31 @@ class HostProgramRunner:
             stdin.write(data)
             stdin.flush()
             stdin.seek(0)
-            return await _logged(["alert delivery"], self._run((program, *arguments), stdin.fileno(), seconds))
+            try:
+                return await _logged(["alert delivery"], self._run((program, *arguments), stdin, seconds))
+            finally:
+                stdin.truncate(0)  # a program that starts late must not find the outdated input
 
     async def _run(
-        self, argv: tuple[str, ...], stdin: int, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()
+        self, argv: tuple[str, ...], stdin: BinaryIO | None, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()
     ) -> ProgramOutput:
-        name, program = argv[0], self._resolve(argv[0])
-        try:
-            process = await asyncio.create_subprocess_exec(
-                *launcher,
-                program,
-                *argv[1:],
-                stdin=stdin,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.PIPE,
-                env=_environment(self.search, directory),
-                start_new_session=True,
-            )
-        except OSError as error:
-            raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
+        name = argv[0]
+        self._require_none_hangs(name)
+        with _start_errors(name):
+            # The thread may outlive the caller's descriptor.
+            own_stdin = os.fdopen(os.open(os.devnull, os.O_RDONLY) if stdin is None else os.dup(stdin.fileno()), "rb")
+            process = ChildProcess(partial(self._spawn_piped, argv, own_stdin, directory, launcher), limit("program_output_bytes"))
         self._device_readers += [(process, time.monotonic() + seconds)] if name in _DEVICE_READERS else []
-        reading = asyncio.ensure_future(_read(process))
         try:
-            async with asyncio.timeout(seconds):
-                stdout, stderr = await asyncio.shield(reading)
-                await process.wait()
-        except TimeoutError:
-            await self._terminate(name, process, reading)
-            message = f"{' '.join(argv[:2])} did not finish within {seconds:g} s"
-            raise UnavailableError(
-                message, code=PROGRAM_TIMEOUT, hint="A device may not be responding. Run `pathmesh matrix` to check the paths"
-            ) from None
+            await process.wait(seconds)
+            if process.has_ended:
+                return ProgramOutput(*process.result())
         except asyncio.CancelledError:
-            self._stuck[_abandon(process, reading)] = name  # the program is not started again until this process has exited
+            process.kill()
+            self._stuck[process] = name  # the program is not started again until this process has exited
             raise
-        assert process.returncode is not None
-        return ProgramOutput(process.returncode, stdout, stderr)
+        await self._terminate(name, process)
+        raise UnavailableError(f"{' '.join(argv[:2])} did not finish within {seconds:g} s", code=PROGRAM_TIMEOUT, hint=_TIMEOUT_HINT)
 
     async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
         return await _logged(argv, self._run_modifying(argv, seconds))
@@ -153,7 +157,8 @@ class HostProgramRunner:
     async def _run_modifying(self, argv: tuple[str, ...], seconds: float) -> ProgramOutput:
         if self.read_only:
             raise MonitorModeError(f"run `{' '.join(argv[:2])}`")
-        program = self._resolve(argv[0])
+        program = await self._look_up(argv[0])
+        self._require_none_hangs(argv[0])
         with _memory_file() as stdout, _memory_file() as stderr:
             process = self._spawn_detached(program, argv, stdout.fileno(), stderr.fileno())
             self._device_readers += [(process, time.monotonic() + seconds)] if argv[0] in _DEVICE_READERS else []
@@ -177,27 +182,60 @@ class HostProgramRunner:
             now = time.monotonic()
             self._device_readers[:] = [(process, end) for process, end in self._device_readers if _is_running(process)]
             if now >= deadline or all(end < now for _, end in self._device_readers):  # an overdue program may hang indefinitely
-                return frozenset(process.pid for process, _ in self._device_readers)
+                return frozenset(process.pid for process, _ in self._device_readers if process.pid is not None)
             await asyncio.sleep(_POLL_SECONDS)
 
     def _resolve(self, name: str) -> str:
-        """Return the path of a program. Raise UnavailableError if it is missing or an earlier instance still hangs."""
+        """Return the path of a program, or raise UnavailableError if it is missing. This call blocks."""
         program = shutil.which(name, path=self.search)
         if program is None:
             raise UnavailableError(f"{name} is not installed on this host", code=PROGRAM_MISSING, hint=_install_hint(name))
+        with contextlib.suppress(OSError), Path(program).open("rb") as file:
+            file.read(1)  # the name may be cached although the header that exec(2) needs is not
+        return program
+
+    async def _look_up(self, name: str) -> str:
+        """Return the path of a program. Raise UnavailableError if it is missing, or if its disk does not respond."""
+        if name not in self._lookups or self._lookups[name].done():
+            with _start_errors(name):
+                lookup = run_in_own_thread(self._resolve, name)
+            lookup.add_done_callback(lambda _: lookup.exception())  # no caller asks for a late result
+            await asyncio.wait([lookup], timeout=LOOKUP_SECONDS)
+            if lookup.done():
+                return lookup.result()
+            self._lookups[name] = lookup
+        raise UnavailableError(f"{name} was not started, because its disk does not respond", code=PROGRAM_STUCK, hint=_TIMEOUT_HINT)
+
+    def _require_none_hangs(self, name: str) -> None:
+        """Raise UnavailableError if an earlier instance of the program still hangs."""
         hint = "Run `pathmesh matrix` and look for a map that has no usable paths and queues I/O"
-        self._stuck = {task: stuck for task, stuck in self._stuck.items() if not task.done()}
+        self._stuck = {process: stuck for process, stuck in self._stuck.items() if not process.has_ended}
         if name in self._stuck.values():
             message = f"an earlier {name} process is blocked in the kernel, waiting for a device that does not respond"
             raise UnavailableError(message, code=PROGRAM_STUCK, hint=hint)
         running = self._overdue[name] = [process for process in self._overdue.get(name, ()) if process.poll() is None]
         if running:
             raise UnavailableError(f"an earlier {name} process is still making changes", code=PROGRAM_STUCK, hint=hint)
-        return program
+
+    def _spawn_piped(
+        self, argv: tuple[str, ...], stdin: BinaryIO, directory: Path | None, launcher: Sequence[str]
+    ) -> "subprocess.Popen[bytes]":
+        """Look up and start a program, and close `stdin`. This call blocks."""
+        with stdin:
+            program = self._resolve(argv[0])
+            with _start_errors(program):
+                return subprocess.Popen(
+                    [*launcher, program, *argv[1:]],
+                    stdin=stdin,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                    env=_environment(self.search, directory),
+                    start_new_session=True,
+                )
 
     def _spawn_detached(self, program: str, argv: tuple[str, ...], stdout: int, stderr: int) -> "subprocess.Popen[bytes]":
-        """Start a program that runs to completion. Unlike an asyncio subprocess, it is not killed when the event loop closes."""
-        try:
+        """Start a program that runs to completion."""
+        with _start_errors(program):
             return subprocess.Popen(
                 [program, *argv[1:]],
                 stdin=subprocess.DEVNULL,
@@ -206,16 +244,14 @@ class HostProgramRunner:
                 env=_environment(self.search),
                 start_new_session=True,
             )
-        except OSError as error:
-            raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
 
-    async def _terminate(self, name: str, process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> None:
+    async def _terminate(self, name: str, process: ChildProcess) -> None:
         """Kill the process group, and wait briefly for the process. It counts as stuck from then until it exits."""
-        waiting = _abandon(process, reading)
+        process.kill()
         try:
-            await asyncio.wait([waiting], timeout=KILL_WAIT_SECONDS)
+            await process.wait(KILL_WAIT_SECONDS)
         finally:
-            self._stuck[waiting] = name
+            self._stuck[process] = name
 
 
 async def _logged(argv: Sequence[str], running: Awaitable[ProgramOutput]) -> ProgramOutput:
@@ -226,24 +262,18 @@ async def _logged(argv: Sequence[str], running: Awaitable[ProgramOutput]) -> Pro
     return output
 
 
-async def _read(process: asyncio.subprocess.Process) -> tuple[str, str]:
-    assert process.stdout is not None and process.stderr is not None
-    stdout, stderr = await asyncio.gather(_read_bounded(process.stdout), _read_bounded(process.stderr))
-    return stdout, stderr
+@contextlib.contextmanager
+def _start_errors(program: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
+    except RuntimeError as error:  # the process may start no more threads
+        raise UnavailableError(f"{program}: {error}", code=PROGRAM_FAILED) from None
 
 
-async def _read_bounded(stream: asyncio.StreamReader) -> str:
-    """Return the beginning of a stream. The rest is read and discarded, so that the writer never blocks."""
-    max_bytes, chunks, size = limit("program_output_bytes"), [], 0
-    while chunk := await stream.read(65536):
-        if size < max_bytes:
-            chunks.append(chunk[: max_bytes - size])
-        size += len(chunk)
-    return b"".join(chunks).decode("utf-8", "replace")
-
-
-def _is_running(process: "subprocess.Popen[bytes] | asyncio.subprocess.Process") -> bool:
-    return (process.poll() if isinstance(process, subprocess.Popen) else process.returncode) is None
+def _is_running(process: "subprocess.Popen[bytes] | ChildProcess") -> bool:
+    return process.poll() is None if isinstance(process, subprocess.Popen) else not process.has_ended
 
 
 async def _wait_for_exit(process: "subprocess.Popen[bytes]", seconds: float) -> None:
@@ -283,18 +313,6 @@ def _memfd_create(name: str) -> int:
 def _read_head(file: BinaryIO) -> str:
     file.seek(0)
     return file.read(limit("program_output_bytes")).decode("utf-8", "replace")
-
-
-def _abandon(process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> "asyncio.Task[object]":
-    """Kill the process and stop reading its output. Return a task that completes when the process has exited."""
-    _kill(process)
-    reading.cancel()
-    return asyncio.ensure_future(process.wait())
-
-
-def _kill(process: asyncio.subprocess.Process) -> None:
-    with contextlib.suppress(ProcessLookupError, PermissionError):
-        os.killpg(process.pid, signal.SIGKILL)
 
 
 def _environment(search: str, directory: Path | None = None) -> Mapping[str, str]:

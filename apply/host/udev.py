@@ -56,7 +56,7 @@ class Udev:
     async def trigger_change(self, devices: Iterable[str]) -> str:
         """Send a change event for each unused device. A failure is returned and not raised, because multipathd works without it."""
         wanted = self._postponed.union(filter(_DEVICE.fullmatch, devices))
-        if not wanted or not self._programs.has("udevadm"):
+        if not wanted or not await self._programs.has("udevadm"):
             return ""
         try:
             self._postponed = await self._used_paths(wanted)

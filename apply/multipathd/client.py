@@ -31,6 +31,7 @@ from apply.multipathd.socket_activation import ActivationProbe
 from store.codes.distributions import adapt_hint
 from store.codes.entry import Code
 from store.codes.host import AGENT_OVERLOADED, COMMAND_FAILED, DAEMON_DOWN, DAEMON_GARBAGE, DAEMON_TIMEOUT, NOT_INSTALLED, PERMISSION
+from store.disk_read import DiskRead
 from store.errors import MonitorModeError, UnavailableError, UsageError
 
 _LENGTH = struct.Struct("@N")
@@ -152,6 +153,14 @@ class MultipathdClient:
         self._daemon_timeout = daemon_timeout
         self._listener = ActivationProbe(socket, must_see_daemon=must_see_daemon)
         self._reply_cache: dict[bytes, str] = {}
+        self._program_exists = DiskRead(program.exists)
+
+    async def is_installed(self) -> bool:
+        """Return whether multipathd's program exists. If that is unknown, return True, because a host without it needs no daemon."""
+        try:
+            return await self._program_exists.latest()
+        except TimeoutError:
+            return True
 
     @property
     def timeout(self) -> float:
@@ -255,7 +264,7 @@ class Conversation:
         except TimeoutError:
             raise
         except OSError as error:
-            raise self._connect_error(error) from error
+            raise await self._connect_error(error) from error
         return self._connection
 
     def _disconnect(self) -> None:
@@ -271,8 +280,8 @@ class Conversation:
             if len(self._reply_cache) > MAX_CACHED_REPLIES:
                 del self._reply_cache[next(iter(self._reply_cache))]
 
-    def _connect_error(self, error: OSError) -> MultipathdError:
-        if self._program.exists():
+    async def _connect_error(self, error: OSError) -> MultipathdError:
+        if await self._client.is_installed():
             return DaemonDown(f"multipathd is not running: {self._socket}: {error.strerror or error}")
         return NotInstalled(f"multipath-tools is not installed: {self._program} does not exist and {self._socket} refuses connections")
 

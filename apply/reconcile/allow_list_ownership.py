@@ -10,7 +10,15 @@ from pathlib import Path
 
 import msgspec
 
-from apply.files.allow_list_file import WwidsChanged, WwidsError, append_to_allow_list, disable, read_allow_list, truncate_allow_list
+from apply.files.allow_list import AllowList
+from apply.files.allow_list_file import (
+    WwidsChanged,
+    WwidsError,
+    append_to_allow_list,
+    disable,
+    read_allow_list,
+    truncate_allow_list,
+)
 from apply.files.dropins import FailpointHook
 from apply.reconcile.backoff import MAX_BACKOFF_SECONDS
 from apply.reconcile.journal import AppendIntent, Journal, JournalState, OwnedLine, resolve_unconfirmed, size_before_torn_append
@@ -21,6 +29,7 @@ from store.codes.finding import Finding
 from store.codes.host import PRUNE_DEFERRED, WRITE_FAILED
 from store.document import keys_not_in
 from store.errors import PathmeshError
+from store.threads import run_in_thread
 
 PRUNE_RETRY_SECONDS = 2 * MAX_BACKOFF_SECONDS
 """How long to wait before removing a line again that multipathd wrote back. Each attempt costs a `reconfigure`."""
@@ -37,19 +46,22 @@ class AllowListOwnership:
         self._in_use = in_use
         self._failpoint = failpoint
 
+    async def _read(self) -> AllowList:
+        return await run_in_thread(read_allow_list, self._path)
+
     async def recover(self) -> JournalState:
         """Resolve the unconfirmed rows of an interrupted append, and return all records. Raises WwidsError.
 
         An append that stopped in the middle of a line is undone first. The missing lines are later added again in full.
         """
-        allowed = read_allow_list(self._path)
+        allowed = await self._read()
         await self._store.sync_with_mirror(allowed.active, self._clock())
         records = await self._store.load()
         size = size_before_torn_append(records, allowed.content)
         if size is not None:
             with contextlib.suppress(WwidsChanged):
                 await truncate_allow_list(self._path, allowed, size)
-            allowed = read_allow_list(self._path)
+            allowed = await self._read()
         confirmed, forgotten = resolve_unconfirmed(records, allowed.content)
         if not confirmed and not forgotten:
             return records
@@ -64,7 +76,7 @@ class AllowListOwnership:
         The ownership rows are durable before the lines are written. `others` also get a line but no row, so they stay unmanaged.
         """
         for _ in range(_TRIES):
-            before = read_allow_list(self._path)
+            before = await self._read()
             wwids = tuple(sorted(keys_not_in(wanted, before.active)))
             addition = before.addition({*wwids, *others})
             if not addition:
@@ -109,7 +121,7 @@ class AllowListOwnership:
         self, plan: ReconcilePlan, owned: Mapping[str, OwnedLine], *, force: bool
     ) -> tuple[tuple[str, ...], tuple[Finding, ...]]:
         """Return the plan's unwanted lines that may be removed now, and an error for each of the others. A missing line needs no check."""
-        active = read_allow_list(self._path).active
+        active = (await self._read()).active
         ready = []
         deferred = [_deferred(wwid, cause) for wwid, cause in plan.retained.items()]
         for wwid in plan.prune:
@@ -129,7 +141,7 @@ class AllowListOwnership:
         """Disable managed lines, and return the WWIDs that an unmanaged line still allows. Raises WwidsError."""
         await disable(self._path, wwids)
         self._failpoint("apply.pruned")
-        return read_allow_list(self._path).active.intersection(wwids)
+        return (await self._read()).active.intersection(wwids)
 
     async def forget(
         self, owned: Mapping[str, OwnedLine], wwids: Collection[str], others: Collection[str]
@@ -139,7 +151,7 @@ class AllowListOwnership:
         multipathd rewrites the line of a map that is in use. Such a line stays managed, and its removal is retried later. `others`
         is the result of `disable`.
         """
-        restored = sorted(read_allow_list(self._path).active.intersection(wwids) - set(others))
+        restored = sorted((await self._read()).active.intersection(wwids) - set(others))
         until = self._clock() + PRUNE_RETRY_SECONDS
         rows = {wwid: msgspec.structs.replace(owned[wwid], deferred_until=until) for wwid in restored}
         gone = tuple(sorted(set(wwids) - rows.keys()))

@@ -11,7 +11,7 @@ from apply.files.ownership_file import OwnershipFile, OwnershipRecord
 from apply.memo import cache_last_call
 from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
 from store.kv import Records
-from store.threads import run_uninterrupted
+from store.threads import run_in_thread, run_uninterrupted
 
 JOURNAL_KIND = "apply"
 OWNERSHIP_KIND = "apply.owned"
@@ -45,7 +45,7 @@ class JournalStore:
             decode_record(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
             decode_record(apply.get(_PRUNING), tuple[str, ...]) or (),
             rows,
-            written=mirrored.files if self._mirror and (mirrored := self._mirror.read()) else {},
+            written=mirrored.files if self._mirror and (mirrored := await run_in_thread(self._mirror.read)) else {},
         )
 
     async def sync_with_mirror(self, allowed: Collection[str], now: float) -> None:
@@ -53,7 +53,7 @@ class JournalStore:
 
         Exactly the file's lines that are still `allowed` become managed. If the file is outdated instead, it is updated.
         """
-        mirrored = self._mirror.read() if self._mirror else None
+        mirrored = await run_in_thread(self._mirror.read) if self._mirror else None
         stored = await self._records.load(OWNERSHIP_KIND)
         if mirrored is not None and mirrored.number > (decode_record(stored.get(_SEQUENCE_KEY), int) or 0):
             rows = {wwid: OwnedLine(now, "", confirmed=True, name=name) for wwid, name in mirrored.lines.items() if wwid in allowed}
@@ -69,7 +69,7 @@ class JournalStore:
         """Update the ownership file if its content has changed. `files` are the hashes of newly verified files."""
         if self._mirror is None:
             return
-        stored, before = await self._records.load(OWNERSHIP_KIND), self._mirror.read()
+        stored, before = await self._records.load(OWNERSHIP_KIND), await run_in_thread(self._mirror.read)
         if files is None:
             committed = decode_record((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files

@@ -49,11 +49,13 @@ async def preflight_errors(
         errors = await run_in_thread(check_name_conflicts, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
     if OVERRIDES_DROP_IN in attempt.plan.install:
         before, after = attempt.saved_overrides, attempt.desired.rendered.overrides
-        errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read_conf, paths.foreign_files().values())))
+        foreign = await run_in_thread(paths.foreign_files)
+        errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read_conf, foreign.values())))
     if attempt.main is None or attempt.desired.empty:
         return errors
     keep = names_in_drop_in(attempt.desired.rendered.files)
-    allowed = allow_list_file.read_allow_list(paths.wwids).active.union(attempt.desired.allow_list, attempt.unmanaged_wwids)
+    allow_list = await run_in_thread(allow_list_file.read_allow_list, paths.wwids)
+    allowed = allow_list.active.union(attempt.desired.allow_list, attempt.unmanaged_wwids)
     renamed, dropped = affected_maps(live, attempt.managed.union(keep), allowed)
     if attempt.desired.find_multipaths.maps_every_lun:
         dropped = {}
@@ -61,7 +63,7 @@ async def preflight_errors(
     if accept_renames:
         given_up = {wwid: name for wwid, name in attempt.unmanaged_names.items() if wwid not in attempt.names}
         waiting = {wwid: item.name for wwid, item in (attempt.kept or {}).items() if wwid not in attempt.saved_main.luns}
-        lost = {**names_of_absent_luns(attempt, live, paths), **renamed, **given_up, **taken_over, **waiting}
+        lost = {**await run_in_thread(names_of_absent_luns, attempt, live, paths), **renamed, **given_up, **taken_over, **waiting}
         return [*errors, *await run_in_thread(check_boot_names, lost, paths.root)]
     errors.extend([*_affected_errors(renamed, "renamed to their WWIDs"), *_affected_errors(dropped, "removed as soon as they are unused")])
     for wwid, name in taken_over.items():
@@ -78,7 +80,8 @@ async def add_unverified_aliases(attempt: Attempt, live: DaemonSnapshot, paths: 
     """
     if attempt.records.journal is None:
         return
-    local = aliases_in(*paths.foreign_files().values())
+    foreign = await run_in_thread(paths.foreign_files)
+    local = aliases_in(*foreign.values())
     unverified = {
         holder: await in_use.reason(holder, name)
         for _, name, holder in _unassigned_names(attempt.names, live.names)

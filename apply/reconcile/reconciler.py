@@ -89,7 +89,7 @@ from store.codes.host import (
 from store.errors import MonitorModeError, PathmeshError
 from store.failpoints import failpoint
 from store.kv import Records
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_uninterrupted
 
 SIDE_EFFECT_SECONDS = 900.0
 """How long the side effects of an apply stay among the notes, unless an admin applies again."""
@@ -169,7 +169,7 @@ class Reconciler:
         """
         self._require_writable()
         async with self._lock:
-            self._dropins.clear_temporaries()
+            await run_uninterrupted(self._dropins.clear_temporaries)
             return (await self._ownership.recover()).outcome
 
     async def converge(self, desired: DesiredState, *, force: bool = False) -> ApplyOutcome:
@@ -287,7 +287,8 @@ class Reconciler:
 
     async def _begin(self, desired: DesiredState, records: JournalState, *, force: bool) -> Attempt:
         """Read the host's files, adjust the desired state for names that must stay, and plan the attempt."""
-        backups, present = self._dropins.backups(), self._dropins.installed()
+        backups = await run_in_thread(self._dropins.backups)
+        present = await run_in_thread(self._dropins.installed)
         records = with_unrecorded_files(records, backups, present)
         if desired.empty and records.inherited and not force:
             desired = replace(desired, may_remove=False)
@@ -299,16 +300,16 @@ class Reconciler:
             desired = await run_in_thread(with_saved_sections, desired, saved, names)
         if desired.retiring:
             desired = await run_in_thread(with_retiring_luns, desired, saved)
-        preserved = preserved_names(records, saved, present, self._paths)
+        preserved = await run_in_thread(preserved_names, records, saved, present, self._paths)
         desired, waiting = await with_preserved_names(desired, preserved, self._paths, self._in_use, accept_renames=self._accept_renames)
         files = {name: file.content for name, file in present.items()}
         desired = ignore_header_changes(desired, files, records)
-        plan = make_plan(desired, files, read_allow_list(self._paths.wwids), records)
+        plan = make_plan(desired, files, await run_in_thread(read_allow_list, self._paths.wwids), records)
         attempt = Attempt(desired, records, plan, wanted_names(desired), saved, force, {**names, **waiting}, preserved)
         reassigned = reassigned_names(desired, attempt.saved_main)
         attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
         attempt.notes.extend(Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
-        foreign = self._paths.foreign_files()
+        foreign = await run_in_thread(self._paths.foreign_files)
         attempt.has_foreign_settings = any(foreign.values())
         attempt.notes.extend(check_foreign_files(foreign))
         if self._store.mirror_error:
@@ -336,12 +337,12 @@ class Reconciler:
 
     async def _check_and_write(self, attempt: Attempt, live: DaemonSnapshot) -> ApplyOutcome:
         attempt.kept = {}
-        is_written = self._is_written(attempt)
+        is_written = await self._is_written(attempt)
         name_errors = [] if is_written else await self._protect_names(attempt, live, self._names)
         if lost := await self._retain_queueing(attempt, live):
             return self._postponed(attempt, lost)
         if attempt.kept or attempt.queueing:  # both have changed the desired files
-            is_written = self._is_written(attempt)
+            is_written = await self._is_written(attempt)
         needs_preflight = bool(attempt.kept) or not is_written
         if needs_preflight and (refusals := await self._preflight(attempt, live) or name_errors):
             return final_outcome(attempt, ApplyState.FAILED, refusals, self._clock())
@@ -358,13 +359,13 @@ class Reconciler:
         await preserve_unmanaged_maps(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
         errors = await keeper.keep(attempt, live)
         if attempt.kept:
-            self._plan_again(attempt, attempt.desired)
+            await self._plan_again(attempt, attempt.desired)
         return errors
 
-    def _plan_again(self, attempt: Attempt, desired: DesiredState) -> None:
-        present = self._dropins.installed_bytes()
+    async def _plan_again(self, attempt: Attempt, desired: DesiredState) -> None:
+        present = await run_in_thread(self._dropins.installed_bytes)
         attempt.desired = ignore_header_changes(desired, present, attempt.records)
-        attempt.plan = make_plan(attempt.desired, present, read_allow_list(self._paths.wwids), attempt.records)
+        attempt.plan = make_plan(attempt.desired, present, await run_in_thread(read_allow_list, self._paths.wwids), attempt.records)
 
     async def _retain_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Retain `no_path_retry` for LUNs with queued I/O. Return errors for the maps that the managed file cannot protect.
@@ -380,7 +381,7 @@ class Reconciler:
         attempt.queueing = {wwid: value for wwid, value in values.items() if main is not None and wwid in rendered.main.luns}
         if main is not None and attempt.queueing:
             retained = queued_io.with_retained_queueing(rendered.main, attempt.queueing)
-            self._plan_again(attempt, replace(attempt.desired, rendered=rendered.with_main(retained)))
+            await self._plan_again(attempt, replace(attempt.desired, rendered=rendered.with_main(retained)))
         if not attempt.reconfigures:
             return []
         unprotected = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
@@ -405,12 +406,13 @@ class Reconciler:
         attempt.notes.append(Finding(PRUNE_DEFERRED, message, hint))
         return final_outcome(attempt, ApplyState.PENDING, [], self._clock())
 
-    def _is_written(self, attempt: Attempt) -> bool:
-        return not attempt.reconfigures and self._is_verified(attempt)
+    async def _is_written(self, attempt: Attempt) -> bool:
+        return not attempt.reconfigures and await self._is_verified(attempt)
 
-    def _is_verified(self, attempt: Attempt) -> bool:
+    async def _is_verified(self, attempt: Attempt) -> bool:
         """Return whether the wanted files are the verified ones. A file that merely has the right content must be verified first."""
-        return attempt.records.committed.hashes == hashes_of(attempt.desired.rendered.files) == hashes_of(self._dropins.backups())
+        backups = await run_in_thread(self._dropins.backups)
+        return attempt.records.committed.hashes == hashes_of(attempt.desired.rendered.files) == hashes_of(backups)
 
     async def _without_version(self, attempt: Attempt, error: PathmeshError) -> ApplyOutcome:
         """Handle an unknown tools version. The rendered files may not suit the tools, so they are neither compared nor written."""

@@ -64,14 +64,15 @@ class ReconcileSteps:
             await run_uninterrupted(self.dropins.prepare, files)
             yield
         finally:
-            self.dropins.clear_temporaries()
+            await run_uninterrupted(self.dropins.clear_temporaries)
 
     async def open_journal(self, attempt: Attempt) -> None:
         """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
-        if self.dropins.backups() != attempt.saved:
+        if await run_in_thread(self.dropins.backups) != attempt.saved:
             await self.back_up(attempt.saved)
         working = working_maps(attempt.before, self._usable_cache) if attempt.before else {}
-        attempt.journal = build_journal(attempt, self.dropins.installed_bytes(), read_allow_list(self.paths.wwids), working)
+        installed = await run_in_thread(self.dropins.installed_bytes)
+        attempt.journal = build_journal(attempt, installed, await run_in_thread(read_allow_list, self.paths.wwids), working)
         await self.store.open(attempt.journal)
         self.failpoint("apply.reconcile.journal.written")
 
@@ -140,9 +141,10 @@ class ReconcileSteps:
 
     async def _reconfigure(self, attempt: Attempt) -> None:
         """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
+        installed = await run_in_thread(self.dropins.installed)
         states = await self.map_guard.before(attempt)
         present = {wwid: state.name for wwid, state in states.maps.items()}
-        if errors := await self.names.last_check(attempt, present, self.dropins.installed()):
+        if errors := await self.names.last_check(attempt, present, installed):
             raise NamesAtRisk(errors)
         attempt.has_reconfigured = True
         await self.daemon.reconfigure()
@@ -160,7 +162,7 @@ class ReconcileSteps:
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
             attached=await run_in_thread(self.attached),
-            local_files=self.paths.later_files(),
+            local_files=await run_in_thread(self.paths.later_files),
             others=_preserved_names(attempt),
         )
 

@@ -32,6 +32,7 @@ from apply.reconcile.verify import VerifyResult
 from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
+from store.threads import run_in_thread
 
 UNCHANGED_PATIENCE = 0.2
 """The fraction of the settle time allowed when no file has changed. Most errors on such a host do not clear by waiting."""
@@ -63,7 +64,7 @@ class ApplyTransaction:
         await self.ownership.record_names(attempt.records.owned, attempt.names)
         findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
         findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
-        fingerprint = self.paths.fingerprint()
+        fingerprint = await run_in_thread(self.paths.fingerprint)
         if (findings.errors and fingerprint != attempt.records.committed.fingerprint) or await self._must_restore_queueing(attempt):
             if risks := [*await self.map_guard.check(attempt), *await self._queued_io_errors(attempt)]:
                 attempt.notes.extend(risks)
@@ -72,7 +73,7 @@ class ApplyTransaction:
             await self.steps.reload(attempt)
             findings = await self.steps.read_back(attempt)
             await self.store.commit(
-                verified_outcome(attempt, findings, self.clock()), self._committed_files(attempt, attempt.desired.rendered.files)
+                verified_outcome(attempt, findings, self.clock()), await self._committed_files(attempt, attempt.desired.rendered.files)
             )
         return verified_outcome(attempt, findings, self.clock())
 
@@ -152,7 +153,7 @@ class ApplyTransaction:
         await self.steps.recheck_prunable(attempt)
         ready = () if findings.overridden else attempt.prunable
         outcome = verified_outcome(attempt, findings, self.clock())
-        await self.store.commit(outcome, self._committed_files(attempt, files), ready)
+        await self.store.commit(outcome, await self._committed_files(attempt, files), ready)
         await self.steps.back_up(files)
         if ready:
             others = await self.ownership.disable(ready)
@@ -171,7 +172,7 @@ class ApplyTransaction:
         A host that allows LUNs automatically writes the lines again. Those lines are unmanaged.
         """
         others = await self.ownership.disable(attempt.prunable)
-        others = others.union(attempt.prunable) if allows_luns_automatically(self.paths) else others
+        others = others.union(attempt.prunable) if await run_in_thread(allows_luns_automatically, self.paths) else others
         await self.steps.install(attempt)
         await self.steps.reconfigure_once(attempt)
         await self.steps.forget(attempt, attempt.prunable, others)
@@ -181,7 +182,7 @@ class ApplyTransaction:
 
     async def _commit_teardown(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
         files = attempt.desired.rendered.files
-        await self.store.commit(outcome, self._committed_files(attempt, files))
+        await self.store.commit(outcome, await self._committed_files(attempt, files))
         await self.steps.back_up(files)
         self.failpoint("apply.done")
         return outcome
@@ -199,8 +200,8 @@ class ApplyTransaction:
             causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
-        await self.store.commit(outcome, self._committed_files(attempt, attempt.saved))
+        await self.store.commit(outcome, await self._committed_files(attempt, attempt.saved))
         return outcome
 
-    def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
-        return CommittedFiles(hashes_of(files), self.paths.fingerprint(), attempt.restart_pid)
+    async def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
+        return CommittedFiles(hashes_of(files), await run_in_thread(self.paths.fingerprint), attempt.restart_pid)

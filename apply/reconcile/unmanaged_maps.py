@@ -34,6 +34,7 @@ from apply.reconcile.plan import DesiredState, wanted_names
 from apply.syntax.reader import read_conf
 from apply.volumes.in_use import UsageCheck
 from store.document import keys_not_in
+from store.threads import run_in_thread
 
 
 def preserved_names(
@@ -64,7 +65,7 @@ async def with_preserved_names(
         preserves = not accept_renames
         names = {wwid: name for wwid, name in preserved.items() if preserves and wwid not in desired.allow_list and name not in taken}
         return with_names_file(desired, names), {}
-    retained = await names_in_use(_names_lost_on_teardown(preserved, paths), in_use)
+    retained = await names_in_use(await run_in_thread(_names_lost_on_teardown, preserved, paths), in_use)
     return with_names_file(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained
 
 
@@ -73,18 +74,18 @@ async def preserve_unmanaged_maps(
 ) -> None:
     """Extend the attempt to preserve the names and lines that maps would otherwise lose. Call this before anything is written."""
     if attempt.desired.empty:
-        new = await names_in_use(_renamed_on_teardown(attempt, live, paths), in_use)
+        new = await names_in_use(await run_in_thread(_renamed_on_teardown, attempt, live, paths), in_use)
         attempt.retained_names = {**attempt.retained_names, **new}
         _add_names(attempt, {wwid: name for wwid, (name, _) in new.items()})
         return
-    allowed = allow_list_file.read_allow_list(paths.wwids).active
+    allowed = (await run_in_thread(allow_list_file.read_allow_list, paths.wwids)).active
     renamed, dropped = affected_maps(live, attempt.managed, allowed | attempt.desired.allow_list)
     if attempt.desired.find_multipaths.maps_every_lun:
         dropped = {}
     attempt.unmanaged_wwids = tuple(sorted(wwid for wwid, name in dropped.items() if can_preserve_name(wwid, name)))
     if accept_renames:
         return
-    at_risk = {**names_of_absent_luns(attempt, live, paths), **renamed}
+    at_risk = {**await run_in_thread(names_of_absent_luns, attempt, live, paths), **renamed}
     _add_names(attempt, {wwid: name for wwid, name in at_risk.items() if can_preserve_name(wwid, name)})
 
 

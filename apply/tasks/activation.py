@@ -120,7 +120,7 @@ def _online_groups(root: Path) -> tuple[str, ...]:
 
 async def _wait_for_activation(host: TaskHost) -> bool:
     """Return whether udev and the activations that it started are known to have finished."""
-    if host.programs is None or not host.programs.has("lvm"):
+    if host.programs is None or not await host.programs.has("lvm"):
         return True
     clock = asyncio.get_running_loop().time
     deadline = clock() + ACTIVATION_SECONDS

@@ -235,7 +235,7 @@ class LunInspector:
             async with asyncio.timeout(READ_SECONDS):
                 path, contents = await _probe_any(self._programs, answering)
                 devices = _physical_volumes(stack, path, contents)
-                if not devices or not self._programs.has("lvm"):
+                if not devices or not await self._programs.has("lvm"):
                     return contents, volumes_without_lvm(stack)
                 return contents, await read_volumes(self._programs, stack, devices, probe_contents=inside_volumes)
         except TimeoutError:

@@ -70,7 +70,7 @@ async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress
 async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSizes, progress: TaskProgress) -> Outcome:
     programs = context.host.programs
     try:
-        if programs is None or not programs.has("lvm"):
+        if programs is None or not await programs.has("lvm"):
             raise _refusal("LVM is not installed on this node")
         lvm = Lvm(programs, context.host.root)
         report = await lvm.report()

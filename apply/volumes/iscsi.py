@@ -3,8 +3,8 @@
 import asyncio
 import errno
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 from apply.host.iscsi.records import discovery_records, replaced_settings, session_records, update_iscsi_record
@@ -59,13 +59,13 @@ async def login(programs: ProgramRunner, target: str, portal: str, interface: st
     def records() -> list[Path]:
         return session_records(root, target, portal, interface)
 
-    with _translate_os_errors(label, root):
+    async with _translate_os_errors(label, root):
         record = await programs.run(*node, seconds=RECORD_SECONDS)
         if record.status == _NO_RECORDS:
             replaced = await run_in_thread(replaced_settings, root, target, portal)
             output = await programs.run_modifying(*node, "--op", "new", seconds=RECORD_SECONDS)
             if output.status:
-                raise _iscsiadm_error(output, label, root)
+                raise await _iscsiadm_error(output, label, root)
             if replaced:
                 await _update_records(root, records, replaced, label)
         file = await run_in_thread(chap_file.read_chap_file, credentials)
@@ -75,7 +75,7 @@ async def login(programs: ProgramRunner, target: str, portal: str, interface: st
         output = await programs.run_modifying(*node, "--login", seconds=LOGIN_SECONDS)
         if output.status not in (0, _SESSION_EXISTS):
             reason = _auth_failure_reason(output.status, file, chap, record_has_chap="node.session.auth.authmethod = CHAP" in record.stdout)
-            raise UnavailableError(f"{label}: {reason}", code=LOGIN_REFUSED) if reason else _iscsiadm_error(output, label, root)
+            raise UnavailableError(f"{label}: {reason}", code=LOGIN_REFUSED) if reason else await _iscsiadm_error(output, label, root)
 
 
 async def prepare_discovery(programs: ProgramRunner, portal: str, chap: ChapCredentials, root: Path = Path("/")) -> None:
@@ -84,24 +84,24 @@ async def prepare_discovery(programs: ProgramRunner, portal: str, chap: ChapCred
     A new record has `use_discoveryd` disabled. Otherwise iscsid would run discoveries and log in to every target that it finds.
     """
     values, label = _chap_settings("discovery.sendtargets.auth", chap), f"discovery at {portal}"
-    with _translate_os_errors(label, root):
+    async with _translate_os_errors(label, root):
         if not await run_in_thread(discovery_records, root, portal):
             new = ("iscsiadm", "--mode", "discoverydb", "--type", "sendtargets", "--portal", portal, "--op", "new")
             output = await programs.run_modifying(*new, seconds=RECORD_SECONDS)
             if output.status:
-                raise _iscsiadm_error(output, label, root)
+                raise await _iscsiadm_error(output, label, root)
             values |= {"discovery.sendtargets.use_discoveryd": "No"}
         await _update_records(root, lambda: discovery_records(root, portal), values, label)
 
 
-@contextmanager
-def _translate_os_errors(label: str, root: Path) -> Iterator[None]:
+@asynccontextmanager
+async def _translate_os_errors(label: str, root: Path) -> AsyncIterator[None]:
     """Convert an OSError on open-iscsi's files into a login failure. Otherwise it would go unreported and be retried constantly."""
     try:
         yield
     except OSError as error:
         message = f"{label}: open-iscsi's records cannot be read or written: {error.strerror or 'unknown error'}"
-        if error.errno == errno.EROFS and (blocked := blocked_directories(ISCSI_DIRECTORIES, root)):
+        if error.errno == errno.EROFS and (blocked := await run_in_thread(blocked_directories, ISCSI_DIRECTORIES, root)):
             raise _restart_error(message, blocked) from None
         raise UnavailableError(message, code=LOGIN_FAILED, hint="Check that the agent can write to /etc/iscsi and /var/lib/iscsi") from None
 
@@ -153,9 +153,9 @@ def _auth_failure_reason(status: int, file: ChapFile, chap: ChapCredentials | No
     return f"the target requires credentials, or does not know this host's initiator name ({detail})"
 
 
-def _iscsiadm_error(output: ProgramOutput, label: str, root: Path) -> UnavailableError:
+async def _iscsiadm_error(output: ProgramOutput, label: str, root: Path) -> UnavailableError:
     code, message = ISCSIADM_ERRORS.get(output.status, (LOGIN_FAILED, output.error_summary))
-    if code == LOGIN_FAILED and (blocked := blocked_directories(ISCSI_DIRECTORIES, root)):
+    if code == LOGIN_FAILED and (blocked := await run_in_thread(blocked_directories, ISCSI_DIRECTORIES, root)):
         return _restart_error(f"{label}: {message}", blocked)
     return UnavailableError(f"{label}: {message}", code=code)
 

@@ -69,10 +69,9 @@ class Lvm:
         self._root = root
         self._version: tuple[int, ...] = ()
 
-    @property
-    def installed(self) -> bool:
-        """Whether LVM is installed on this host."""
-        return self._programs.has("lvm")
+    async def is_installed(self) -> bool:
+        """Return whether LVM is installed on this host."""
+        return await self._programs.has("lvm")
 
     async def report(self, only: Sequence[str] = ()) -> LvmReport:
         """Return the devices and volume groups that LVM currently sees. See `rows` for `only`."""
@@ -226,14 +225,14 @@ class Lvm:
 
     async def _change(self, command: str, *arguments: str) -> None:
         """Run a command that modifies state, and let it run to completion."""
-        self._checked(command, await self._programs.run_modifying("lvm", command, *arguments, seconds=CHANGE_SECONDS))
+        await self._checked(command, await self._programs.run_modifying("lvm", command, *arguments, seconds=CHANGE_SECONDS))
 
     async def _run(self, command: str, *arguments: str, seconds: float) -> ProgramOutput:
-        return self._checked(command, await self._programs.run("lvm", command, *arguments, seconds=seconds))
+        return await self._checked(command, await self._programs.run("lvm", command, *arguments, seconds=seconds))
 
-    def _checked(self, command: str, output: ProgramOutput) -> ProgramOutput:
+    async def _checked(self, command: str, output: ProgramOutput) -> ProgramOutput:
         if output.status:
-            raise lvm_error(command, output, self._root)
+            raise await run_in_thread(lvm_error, command, output, self._root)
         return output
 
 

@@ -1,7 +1,7 @@
 """The modules that the agent loads at its start, and those that it loads later.
 
-An import hangs while the root file system is on the failed SAN, and finds other files after an upgrade. Health, problems, gossip and
-alerts must therefore import nothing after the start. On the other hand, a loaded module uses memory on every host.
+An import hangs while the root file system is on the failed SAN, and finds other files after an upgrade. The agent must therefore
+import nothing after the start. On the other hand, a loaded module uses memory on every host.
 """
 
 import ast
@@ -26,7 +26,6 @@ NEVER_AT_THE_START = (
     "apply.simulated",
     "apprise",
     "cryptography",
-    "prometheus_client",
     "smtplib",
     "sqlalchemy.orm",
     "starlette.applications",
@@ -41,24 +40,6 @@ IMPORTED_DURING_THE_START = {
     "pyudev",
 }
 """Functions import these modules while the agent starts, if the host, the settings or the state directory need them."""
-IMPORTED_ON_REQUEST = {
-    "agent.edits.diff",
-    "agent.features.accept.plan",
-    "agent.features.audit.report.cluster",
-    "agent.features.audit.report.document",
-    "agent.features.incidents.event_filter",
-    "agent.features.incidents.query",
-    "agent.features.trials.scope",
-    "agent.features.trials.watch",
-    "agent.reports.guests.report",
-    "agent.reports.metrics",
-    "apply.config.importing.read_file",
-    "apply.config.importing.table_columns",
-    "apply.files.line_diff",
-    "apply.tasks.operations",
-    "apply.tasks.writes.guard",
-}
-"""Only a client's request, an acceptance or a task needs these modules."""
 IMPORTED_FOR_A_REJECTED_SIGNATURE = {"cryptography.exceptions", "cryptography.hazmat.primitives.asymmetric.ed25519"}
 """OpenSSL takes 6 MB, and no sound member sends a signature that libsodium rejects."""
 
@@ -108,7 +89,7 @@ def test_only_the_listed_modules_are_imported_by_functions(loaded: tuple[Loaded,
     for name, file in modules.items():
         if file is not None and name.partition(".")[0] in PACKAGES:
             in_functions |= _imports_in_functions(Path(file))
-    listed = IMPORTED_DURING_THE_START | IMPORTED_ON_REQUEST | IMPORTED_FOR_A_REJECTED_SIGNATURE
+    listed = IMPORTED_DURING_THE_START | IMPORTED_FOR_A_REJECTED_SIGNATURE
     assert in_functions - modules.keys() - listed == set()
 
 

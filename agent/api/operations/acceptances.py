@@ -1,4 +1,4 @@
-"""API operations on acceptances of all kinds. The code that plans an acceptance is imported on first use."""
+"""API operations on acceptances of all kinds."""
 
 from typing import Annotated
 
@@ -8,6 +8,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
+from agent.features.accept.plan import accept
 from agent.features.accept.stored import acceptance_json, find_revocable, stored_acceptances
 from agent.features.audit.checks.san_report import all_weaknesses
 from agent.node import Node
@@ -42,8 +43,6 @@ async def get_acceptances(node: Node, _: Request) -> JsonResponse[StoredAcceptan
 
 
 async def post_acceptance(node: Node, request: Request) -> JsonResponse[AcceptancePlanJson]:
-    from agent.features.accept.plan import accept
-
     body, dry_run = await body_as(request, AcceptProblemsBody), query_flag(request, "dry_run")
     plan = await accept(
         node.problems,

@@ -1,10 +1,11 @@
-"""API operations of the audit. The report's code is imported on first use."""
+"""API operations of the audit."""
 
 from starlette.requests import Request
 
 from agent.api.operations.san.checks import AuditAcceptBody
 from agent.api.requests import JsonResponse, body_as, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
+from agent.features.audit.report.cluster import accept_warnings, audit_report_json
 from agent.node import Node
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditChangeJson
@@ -18,8 +19,6 @@ async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditRe
     `strict` checks this node even in maintenance, and lists the checks for its reboot that were not made. `inventory` adds the LUNs
     and the SAN.
     """
-    from agent.features.audit.report.cluster import audit_report_json
-
     refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
     resume, strict, inventory = query_int(request, "resume", 0, 2**53), query_flag(request, "strict"), query_flag(request, "inventory")
     cluster = node.identity.cluster_name
@@ -28,8 +27,6 @@ async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditRe
 
 
 async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
-    from agent.features.audit.report.cluster import accept_warnings
-
     body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
     if not body.revoke and not body.reason.strip():
         raise UsageError("a reason is required to accept a warning", code="malformed", hint="Add --reason TEXT")

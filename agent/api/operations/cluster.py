@@ -28,7 +28,7 @@ from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
-from store.threads import run_in_thread
+from store.threads import run_query
 
 
 async def get_status(node: Node, _: Request) -> JsonResponse[StatusJson]:
@@ -123,7 +123,7 @@ async def _render_for_node(view: ClusterView, name: str) -> PeerRenderJson:
     config, reported = view.config.for_node(name), view.node_facts(name).tools_version
     version = parse_tools_version(reported)
     pin_strict = not view.node_facts(name).keeps_find_multipaths
-    rendered = await run_in_thread(
+    rendered = await run_query(
         render_drop_ins,
         config.model,
         digest=config.apply_digest,

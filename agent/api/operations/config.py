@@ -30,6 +30,7 @@ from agent.node import Node
 from agent.responses.config import ConfigJson, SectionJson, VersionedJson
 from agent.responses.writes import WriteJson
 from apply.config.importing.own_format import all_issues, section_positions
+from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.options.normalize import option_texts
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
@@ -95,8 +96,6 @@ async def put_config(node: Node, request: Request) -> JsonResponse[WriteJson]:
 
 
 def _format_hint(text: str) -> str:
-    from apply.config.importing.read_file import FileFormat, other_format_hint  # imported lazily: it loads every importer
-
     return other_format_hint(text, FileFormat.SECTION_CONFIG)
 
 

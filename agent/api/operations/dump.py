@@ -23,9 +23,12 @@ from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.documents import problem_details_json
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.features.audit.checks.san_report import audit_json
+from agent.features.audit.report.cluster import audit_report_json
+from agent.features.incidents.query import Query, list_incidents
 from agent.features.tasks.report import task_reports
 from agent.node import Node
 from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.own_node.file_checks import check_files
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
 from agent.responses.audit import AuditReportJson
@@ -84,8 +87,6 @@ async def _maps(node: Node) -> dict[str, Any]:
 
 async def _host_audit(node: Node) -> AuditReportJson:
     """Return the audit of the facts that the nodes last reported. A refresh would wait for other nodes."""
-    from agent.features.audit.report.cluster import audit_report_json
-
     return await audit_report_json(node.problems, node.host, node.identity.cluster_name, refresh=False)
 
 
@@ -100,8 +101,6 @@ async def _problems(node: Node) -> list[ProblemDetailsJson]:
 
 
 async def _incidents(node: Node) -> IncidentsJson:
-    from agent.features.incidents.query import Query, list_incidents
-
     return await list_incidents(node.incidents, Query(), limit("dump_incidents"))
 
 
@@ -128,12 +127,11 @@ async def _rollout(node: Node) -> RolloutJson | None:
     return rollout_json(node.runner.engine, node.view, edit, effects=await node.history.effects_of(edit))
 
 
-def _findings(node: Node) -> list[FindingJson]:
+async def _findings(node: Node) -> list[FindingJson]:
+    own = doctor_findings(node, (await check_files(node)).findings)
     cluster = diagnose_cluster(node.problems.snapshot()).findings
     reported = {(finding.code, finding.message) for finding in cluster}
-    return [
-        finding.json() for finding in (*cluster, *(local for local in doctor_findings(node) if (local.code, local.message) not in reported))
-    ]
+    return [finding.json() for finding in (*cluster, *(local for local in own if (local.code, local.message) not in reported))]
 
 
 def _versions(node: Node) -> VersionsJson:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 from starlette.requests import Request
@@ -17,13 +17,11 @@ from agent.base.access import name_service
 from agent.base.access.clients import Client
 from agent.base.access.quotas import SlotHolder, UserTier, slot_holder_of
 from agent.cluster.events.log import EventPage, has_gap_between
+from agent.features.incidents.event_filter import EventFilter
 from agent.node import Node
 from agent.responses.history import EventsJson
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
-
-if TYPE_CHECKING:
-    from agent.features.incidents.event_filter import EventFilter
 
 _KEEPALIVE_SECONDS = 5
 MATRIX_INTERVAL_SECONDS = 0.1
@@ -33,7 +31,7 @@ _MAX_CURSOR = 2**53
 _SELECTION = (QueryParam("from"), QueryParam("until"), *FILTERS)
 
 
-async def _stream_events(node: Node, since: int | None, selection: "EventFilter | None", *, matrix: bool) -> AsyncGenerator[bytes, None]:
+async def _stream_events(node: Node, since: int | None, selection: EventFilter | None, *, matrix: bool) -> AsyncGenerator[bytes, None]:
     """Yield encoded events as they occur. With `matrix`, also yield a notification whenever the matrix version changes."""
     version = matrix_version(node)
     if matrix:
@@ -69,15 +67,13 @@ async def get_events(node: Node, request: Request) -> JsonResponse[EventsJson] |
     return json_response({"events": encoded, "next": page.next, "gap": page.gap, "newest": events.newest})
 
 
-def _selection(node: Node, request: Request) -> "EventFilter | None":
+def _selection(node: Node, request: Request) -> EventFilter | None:
     if not any(name in request.query_params for name, _ in _SELECTION):
         return None
-    from agent.features.incidents.event_filter import EventFilter
-
     return EventFilter(node.incidents, read_query(request, "from"))
 
 
-async def _read_selected(node: Node, selection: "EventFilter", since: int | None, most: int) -> EventPage:
+async def _read_selected(node: Node, selection: EventFilter, since: int | None, most: int) -> EventPage:
     """Return the first matching events after a cursor or a time, or the latest ones if neither is given."""
     stored, query = await node.events.read_all(since or 0), selection.query
     matching = await selection.select(stored.events)

@@ -1,21 +1,15 @@
 """The API operations that list the running guests and show one of them."""
 
-from typing import TYPE_CHECKING
-
 from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
 from agent.node import Node
+from agent.reports.guests.report import GuestReport
 from agent.responses.guests import GuestDetailsJson, GuestListJson
 
-if TYPE_CHECKING:
-    from agent.reports.guests.report import GuestReport
 
-
-async def _report(node: Node) -> "GuestReport":
-    from agent.reports.guests.report import GuestReport
-
+async def _report(node: Node) -> GuestReport:
     await node.view.prepare_diagnosis()
     return GuestReport(node)
 

@@ -1,8 +1,7 @@
-"""The API operation that imports an existing configuration file. The importers are loaded on first use, to save memory."""
+"""The API operation that imports an existing configuration file."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from starlette.requests import Request
 
@@ -19,6 +18,8 @@ from agent.responses.writes import ImportJson
 from apply.config.effective_changes import effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
 from apply.config.importing.own_format import ImportedSections, merge_into_document
+from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
+from apply.config.importing.table_columns import has_wwid_title
 from apply.config.model import Model
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -26,17 +27,12 @@ from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import UsageError, append_hint
 from store.threads import parse_in_worker, run_in_worker
 
-if TYPE_CHECKING:
-    from apply.config.importing.read_file import FileFormat
-
 
 async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
     """Import a file in any supported format. The response's `notes` explain how each line was handled.
 
     The file is merged into the configuration. Settings that it does not mention are kept.
     """
-    from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
-
     digest, write = if_match_digest(request), ConfigWrite(node, request)
     text = await body_partly_decoded(request)
     await parse_in_worker(check_size, text)
@@ -90,9 +86,6 @@ def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Fin
 
 def _unknown_format_error(text: str) -> NoSection:
     """Return the error for a text that is not in any supported format."""
-    from apply.config.importing.read_file import FileFormat
-    from apply.config.importing.table_columns import has_wwid_title
-
     if not any(line.strip() and not line.lstrip().startswith("#") for line in text.splitlines()):
         return NoSection("the file is empty or contains only comments", "")
     if has_wwid_title(text.lstrip().partition("\n")[0]):
@@ -102,7 +95,7 @@ def _unknown_format_error(text: str) -> NoSection:
 
 
 @contextmanager
-def _with_format_hint(kind: "FileFormat") -> Iterator[None]:
+def _with_format_hint(kind: FileFormat) -> Iterator[None]:
     """Add the detected file format to the hint of any UsageError raised inside the block."""
     try:
         yield

@@ -1,8 +1,7 @@
-"""The API operations that read the incidents. The query modules are imported on first use, which saves memory in an idle agent."""
+"""The API operations that read the incidents."""
 
 import math
 import time
-from typing import TYPE_CHECKING
 
 from starlette.requests import Request
 
@@ -10,22 +9,19 @@ from agent.api.requests import JsonResponse, json_response, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.base.times.parse import parse_time
 from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.features.incidents.query import Query, list_incidents, show_incident, summarize_incidents
+from agent.features.incidents.reasons import next_step
 from agent.node import Node
 from agent.responses.incidents import IncidentDetailJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UsageError
-
-if TYPE_CHECKING:
-    from agent.features.incidents.query import Query
 
 FILTERS = tuple(map(QueryParam, ("lun", "node", "guest", "part")))
 _RANGE = (QueryParam("since"), QueryParam("until"))
 _DEFAULT_LISTED, _MAX_LISTED = 100, 1000
 
 
-def read_query(request: Request, start: str = "since") -> "Query":
+def read_query(request: Request, start: str = "since") -> Query:
     """Return the range and the filters of a request. `start` is the name of the parameter that begins the range."""
-    from agent.features.incidents.query import Query
-
     now = time.time()
     since, until = _time(request, start, now, 0.0), _time(request, "until", now, math.inf)
     if since > until:
@@ -43,22 +39,15 @@ def _time(request: Request, name: str, now: float, default: float) -> float:
 
 
 async def get_incidents(node: Node, request: Request) -> JsonResponse[IncidentsJson]:
-    from agent.features.incidents.query import list_incidents
-
     most = query_int(request, "limit", _DEFAULT_LISTED, _MAX_LISTED)
     return json_response(await list_incidents(node.incidents, read_query(request), most))
 
 
 async def get_incident_summary(node: Node, request: Request) -> JsonResponse[IncidentSummaryJson]:
-    from agent.features.incidents.query import summarize_incidents
-
     return json_response(await summarize_incidents(node.incidents, read_query(request)))
 
 
 async def get_incident(node: Node, request: Request) -> JsonResponse[IncidentDetailJson]:
-    from agent.features.incidents.query import show_incident
-    from agent.features.incidents.reasons import next_step
-
     incident = await show_incident(node.incidents, request.path_params["id"].lower())
     if incident["end"] is None:
         incident["hint"] = next_step(incident, problem_list(await node.problems.current()).problems)

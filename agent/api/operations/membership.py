@@ -14,6 +14,7 @@ from agent.features.membership.admins import admin_names
 from agent.node import Node
 from agent.reports.node_readiness import readiness_json
 from agent.reports.own_node.doctor import doctor_json, recommendations
+from agent.reports.own_node.file_checks import check_files
 from agent.responses.cells import LivenessJson
 from agent.responses.membership import (
     LeaveJson,
@@ -158,7 +159,8 @@ async def put_level(node: Node, request: Request) -> JsonResponse[RaisedLevelJso
 
 async def get_doctor(node: Node, _: Request) -> JsonResponse[DoctorJson]:
     """Return this node's problems, most severe first. The list is empty if there are none."""
-    return json_response(doctor_json(node, recommendations(node)))
+    files = await check_files(node)
+    return json_response(doctor_json(node, recommendations(node, files.recommendations), files.findings))
 
 
 OPERATIONS = (

@@ -1,6 +1,4 @@
-"""API operations for monitoring systems. The code of the metrics is imported on first use, because many agents never need it."""
-
-from importlib import import_module
+"""API operations for monitoring systems."""
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -12,13 +10,13 @@ from agent.cluster.problems.documents import problem_json
 from agent.node import Node
 from agent.reports.check import check_document, services_document
 from agent.reports.headlines import headlines_json
+from agent.reports.metrics import metrics_text
 from agent.reports.problem_lookup import look_up_problem
 from agent.responses.check_services import ServicesCheckJson
 from agent.responses.headlines import HeadlinesJson
 from agent.responses.problems import ProblemDetailsJson, ProblemsJson
 from agent.responses.service import CheckJson
 from store.errors import UsageError
-from store.threads import run_in_thread
 
 
 async def get_check(node: Node, request: Request) -> JsonResponse[CheckJson]:
@@ -51,14 +49,7 @@ async def get_problem(node: Node, request: Request) -> JsonResponse[ProblemDetai
 
 
 async def get_metrics(node: Node, _: Request) -> Response:
-    return Response(await node.metrics_response.get(lambda: _metrics(node)), media_type="text/plain; version=0.0.4")
-
-
-async def _metrics(node: Node) -> bytes:
-    await run_in_thread(import_module, "prometheus_client")  # import in a thread, to keep the event loop responsive
-    from agent.reports.metrics import metrics_text
-
-    return await metrics_text(node)
+    return Response(await node.metrics_response.get(lambda: metrics_text(node)), media_type="text/plain; version=0.0.4")
 
 
 OPERATIONS = (

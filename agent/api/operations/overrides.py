@@ -13,6 +13,7 @@ from agent.node import Node
 from agent.responses.config import OverridesCheckJson, OverridesJson
 from agent.responses.writes import WriteJson
 from apply.config.checks.validate import check_overrides
+from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.threads import run_in_worker
@@ -37,8 +38,6 @@ async def put_overrides(node: Node, request: Request) -> JsonResponse[WriteJson]
     try:
         return await _write_overrides(node, request, replaced, digest)
     except EditRejected as error:
-        from apply.config.importing.read_file import FileFormat, other_format_hint  # imported lazily: it loads every importer
-
         error.hint = await run_in_worker(other_format_hint, text, FileFormat.MULTIPATH_CONF) or error.hint
         raise
 

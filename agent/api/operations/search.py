@@ -12,7 +12,7 @@ from agent.cluster.view.san.path_labels import port_labeller
 from agent.node import Node
 from store.errors import UsageError
 from store.limits import limit
-from store.threads import run_in_thread
+from store.threads import run_query
 
 
 async def get_search(node: Node, request: Request) -> JsonResponse[SearchJson]:
@@ -25,7 +25,7 @@ async def get_search(node: Node, request: Request) -> JsonResponse[SearchJson]:
     async with node.search_lock:
         aliases = await node.history.aliases()
         san = await node.view.prepare_san()
-        result = await run_in_thread(search, text, node.view.config.document, aliases, CellsSnapshot(node.view), san)
+        result = await run_query(search, text, node.view.config.document, aliases, CellsSnapshot(node.view), san)
     label = cache(port_labeller(node.view))
     for hit in result["luns"]:
         if hit.by == "port" and label(hit.text) != hit.text:

@@ -1,4 +1,4 @@
-"""API operations that show, continue and abort a trial. The package `agent.features.trials` is imported lazily, because trials are rare."""
+"""API operations that show, continue and abort a trial."""
 
 import msgspec
 from starlette.requests import Request
@@ -6,6 +6,7 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.cluster.view.queries.trials import trials_json
+from agent.features.trials.watch import trial_recovery, trial_verdict
 from agent.node import Node
 from agent.responses.trials import TrialRecoveryJson, TrialsJson, TrialVerdictJson
 from agent.responses.writes import WriteJson
@@ -24,14 +25,10 @@ async def get_trials(node: Node, _: Request) -> JsonResponse[TrialsJson]:
 
 
 async def get_trial(node: Node, request: Request) -> JsonResponse[TrialVerdictJson]:
-    from agent.features.trials.watch import trial_verdict
-
     return json_response(await trial_verdict(node.problems, node.host, node.history.resolve(request.path_params["edit"])))
 
 
 async def get_trial_recovery(node: Node, request: Request) -> JsonResponse[TrialRecoveryJson]:
-    from agent.features.trials.watch import trial_recovery
-
     return json_response(await trial_recovery(node.view, node.history.resolve(request.path_params["edit"])))
 
 

@@ -1,5 +1,7 @@
 """The node's identity (name, cluster, and actor: its ID as an author of edits), its stored form, and hints on how to replace it."""
 
+from pathlib import Path
+
 import msgspec
 
 from agent.base.settings.schema import NodeSettings, Settings
@@ -48,13 +50,15 @@ def decode_node_identity(data: bytes | None, settings: Settings) -> NodeIdentity
 
 def set_aside_command(node: NodeSettings) -> str:
     """Return a shell command, in backticks, that stops the agent and moves the node's state and keys into a new directory."""
-    directories = [path for path in (node.state_dir, node.keys_dir) if path.exists()]
+    return _move_command([path for path in (node.state_dir, node.keys_dir) if path.exists()])
+
+
+def _move_command(directories: list[Path]) -> str:
     return f'`systemctl stop pathmesh && {shell_command("mv", *directories)} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
 
 
 def rejoin_steps(node: NodeSettings, name: str, *, rename: bool = False) -> str:
     """Return the steps that let this host join again. With `rename`, the admin has to choose another name."""
+    move = _move_command([node.state_dir, node.keys_dir])  # a running agent has both, and must not wait for the disk
     join = "`pathmesh join -` with another name in `--name`" if rename else f"`{shell_command('pathmesh', 'join', '-', '--name', name)}`"
-    return (
-        f"run {set_aside_command(node)} on {name} (this host), then {join}, and paste a token from `pathmesh token create` on an admin node"
-    )
+    return f"run {move} on {name} (this host), then {join}, and paste a token from `pathmesh token create` on an admin node"

@@ -42,7 +42,7 @@ from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 from store.health.matrix import Freshness
 from store.health.streams import StoredEntry
 from store.replica.auth.members import MemberState
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 _MAX_PREPARE_ATTEMPTS = 3
 """How often preparation is attempted while the configuration keeps changing."""
@@ -142,7 +142,7 @@ class ClusterView(ReportedCells):
                 config = self.config
                 if len(config.document) <= VIEW_BATCH_SIZE or config.document is self._prepared:
                     return
-                await run_in_thread(self._prepare, config)
+                await run_in_own_thread(self._prepare, config)
                 self._prepared = config.document
 
     def _prepare(self, config: ConfigView) -> None:

@@ -26,7 +26,7 @@ from apply.volumes.boot.iscsi_settings import read_iscsi_settings
 from apply.volumes.usage import can_run_guests
 from store.errors import PathmeshError
 from store.health.cells import Cell
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 READ_SECONDS, SAMPLE_SECONDS = 10.0, 2.0
 """The pause between readings while a path is down, and while connection attempts or error counters are being watched."""
@@ -116,14 +116,16 @@ class ReasonReader:
 
     async def _examine(self, suspects: Sequence[Suspect], permissions: Permissions) -> _Results:
         ports = self._host.cells.port_facts(self._host.node)
-        results = await run_in_thread(self._examiner.examine, suspects, ports, permissions, time.monotonic())
+        results = await run_in_own_thread(self._examiner.examine, suspects, ports, permissions, time.monotonic())
         return {suspect.key: result for suspect, result in zip(suspects, results, strict=True) if result is not None}
 
     async def _with_commands(self, absent: Sequence[Suspect], results: _Results, known: Sequence[ConnectionSettings]) -> _Results:
         """Return the results with the remedies of the paths that are not connected. Raises PathmeshError."""
         root = root_of(self._host)
         reconnection = Reconnection(root, HostConnections(root / "sys", path_ends, known), await self._records(absent))
-        completed = await run_in_thread(lambda: {suspect.key: reconnection.complete(suspect, results[suspect.key]) for suspect in absent})
+        completed = await run_in_own_thread(
+            lambda: {suspect.key: reconnection.complete(suspect, results[suspect.key]) for suspect in absent}
+        )
         return {key: result for key, result in {**results, **completed}.items() if result is not None}
 
     async def _records(self, suspects: Sequence[Suspect]) -> HostRecords:
@@ -132,7 +134,7 @@ class ReasonReader:
             iscsi = await read_iscsi_settings(root, self._programs)
         except PathmeshError:
             iscsi = None
-        if host.settings.storage_cfg is not None and await run_in_thread(can_run_guests, root):
+        if host.settings.storage_cfg is not None and await run_in_own_thread(can_run_guests, root):
             facts = await Hypervisors(root, self._programs, storage_cfg=host.settings.storage_cfg, follow_links=False).read()
             self._storage_cfg = self._storage_cfg if facts.unknown else facts.storage_cfg
         maps = host.cells.maps(host.node).cells

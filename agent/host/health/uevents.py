@@ -15,7 +15,7 @@ from apply.host.kernel_events import KernelMonitor, drain_events, open_monitor
 from store.codes.finding import encode_note
 from store.codes.host import NO_KERNEL_EVENTS
 from store.errors import UnavailableError
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 UEVENT_MIN_GAP_SECONDS = 0.2
 """The minimum interval between event-triggered polls."""
@@ -92,7 +92,7 @@ class UeventWatcher:
     async def _listen(self) -> str:
         """Listen until the monitor fails, and return the reason."""
         try:
-            monitor = await run_in_thread(self._monitor_factory)
+            monitor = await run_in_own_thread(self._monitor_factory)
         except UnavailableError as error:
             return error.message
         except Exception as error:  # this calls a host library, which can raise anything

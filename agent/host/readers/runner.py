@@ -197,5 +197,5 @@ class _JobLoop:
 
 def _place_of(error: Exception) -> str:
     """Return the files and lines of the innermost calls that led to an exception."""
-    frames = traceback.extract_tb(error.__traceback__, -_LOGGED_FRAMES)
-    return " > ".join(f"{Path(frame.filename).name}:{frame.lineno}" for frame in frames)
+    frames = list(traceback.walk_tb(error.__traceback__))[-_LOGGED_FRAMES:]  # `extract_tb` would read the source files
+    return " > ".join(f"{Path(frame.f_code.co_filename).name}:{line}" for frame, line in frames)

@@ -7,7 +7,6 @@ import asyncio
 import os
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import structlog
 
@@ -26,6 +25,7 @@ from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
 from apply.options.wwid import device_path
+from apply.tasks.writes.guard import WriteGuard
 from apply.tasks.writes.users import check_users
 from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
 from apply.volumes.lv_activate_checks import check_activation
@@ -53,9 +53,6 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
 from store.shell import shell_command
 from store.threads import run_in_thread
-
-if TYPE_CHECKING:
-    from apply.tasks.writes.guard import WriteGuard
 
 _MAX_LISTED = 4
 """The maximum number of nodes or devices that a message lists."""

@@ -146,7 +146,7 @@ class LvmCache:
         """
         self.state = replace(self.state, active=usage.active, direct=usage.direct)
         wanted = sorted(storage.options.get("vgname", "") for storage in storages)
-        if not self._lvm.installed:
+        if not await self._lvm.is_installed():
             self.state = LvmState(failure=PROGRAM_MISSING)
             return
         if not maps.polled or (not wanted and not usage.devices):

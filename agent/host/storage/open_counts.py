@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.usage import HostUsage
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 
 class OpenerTracker:
@@ -106,12 +106,12 @@ class OpenerTracker:
         """Return whether the periodic scan has found other users. It is from another moment than the counts, so it is only a hint."""
         if not numbers:
             return False
-        shared = (await run_in_thread(lambda: self._open_files.read(fresh=False))).openers
+        shared = (await run_in_own_thread(lambda: self._open_files.read(fresh=False))).openers
         return any(_without_probes(shared.get(number, ())) != _without_probes(self.openers.get(number, ())) for number in numbers)
 
     async def _scan(self, counts: Mapping[str, int], own_pids: frozenset[int]) -> dict[str, tuple[Process, ...]]:
         """Return the processes that have each of these devices open now, apart from the agent's probes."""
-        openers = (await run_in_thread(lambda: self._open_files.read(fresh=True))).openers if counts else {}
+        openers = (await run_in_own_thread(lambda: self._open_files.read(fresh=True))).openers if counts else {}
         self._scanned_counts, self._scanned_pids = counts, own_pids
         return {number: tuple(process for process in openers.get(number, ()) if process.pid not in own_pids) for number in counts}
 

@@ -52,12 +52,14 @@ from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
 from store.limits import limit
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread, run_in_thread
 
 CHANGE_DELAY_SECONDS = 0.2
 """The delay between an event or a path failure and the scan, so that the health poll and its report come first."""
 CHANGE_PAUSE_FACTOR = 20
 """The pause after such a scan as a multiple of its duration, up to the poll interval. It bounds the cost of a storm of events."""
+LOGIN_START_SECONDS = 3.0
+"""How long a poll waits for the credentials and the approved portals."""
 STORAGE_STALE_SECONDS = 90.0
 """How long after its start a poll's result is valid, but at least three intervals. A poll may have to wait for LVM."""
 
@@ -136,6 +138,8 @@ class StorageLoop:
         """The lower-case names of the iSCSI targets that this host is logged in to, or None if they were not polled."""
         self._logins = IscsiLogins(state.storages, monotonic, root, read_only=state.settings.monitor_only)
         self._discoveries = DiscoveryCredentials(monotonic, root)
+        self._session_counts: Mapping[SessionKey, int] = {}
+        self._login_start: asyncio.Task[None] | None = None
 
     def wake(self, *, force: bool = False) -> None:
         """Poll immediately. With `force`, also query LVM and retry logins, regardless of recent results."""
@@ -255,6 +259,9 @@ class StorageLoop:
                 group.create_task(self._poll_forever(), name="storage-polls")
                 group.create_task(self._follow_changes(), name="device-changes")
         finally:
+            if self._login_start is not None:
+                self._login_start.cancel()
+                await asyncio.wait([self._login_start])
             await self.users.stop()
             await self._logins.stop()
             await self._discoveries.stop()
@@ -302,9 +309,6 @@ class StorageLoop:
         return has_new_fault or _usable_paths(cell) < _usable_paths(before)
 
     async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
-        desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
-        config = desired or self._view.host_config
-        is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
         started, model = self._monotonic(), self._view.host_config.model
         local_storages = self._local_storages()
         await self.users.poll()
@@ -312,19 +316,38 @@ class StorageLoop:
         elsewhere = (storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state))
         lvm_cache.note_found_elsewhere(self._missing_storages.union(elsewhere))
         await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
-        session_counts = await run_in_thread(count_iscsi_sessions, self._root)
+        session_counts = await run_in_own_thread(count_iscsi_sessions, self._root)
         self.targets = frozenset(target for target, _, _ in session_counts)
-        # A node that is not an active member never logs in automatically.
-        logs_in = self._state.name in config.members and not is_hold_unknown
-        login_storages = [storage for storage in config.model.storages.values() if logs_in and is_enabled_on(storage, self._state.name)]
-        credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
-        allowed = await self._allowed()
-        self._logins.start(login_storages, session_counts, programs, credentials, allowed)
-        if not self._state.settings.monitor_only:
-            self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
+        self._session_counts = session_counts
+        await self._update_logins(programs)
         has_twins = lvm_cache.state.report is not None and bool(lvm_cache.state.report.twins())
         self._history = volume_history(self._view, self._state.name) if has_twins else {}
         self._store_result(model, local_storages, replace(lvm_cache.state, history=self._history), session_counts, started)
+
+    async def _update_logins(self, programs: ProgramRunner) -> None:
+        """Start the missing logins. That needs the disk, so the poll waits only briefly, and leaves a hanging attempt to finish alone."""
+        if self._login_start is not None and not self._login_start.done():
+            return
+        # Before the first attempt has ended, the cells would report every portal as not allowed.
+        seconds = None if self._login_start is None else LOGIN_START_SECONDS
+        self._login_start = asyncio.create_task(self._start_logins(programs), name="login-start")
+        await asyncio.wait([self._login_start], timeout=seconds)
+        if self._login_start.done():
+            self._login_start.result()
+
+    async def _start_logins(self, programs: ProgramRunner) -> None:
+        credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
+        allowed = await self._allowed()
+        # The configuration is read last, because it may have changed while the disk hung.
+        desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
+        config = desired or self._view.host_config
+        is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
+        # A node that is not an active member never logs in automatically.
+        logs_in = self._state.name in config.members and not is_hold_unknown
+        login_storages = [storage for storage in config.model.storages.values() if logs_in and is_enabled_on(storage, self._state.name)]
+        self._logins.start(login_storages, self._session_counts, programs, credentials, allowed)
+        if not self._state.settings.monitor_only:
+            self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
 
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""

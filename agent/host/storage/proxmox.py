@@ -47,7 +47,7 @@ from store.codes.storages import LVM_IGNORES_MAP, PROXMOX_LUN_AWAITED, PROXMOX_M
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, PROXMOX_STORAGES, STORAGE, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 _LUNS = "luns"
 _RESERVED_BYTES = 4096
@@ -105,8 +105,8 @@ class ProxmoxMonitor:
     async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs and targets if they changed."""
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
-            self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
-            self._imported = await run_in_thread(imported_pools, self._root)
+            self._pools = await run_in_own_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
+            self._imported = await run_in_own_thread(imported_pools, self._root)
         await self._record.save(dict(self._luns))
         await self._targets.save()
 

@@ -26,7 +26,7 @@ from apply.syntax.proxmox_members import Members, read_members
 from apply.syntax.storage_cfg import BLOCK_TYPES, PATHLESS_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import UnavailableError
 from store.kv import Records
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 PROXMOX_POLL_SECONDS = 10.0
 STORAGE_CFG_TIMEOUT_SECONDS = 5.0
@@ -115,7 +115,7 @@ class StorageCfgWatcher:
     async def _read_each_file(self) -> None:
         was_old, self._joined_hash = self.is_stale, None
         expects_file = self._is_proxmox_host or bool(self.storages or self.luns or self.pathless)
-        if not expects_file and not self._directory_exists():
+        if not expects_file and not await run_in_own_thread(self._directory_exists):
             self._read_error = ""
             self._set_members(Members(), "")
             return
@@ -153,7 +153,7 @@ class StorageCfgWatcher:
         text, error = await self._read(self._file.with_name(_MEMBERS), expected=is_expected)
         if error == _NO_SUCH_FILE and not is_expected:
             self._set_members(Members(), "")  # the directory is not pmxcfs
-        elif not error and (members := await run_in_thread(read_members, text)) is not None:
+        elif not error and (members := await run_in_own_thread(read_members, text)) is not None:
             self._set_members(members, f"cannot read {self._file.name} (too large)" if self._truncated else "")
         else:
             self._set_members(self.members, f"cannot read {_MEMBERS} ({error or 'malformed'})")
@@ -192,7 +192,7 @@ class StorageCfgWatcher:
         if hash(text) == self._luns_hash:
             return
         self._luns_hash = hash(text)
-        luns = (await run_in_thread(read_multipath_cfg, text)).luns
+        luns = (await run_in_own_thread(read_multipath_cfg, text)).luns
         if luns != self.luns:
             self.luns = luns
             self._on_update()
@@ -201,7 +201,7 @@ class StorageCfgWatcher:
         if hash(text) == self._text_hash:
             return
         self._text_hash = hash(text)
-        parsed = await run_in_thread(read_storage_cfg, text)
+        parsed = await run_in_own_thread(read_storage_cfg, text)
         storages = tuple(storage for storage in parsed.storages if storage.type in BLOCK_TYPES)
         pathless = tuple(storage for storage in parsed.storages if storage.type in PATHLESS_TYPES)
         self._truncated = parsed.truncated

@@ -24,7 +24,7 @@ from apply.syntax.proxmox_members import Members
 from apply.volumes.direct.scan import DirectDiskScanner
 from store.health.cells import Cell
 from store.kv import Records
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 _NOT_READ = "the setting proxmox.storage_cfg is empty"
 
@@ -112,7 +112,7 @@ class StorageReaders:
         report = None
         if shows_devices(root):
             own_pids = await self._access.programs.wait_for_readers(0.0)
-            report = await run_in_thread(lambda: scanner.scan(self._mapped_paths(), own_pids, full=full))
+            report = await run_in_own_thread(lambda: scanner.scan(self._mapped_paths(), own_pids, full=full))
         # A simulated host may show its disks although its LUN file describes no user.
         is_unused = report is None or (report.complete and not report.disks and not self._storage_loop.users.shows_users)
         self.has_no_devices = is_unused and not (self._access.is_real or self._access.has_tools)

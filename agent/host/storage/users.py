@@ -33,7 +33,7 @@ from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
 from store.errors import UnavailableError
-from store.threads import WorkerThread, run_in_thread
+from store.threads import WorkerThread, run_in_own_thread
 
 FULL_SCAN_POLLS = 30
 """The time between two readings of all devices, in poll intervals. They find the changes whose events were lost."""
@@ -134,7 +134,7 @@ class UserScanner:
             self.releases.update(usage, started, after_event=after_event)
             return usage
 
-        return await run_in_thread(scan)
+        return await run_in_own_thread(scan)
 
     async def _count_namespaces(self, usage: HostUsage, *, fresh: bool) -> dict[str, int]:
         """Return the open counts of the namespaces, or an empty dict if some processes cannot be read."""
@@ -142,7 +142,7 @@ class UserScanner:
             return {}
         former = {device.number for device in usage.namespaces if device.wwid.endswith(FORMER_SUFFIX)}
         has_new_loss, self._former = not former <= self._former, former
-        scan = await run_in_thread(lambda: self.open_files.read(fresh=fresh or has_new_loss))
+        scan = await run_in_own_thread(lambda: self.open_files.read(fresh=fresh or has_new_loss))
         if scan.unread:
             return {}
         counts = {}

@@ -36,6 +36,7 @@ from agent.host.tasks.rules import AGE_STEP_SECONDS, Clearance, known_age
 from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
+from apply.tasks.operations import OPERATIONS
 from apply.tasks.task import RECENT_SECONDS, Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -74,8 +75,6 @@ class _Retry(NamedTuple):
 
 
 async def _perform_operation(context: TaskContext) -> Outcome:
-    from apply.tasks.operations import OPERATIONS  # imported lazily, so that an idle agent does not load the operations
-
     return await OPERATIONS[context.task.operation](context)
 
 

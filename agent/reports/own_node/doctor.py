@@ -1,12 +1,8 @@
 """The report for `pathmesh doctor`: this node's problems from the status, plus checks of connections, disk, clocks and settings."""
 
-import shutil
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
-from agent.base.settings.file import DEFAULT_PATH, load_settings
-from agent.base.settings.notify_file import notify_findings
-from agent.base.settings.warnings import settings_findings
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.cluster.diagnosis.grouped.listing import problem_list
@@ -19,22 +15,17 @@ from agent.node import Node
 from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from agent.reports.own_node.node_findings import list_names
 from agent.responses.service import DoctorFindingJson, DoctorJson
-from apply.config import recheck_wwid
-from apply.config.expected_portals import is_enabled_on
-from apply.host.sandbox import ISCSI_DIRECTORIES, KEYS_DIRECTORY, LVM_DIRECTORIES, blocked_directories, describe_blocked
-from apply.options.option import Scope
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
 from gossip.wire.failures import FailureReason
 from gossip.wire.sockets import check_file_limit
-from store.codes.cluster import DISK_LOW, NOT_CONNECTED, REACH
+from store.codes.cluster import NOT_CONNECTED, REACH
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTINGS_CHANGED
+from store.codes.host import CLOCK_SKEW, FEW_ALERT_SENDERS
 from store.codes.maps import FLAPPING
-from store.codes.multipath_options import RECHECK_WWID_OFF
-from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
+from store.codes.node_lifecycle import FILE_LIMIT
 from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.table import RISKS_DATA
@@ -42,14 +33,12 @@ from store.errors import PathmeshError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
-from store.replica.feature_level import BACKPORTS_LEVEL
 from store.shell import shell_command
 
-MIN_FREE_DISK_BYTES = 256 * 2**20
 _SEVERITY_ORDER = [*Severity]
 
 
-def doctor_json(node: Node, recommended: Iterable[Finding] = ()) -> DoctorJson:
+def doctor_json(node: Node, recommended: Iterable[Finding] = (), of_files: Iterable[Finding] = ()) -> DoctorJson:
     """Return the report. What a planned maintenance explains is no finding, because any finding makes the command exit with status 1."""
     name = node.identity.name
     evidence, is_relevant = node.problems.snapshot(including=name), _relevance(node)
@@ -62,7 +51,7 @@ def doctor_json(node: Node, recommended: Iterable[Finding] = ()) -> DoctorJson:
             others += 1
     findings: list[DoctorFindingJson] = [{**item.json(), "listed": True} for item in _listed_findings(node, evidence)]
     advice = list(recommended)
-    for item in _own_checks(node):
+    for item in (*_own_checks(node), *of_files):
         if item.code == NOT_CONNECTED and item.severity is Severity.INFO:  # the peer is in maintenance
             advice.append(item)
         else:
@@ -72,9 +61,9 @@ def doctor_json(node: Node, recommended: Iterable[Finding] = ()) -> DoctorJson:
     return {**body, "recommendations": [item.json() for item in advice]} if advice else body
 
 
-def doctor_findings(node: Node) -> list[Finding]:
-    """Return all findings for this node, worst first."""
-    findings = [*_listed_findings(node, node.problems.snapshot(including=node.identity.name)), *_own_checks(node)]
+def doctor_findings(node: Node, of_files: Iterable[Finding] = ()) -> list[Finding]:
+    """Return all findings for this node, worst first. `of_files` are those of `check_files`."""
+    findings = [*_listed_findings(node, node.problems.snapshot(including=node.identity.name)), *_own_checks(node), *of_files]
     return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))
 
 
@@ -108,16 +97,13 @@ def _relevance(node: Node) -> Callable[[Finding], bool]:
 
 
 def _own_checks(node: Node) -> list[Finding]:
-    findings = [*check_address(node), *_check_connections(node), *_check_resources(node), *_check_clocks(node)]
-    return [*findings, *notify_findings(node.settings), *_check_directories(node)]
+    return [*check_address(node), *_check_connections(node), *_check_resources(node), *_check_clocks(node)]
 
 
-def recommendations(node: Node) -> list[Finding]:
+def recommendations(node: Node, of_files: Iterable[Finding]) -> list[Finding]:
     """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
     advice = [
-        *settings_findings(node.settings),
-        *_multipath_recommendations(node),
-        *_check_settings_file(node),
+        *of_files,
         *_check_alert_senders(node),
         *join_listener_advice(node),
     ]
@@ -131,18 +117,6 @@ def _retired_paths(node: Node) -> list[Finding]:
     return [item for item in findings if item.code == RETIRED_PATHS_BACK and name in item.nodes]
 
 
-def _check_settings_file(node: Node) -> Iterator[Finding]:
-    """Compare the values in the file with those in use, so that a new comment does not ask for a restart."""
-    try:
-        is_unchanged = load_settings(node.settings.source) == node.settings
-    except PathmeshError as error:
-        yield finding(SETTINGS_CHANGED, f"the agent would not start with the current settings file: {error.message}")
-        return
-    file = node.settings.source or DEFAULT_PATH
-    if not is_unchanged and file.exists():
-        yield finding(SETTINGS_CHANGED, f"{file} has changed since the agent started")
-
-
 def _check_alert_senders(node: Node) -> Iterator[Finding]:
     view, members = node.view, node.view.config.members
     if any(view.cell(name, NODE_FACTS, "node") is None for name in members):
@@ -152,19 +126,6 @@ def _check_alert_senders(node: Node) -> Iterator[Finding]:
         yield finding(FEW_ALERT_SENDERS, "no node has an alert destination")
     elif len(senders) == 1 < len(members):
         yield finding(FEW_ALERT_SENDERS, f"only {senders[0]} has an alert destination, so no alert is sent while it is down")
-
-
-def _multipath_recommendations(node: Node) -> list[Finding]:
-    if node.host.monitor_only:  # advice about the configuration would have no effect on this host
-        files = ", ".join(map(str, node.host.written_files()))
-        return [finding(EARLIER_FILES, f"this node is in monitor mode, but Pathmesh wrote these files earlier: {files}")] if files else []
-    snapshot = node.view.multipathd
-    if snapshot is not None and recheck_wwid.is_recommended(node.view.config.model, snapshot.config, node.host.host_files()):
-        if recheck_wwid.KEYWORD in (node.view.node_facts(node.identity.name).backports or ()):
-            hint = f"This host has the option as a back-port. Run `pathmesh cluster level --raise {BACKPORTS_LEVEL}` to make it the default"
-            return [finding(RECHECK_WWID_OFF, hint=hint)]
-        return [finding(RECHECK_WWID_OFF)]
-    return []
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:
@@ -255,28 +216,10 @@ def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
 
 
 def _check_resources(node: Node) -> Iterator[Finding]:
-    directory = node.settings.node.state_dir
-    free = shutil.disk_usage(directory).free
-    if free < MIN_FREE_DISK_BYTES:
-        yield finding(DISK_LOW, f"{directory} has only {free / 2**20:.0f} MiB of free space")
     try:
         check_file_limit(len(node.runner.engine.replica.registry.active))
     except PathmeshError as error:
         yield finding(FILE_LIMIT, error.message, advice_from_text(FILE_LIMIT, error.hint))
-
-
-def _check_directories(node: Node) -> Iterator[Finding]:
-    """Yield a finding if the agent needs a restart to write to a directory. Only directories that this node uses are checked."""
-    needed = [KEYS_DIRECTORY] if str(node.settings.node.keys_dir) == KEYS_DIRECTORY else []
-    for storage in node.view.config.model.storages.values():
-        if not is_enabled_on(storage, node.identity.name) or node.host.monitor_only:
-            continue
-        if storage.type == Scope.LVM:
-            needed += LVM_DIRECTORIES
-        elif storage.options.get("login") == "yes":
-            needed += ISCSI_DIRECTORIES
-    if blocked := blocked_directories(needed, node.host.root):
-        yield finding(DIRECTORY_BLOCKED, describe_blocked(blocked))
 
 
 def _check_clocks(node: Node) -> Iterator[Finding]:

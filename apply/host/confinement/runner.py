@@ -36,8 +36,8 @@ class ConfinedRunner:
         """Return a runner that is not blocked by this one's hung programs."""
         return ConfinedRunner(self._programs.sibling())
 
-    def has(self, name: str) -> bool:
-        return self._programs.has(name)
+    async def has(self, name: str) -> bool:
+        return await self._programs.has(name)
 
     async def run(self, *argv: str, seconds: float, directory: Path | None = None) -> ProgramOutput:
         """Run a program that may write to `directory`, or by default to a new one. See `ProgramRunner`."""

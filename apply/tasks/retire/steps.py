@@ -174,7 +174,8 @@ class RetireSteps:
             return
         for _ in range(_RESTORE_ATTEMPTS):
             try:
-                await append_to_allow_list(self._host.paths.wwids, read_allow_list(self._host.paths.wwids), [self._wwid])
+                before = await run_in_thread(read_allow_list, self._host.paths.wwids)
+                await append_to_allow_list(self._host.paths.wwids, before, [self._wwid])
             except WwidsChanged:
                 continue
             return

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from apply.host import run_command
+from apply.host.child_process import ChildProcess
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.errors import UnavailableError
 
@@ -59,7 +60,7 @@ async def test_the_error_message_is_one_line(stderr: str, expected: str) -> None
 
 async def test_a_program_that_is_not_there(host: Any) -> None:
     nothing = host("other", "")
-    assert not nothing.has("lvm-x") and nothing.has("other")
+    assert not await nothing.has("lvm-x") and await nothing.has("other")
     fault = await refused(HostProgramRunner("/nonexistent"), "lvm", "pvs")
     assert (fault.code, fault.hint) == ("program-missing", "Run `apt install lvm2`")
 
@@ -90,9 +91,9 @@ async def test_a_program_that_times_out_is_killed_with_its_children(host: Any, t
 
 async def test_no_program_is_started_while_a_killed_one_is_still_running(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """A process in uninterruptible sleep ignores signals. The test simulates this by not sending the signal."""
-    kill = run_command._kill
+    kill = ChildProcess.kill
     left: list[Any] = []
-    monkeypatch.setattr(run_command, "_kill", left.append)
+    monkeypatch.setattr(ChildProcess, "kill", lambda process: left.append(process))
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.1)
     tool = host("tool", "exec sleep 60")
     assert (await refused(tool, "tool", seconds=0.5)).code == "program-timeout"
@@ -110,9 +111,9 @@ async def test_no_program_is_started_while_a_killed_one_is_still_running(host: A
 
 @pytest.mark.parametrize("seconds", [60, 0.1], ids=["cancelled while running", "cancelled after the timeout"])
 async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
-    kill = run_command._kill
+    kill = ChildProcess.kill
     left: list[Any] = []
-    monkeypatch.setattr(run_command, "_kill", left.append)
+    monkeypatch.setattr(ChildProcess, "kill", lambda process: left.append(process))
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 60)
     tool = host("lvm", "exec sleep 60")
     callers = [asyncio.create_task(tool.run("lvm", seconds=seconds)) for _ in range(2)]
@@ -122,7 +123,7 @@ async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, mon
     for caller in callers:
         caller.cancel()
         await asyncio.wait([caller])
-    monkeypatch.setattr(run_command, "_kill", kill)
+    monkeypatch.setattr(ChildProcess, "kill", kill)
     first, second = left
     kill(second)
     await second.wait()
@@ -144,7 +145,7 @@ async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Pat
     with pytest.raises(asyncio.CancelledError):
         await task
     await wait_for_exit(int((tmp_path / "pid").read_text()))
-    await asyncio.wait_for(asyncio.gather(*tool._stuck), 20)
+    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in tool._stuck)), 20)
 
 
 # -- modifying commands -----------------------------------------------------------------------------------------------

@@ -258,7 +258,7 @@ class FakeLvm:
         values = {"pv_name": name, "pv_major": "253", "pv_minor": minor, "pv_uuid": "pv", "vg_name": "data", "vg_uuid": "vg"}
         self.rows.append(dict.fromkeys(PVS_FIELDS, "") | numbers | values)
 
-    def has(self, name: str) -> bool:
+    async def has(self, name: str) -> bool:
         return True
 
     async def run(self, *argv: str, seconds: float) -> ProgramOutput:

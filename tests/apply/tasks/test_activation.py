@@ -29,7 +29,7 @@ class Programs:
     settings: dict = field(default_factory=dict)
     steps: list = field(default_factory=list)
 
-    def has(self, name):
+    async def has(self, name):
         return True
 
     async def run(self, *argv, seconds):

@@ -127,7 +127,7 @@ class Host:
     async def identify(self, devices: Sequence[ScsiDevice]) -> list[Identity]:
         return [self.answers[device.name] for device in devices]
 
-    def has(self, name: str) -> bool:
+    async def has(self, name: str) -> bool:
         return True
 
     async def wait_for_readers(self, seconds: float) -> frozenset[int]:

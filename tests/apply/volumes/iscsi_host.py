@@ -30,7 +30,7 @@ class IscsiHost:
         """Return the path of the record that `--op new` creates."""
         return self.root / "etc/iscsi/nodes" / name / _file_name(portal)
 
-    def has(self, name: str) -> bool:
+    async def has(self, name: str) -> bool:
         return name == "iscsiadm"
 
     async def run(self, *argv: str, seconds: float) -> ProgramOutput:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from apply.host import run_command
+from apply.host.child_process import ChildProcess
 from apply.host.run_command import HostProgramRunner
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.volumes import in_use as inuse
@@ -252,9 +253,9 @@ async def test_a_probe_that_cannot_be_started_counts_as_in_use(root: Path) -> No
 
 async def test_a_hung_probe_counts_as_in_use_and_blocks_no_caller(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A process in uninterruptible sleep ignores signals. The test simulates this by not sending the signal."""
-    kill = run_command._kill
+    kill = ChildProcess.kill
     left: list[Any] = []
-    monkeypatch.setattr(run_command, "_kill", left.append)
+    monkeypatch.setattr(ChildProcess, "kill", lambda process: left.append(process))
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.1)
     monkeypatch.setattr(inuse, "OPEN_COUNT_PROBE_SECONDS", 0.5)
     guard = HostUsageCheck(root, dmsetup(root, "exec sleep 60"))

@@ -72,7 +72,7 @@ async def test_an_invalid_volume_list(host: Any) -> None:
 
 async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     lvm = host(lvm="cat")
-    assert lvm.installed
+    assert await lvm.is_installed()
     await lvm.vgcreate("vg", "/dev/x")
     await lvm.vgcreate("vg2", "/dev/y", autoactivate=False)
     await lvm.pvresize("/dev/x")
@@ -113,7 +113,7 @@ async def test_a_modifying_command_is_not_killed(host: Any, tmp_path: Path, monk
 
 async def test_a_host_without_lvm(tmp_path: Path) -> None:
     lvm = Lvm(HostProgramRunner(str(tmp_path)))
-    assert not lvm.installed
+    assert not await lvm.is_installed()
     with pytest.raises(UnavailableError) as caught:
         await lvm.report()
     assert caught.value.code == "program-missing"
@@ -173,7 +173,7 @@ async def test_the_programs_of_this_host_read_an_empty_device(host: Any, tmp_pat
     with disk.open("wb") as file:
         file.truncate(6 * 2**20)
     lvm = host(blockdev=f"echo {6 * 2**20}")
-    if not all(lvm._programs.has(name) for name in ("dd", "wipefs", "mkswap")):
+    if not all([await lvm._programs.has(name) for name in ("dd", "wipefs", "mkswap")]):
         pytest.skip("needs dd, wipefs and mkswap")
     try:
         assert await signature_types(lvm, str(disk)) == ()

@@ -17,7 +17,7 @@ from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.rival_mounts import MountReports, Peers, after_reading
 from agent.host.readers.source import AuditHost, Reader, Source, root_of
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 RECORD_KIND, RECORD_ID = "current-mounts", "with-rivals"
 READ_SECONDS = 3600.0
@@ -45,7 +45,7 @@ class CurrentMountReader:
             self._stored = (await host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
             self._mounts = decode_mounts(self._stored)
         peers = self._peers()  # before the reading, because a confirmation says that the mount has outlasted these reports
-        found = await run_in_thread(current_mounts, root_of(host), self._boot_id) if shows_mounts(host) else []
+        found = await run_in_own_thread(current_mounts, root_of(host), self._boot_id) if shows_mounts(host) else []
         self._mounts, self._compared = after_reading(self._mounts, found, peers, lambda: secrets.token_hex(6)), None
         await self._store()
         listed = fit_into_cell(self._mounts, _urgency, share=0.9, is_local=host.is_local)

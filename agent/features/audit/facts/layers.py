@@ -177,7 +177,7 @@ class LayerReader:
                 wants.setdefault(unit, set()).update(wanted)
         units = await run_in_thread(Units, self._root, GeneratedUnits(texts, wants))
         last = await with_runs(await read_last_boot(self._root, self._tools), self._tools, units)
-        return NextBoot(self._root, self._tools, last, units, unread)
+        return await run_in_thread(NextBoot, self._root, self._tools, last, units, unread)
 
     async def _map_state(self, scan: _Scan) -> MapState:
         platform = await run_in_thread(volume_platform, self._root)

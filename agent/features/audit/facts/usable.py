@@ -23,7 +23,7 @@ from apply.volumes.usable.idle_luns import idle_luns
 from apply.volumes.usable.memory import USABLE_RECORD, USABLE_RECORD_KIND, Memory, decode_memory
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 SCAN_SECONDS = 10.0
 LOCAL_SECONDS = 5.0
@@ -98,7 +98,7 @@ class UsableReader:
 
     async def _find_idle_luns(self) -> None:
         counters = self._host.access.io_counters()
-        if counters is None or (stats := await run_in_thread(counters.disk_stats)) is None:
+        if counters is None or (stats := await run_in_own_thread(counters.disk_stats)) is None:
             return
         started, first = self._trial_start = self._trial_start or (time.monotonic(), stats)
         maps = _map_devices(self._host.cells.maps(self._host.node))
@@ -117,9 +117,9 @@ class UsableReader:
         complete = maps.complete and node.daemon == "running" and not node.omits_maps
         has_nvme = bool(host.cells.cells_of(host.node, NVME_SUBSYSTEM))
         if host.is_local and maps.cells:
-            await run_in_thread(self._monitors.scan, maps, complete, has_nvme, requested)
+            await run_in_own_thread(self._monitors.scan, maps, complete, has_nvme, requested)
             await asyncio.sleep(LOCAL_SECONDS)
-        facts, memory = await run_in_thread(self._monitors.scan, maps, complete, has_nvme, requested)
+        facts, memory = await run_in_own_thread(self._monitors.scan, maps, complete, has_nvme, requested)
         if memory != self._stored:
             await self._store(memory)
         causes = await self._causes.of(self._monitors.working_paths(facts))

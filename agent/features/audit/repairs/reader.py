@@ -33,6 +33,7 @@ from agent.features.audit.repairs.faults import (
     observe,
 )
 from agent.features.audit.repairs.uncovered import PathCounts, watch_uncovered
+from agent.features.audit.report.cluster import host_problems
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.health.baseline_recovery import choose_responders
 from apply.cells.audit.repairs import Repair, RepairFacts
@@ -138,8 +139,6 @@ class RepairReader:
         self._diagnosed_at = now
         if not any(value[CHECK_OPTION] == DOCTOR_CHECK.code for value in self._accepted_faults().values()):
             return {}
-        from agent.features.audit.report.cluster import host_problems  # imported lazily, like all code of the report
-
         status = await self._problems.current()
         # Some problems come from a comparison with the other nodes.
         lacks_reports = stale_view_reason(status) or any(freshness is not Freshness.FRESH for freshness in status.reporters.values())

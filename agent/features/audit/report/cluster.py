@@ -38,7 +38,7 @@ from store.codes.finding import Finding
 from store.errors import UsageError, quote_for_message
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot
-from store.threads import run_in_thread
+from store.threads import run_query
 
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
@@ -75,10 +75,10 @@ async def audit_report_json(
     facts = await await_facts(view, host, resume or host.request_polls(), strict_node) if refresh or resume else None
     audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
     build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
-    report = await run_in_thread(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
+    report = await run_query(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
     add_problems(report, audit.links, partial(listed_problem_json, source=problems))
     link_gaps(report, audit.links.problems, audit.evidence)
-    await run_in_thread(fold_report, report, audit.outcomes, audit.evidence)
+    await run_query(fold_report, report, audit.outcomes, audit.evidence)
     if facts is not None:
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
@@ -112,7 +112,7 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
         cluster_san=lambda: snapshot,
         accepted=accepted_in_effect(view),
     )
-    return await run_in_thread(_run_checks, evidence, status, san, including if including in view.maintenance() else "")
+    return await run_query(_run_checks, evidence, status, san, including if including in view.maintenance() else "")
 
 
 def _run_checks(evidence: AuditEvidence, status: Evidence, san: AuditJson, in_maintenance: str) -> ClusterAudit:

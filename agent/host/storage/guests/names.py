@@ -20,7 +20,7 @@ from store.errors import UnavailableError
 from store.limits import limit
 from store.text_bounds import check_json_nesting, check_length
 from store.text_decoding import InvalidText, replace_unprintable
-from store.threads import run_in_thread
+from store.threads import run_in_own_thread
 
 READ_TIMEOUT_SECONDS = 5.0
 REFRESH_SECONDS = 60.0
@@ -81,7 +81,7 @@ class GuestNames:
         """Read the names of these guests. Keep the previous name of a guest whose files cannot be read."""
         try:
             output = await run_reader(self._programs, "cat", str(self._directory / ".vmlist"), seconds=READ_TIMEOUT_SECONDS)
-            listed = await run_in_thread(_parse_guest_list, output.stdout, ids)
+            listed = await run_in_own_thread(_parse_guest_list, output.stdout, ids)
             files = [f"{self._directory}/nodes/{entry.node}/{_TYPES[entry.type][1]}/{vmid}.conf" for vmid, entry in listed.items()]
             argv = ("grep", "--with-filename", "--text", "--max-count=1", "--extended-regexp", _NAME_OR_SECTION, *files)
             output = await run_reader(self._programs, *argv, seconds=READ_TIMEOUT_SECONDS)
@@ -89,7 +89,7 @@ class GuestNames:
             log.debug("failed to read the names of guests", why=type(error).__name__)
             return
         names = {vmid: guest.name for vmid, guest in self.by_id.items()} if output.stderr else {}
-        names |= {int(vmid): name or None for vmid, name in await run_in_thread(_NAME_LINE.findall, output.stdout)}
+        names |= {int(vmid): name or None for vmid, name in await run_in_own_thread(_NAME_LINE.findall, output.stdout)}
         guests = {vmid: Guest(_TYPES[entry.type][0].value, vmid, names.get(vmid)) for vmid, entry in listed.items()}
         if guests != self.by_id:
             self.by_id = guests

@@ -25,7 +25,7 @@ from agent.features.alerts.notify.worker import fit
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.short_message import MAX_BODY_BYTES, neutralize, short_body, short_document
-from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.own_node.file_checks import check_files
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, wait_for
 from store.codes.finding import Subject, finding
@@ -261,7 +261,7 @@ def test_a_missing_apprise_is_reported_with_the_command_to_install_it(lone: Any,
     assert deliver(alert(), notify=file)["notify line 1"].reason == f"Apprise is not installed (run `{command}`)"
     assert [issue.hint for issue in asyncio.run(client.check_notify_file(file))] == [f"Run `{command}`"]
     settings = dataclasses.replace(lone.node.settings, alerts=make_settings(tmp_path / "other", alerts={"notify": str(file)}).alerts)
-    findings = doctor_findings(dataclasses.replace(lone.node, settings=settings))
+    findings = asyncio.run(check_files(dataclasses.replace(lone.node, settings=settings))).findings
     assert [item.hint for item in findings if item.code == "alert-failed"] == [f"Run `{command}`"]
     monkeypatch.setattr(notify_file, "find_spec", lambda _: None)
     assert notify_file.install_command() == f"uv pip install --python {sys.executable} apprise"

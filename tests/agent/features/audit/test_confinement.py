@@ -44,7 +44,7 @@ def test_only_known_modules_start_programs_and_the_audit_imports_none_of_them():
             starters.add(path.removesuffix(".py").replace("/", "."))
         if path.startswith(AUDIT):
             imports |= {(path, module) for module in UNCONFINED if f"from {module} import" in text}
-    assert starters == UNCONFINED | {"apply.host.run_command", "apply.host.confinement.launcher"}
+    assert starters == UNCONFINED | {"apply.host.run_command", "apply.host.child_process", "apply.host.confinement.launcher"}
     # Both only hand the access to `AuditAccess`.
     assert imports == {("agent/host/readers/access.py", "agent.host.access"), ("agent/features/audit/report/local.py", "agent.host.access")}
 

@@ -48,7 +48,7 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any) 
     yield made
     task.cancel()
     await asyncio.wait([task])
-    await asyncio.gather(*made.tools._stuck)
+    await asyncio.gather(*(process.wait() for process in made.tools._stuck))
 
 
 async def test_an_event_is_published_without_a_poll_and_starts_no_program(rig: Rig) -> None:

@@ -154,7 +154,7 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, 
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    await asyncio.wait_for(asyncio.gather(*made.tools._stuck), 20)  # what it ran at that moment was killed
+    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in made.tools._stuck)), 20)  # what it ran at that moment was killed
 
 
 async def test_an_empty_host_has_no_storage_cells(rig: Rig) -> None:
@@ -428,7 +428,7 @@ async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -
 
 
 async def test_missing_lvm_is_reported_where_a_storage_needs_it(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(HostProgramRunner, "has", lambda *_: False)
+    monkeypatch.setattr(HostProgramRunner, "has", lambda *_: asyncio.sleep(0, False))
     rig.configure(VM)
     await rig.until("the storage is reported", lambda: "vm" in rig.cells())
     assert (rig.cells()["vm"].state, rig.cells()["vm"].reasons) == ("unknown", ("program-missing",))
@@ -525,6 +525,28 @@ async def test_missing_sessions_are_named_and_there_is_no_login_by_default(rig: 
     rig.session(2, "10.0.2.10")
     await rig.until("it is there", lambda: rig.cells()["tgt"].state == "healthy")
     assert rig.calls("iscsiadm") == []
+
+
+async def test_sessions_are_reported_while_the_logins_wait_for_the_disk(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    has_returned, calls = asyncio.Event(), []
+
+    async def allowed() -> PortalPolicy:
+        calls.append(None)
+        await has_returned.wait()
+        return rig.allowed
+
+    monkeypatch.setattr("agent.host.storage.poll.LOGIN_START_SECONDS", 0.01)
+    rig.program("iscsiadm", "exit 0")
+    await rig.wait_for_scans()
+    rig.loop._allowed = allowed
+    rig.configure({"storage/tgt": TGT | {"login": "yes"}})
+    await rig.until("the target is reported", lambda: calls and "tgt" in rig.cells())
+    await rig.wait_for_scans(3)
+    assert len(calls) == 1
+    rig.configure({"storage/tgt": TGT})
+    has_returned.set()
+    await rig.wait_for_scans(5)
+    assert rig.calls("iscsiadm") == [], "the login was disabled meanwhile"
 
 
 async def test_a_storage_with_login_is_logged_in_to_where_a_session_is_missing(rig: Rig) -> None:

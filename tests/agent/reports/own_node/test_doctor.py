@@ -17,6 +17,7 @@ from agent.cluster.view.queries.host_facts import LocalMultipathd
 from agent.cluster.view.reported_cells import GivenCells
 from agent.reports.own_node import doctor
 from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.own_node.file_checks import check_files
 from agent.reports.own_node.node_findings import persistent_findings
 from apply.multipathd.topology import DaemonSnapshot, Topology
 from apply.syntax.reader import EMPTY_CONF
@@ -246,8 +247,8 @@ async def test_clocks_that_are_off_are_only_mentioned(first: Any) -> None:
 
 async def test_low_disk_space_and_open_files_are_checked(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     usage = shutil.disk_usage("/")
-    monkeypatch.setattr(doctor.shutil, "disk_usage", lambda _: usage._replace(free=10 * 2**20))
-    assert codes(doctor_findings(first)) == ["disk-low"]
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=10 * 2**20))
+    assert codes(doctor_findings(first, (await check_files(first)).findings)) == ["disk-low"]
     monkeypatch.undo()
     monkeypatch.setattr("gossip.wire.sockets.resource.getrlimit", lambda _: (64, 64))
     assert codes(doctor_findings(first)) == ["file-limit"]
@@ -305,38 +306,40 @@ async def test_a_problem_of_a_shared_storage_is_a_finding_on_this_node_too(first
 
 
 async def test_only_blocked_directories_that_this_node_uses_are_reported(first: Any, cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def messages() -> str:
-        return "".join(item.message for item in doctor_findings(first) if item.code == "directory-blocked")
+    async def messages() -> str:
+        return "".join(item.message for item in (await check_files(first)).findings if item.code == "directory-blocked")
 
     monkeypatch.setattr("apply.host.sandbox._is_blocked", lambda _root, _name: True)
     target = {"type": "iscsi", "target": "iqn.2001-05.com.example:a", "portals": "10.0.1.10:3260"}
     await cluster["n1"].writer.record({"storage/array": target, "storage/other": {"type": "lvm", "vgname": "b", "nodes": "n2"}})
-    assert messages() == ""
+    assert await messages() == ""
     await cluster["n1"].writer.record({"storage/array": target | {"login": "yes"}})
-    assert "write to /etc/iscsi, /var/lib/iscsi, /run/lock, probably" in messages()
+    assert "write to /etc/iscsi, /var/lib/iscsi, /run/lock, probably" in await messages()
     await cluster["n1"].writer.record({"storage/vm": {"type": "lvm", "vgname": "vg"}})
-    assert "/etc/lvm, /run/lvm" in messages() and messages().count("/run/lock") == 1
+    assert "/etc/lvm, /run/lvm" in await messages() and (await messages()).count("/run/lock") == 1
     first.host.monitor_only = True
-    assert messages() == ""
+    first.host.written_files = list
+    assert await messages() == ""
 
 
 async def test_advice_on_alert_destinations_and_changed_settings(cluster: Any, tmp_path: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "settings.toml"
     file.write_text("")
+    monkeypatch.setattr("agent.reports.own_node.file_checks._check_free_space", lambda _: ())
     node = doctor_node(cluster["n1"], load_settings(file))
 
-    def advice(**kinds: list[str]) -> str:
+    async def advice(**kinds: list[str]) -> str:
         cells = {name: [Cell(kind, "node", "healthy") for kind in kinds[name]] for name in kinds}
         monkeypatch.setattr(node.view, "entries", GivenCells(cells).entries)
-        return "\n".join(item.message for item in doctor.recommendations(node))
+        return "\n".join(item.message for item in doctor.recommendations(node, (await check_files(node)).recommendations))
 
     silent, sender = [NODE_FACTS], [NODE_FACTS, ALERT_DESTINATION]
-    assert advice(n1=silent, n2=silent) == "no node has an alert destination"
-    assert advice(n1=silent, n2=sender).startswith("only n2 has")
-    assert advice(n1=sender, n2=sender) == advice(n1=sender) == ""
+    assert await advice(n1=silent, n2=silent) == "no node has an alert destination"
+    assert (await advice(n1=silent, n2=sender)).startswith("only n2 has")
+    assert await advice(n1=sender, n2=sender) == await advice(n1=sender) == ""
     file.write_text("# a comment")
-    assert advice() == ""
+    assert await advice() == ""
     file.write_text('[multipath]\nmode = "monitor"')
-    assert advice() == f"{file} has changed since the agent started"
+    assert await advice() == f"{file} has changed since the agent started"
     file.write_text("[")
-    assert "would not start" in advice()
+    assert "would not start" in await advice()

@@ -41,9 +41,11 @@ def _run_inline(_worker: object, work: Callable[..., Any], *args: Any, **kwargs:
     return future
 
 
-async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], stdin: int, *_: object) -> ProgramOutput:
+async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], stdin: Any, *_: object) -> ProgramOutput:
     """Run a program to its end. On a busy machine, its timeout would otherwise expire before it has started."""
-    result = subprocess.run([runner._resolve(argv[0]), *argv[1:]], stdin=stdin, capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        [runner._resolve(argv[0]), *argv[1:]], stdin=stdin or subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
     return ProgramOutput(result.returncode, result.stdout, result.stderr)
 
 
