@@ -116,9 +116,9 @@ def booting(tmp_path: Path, release: str) -> Callable[..., AbstractContextManage
     skip_or_fail(disk.why_not(release or usual()))
 
     @contextmanager
-    def boot(*names: str) -> Iterator[BootingLab]:
+    def boot(*names: str, kind: type[BootingLab] = BootingLab) -> Iterator[BootingLab]:
         placement = one_core_per_worker() if len(names) == 1 else contextlib.nullcontext()
-        with placement, running(tmp_path / "lab", list(names), release, kind=BootingLab) as lab:
+        with placement, running(tmp_path / "lab", list(names), release, kind=kind) as lab:
             assert isinstance(lab, BootingLab)
             try:
                 yield lab
