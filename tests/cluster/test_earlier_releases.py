@@ -41,7 +41,7 @@ def stable_audit(node):
     return check["status"], {(item["id"], bool(item["accepted"])) for item in check["warnings"]}
 
 
-@pytest.mark.parametrize("release", ["d771efaf", "f55e4791"])
+@pytest.mark.parametrize("release", ["d771efaf", "f55e4791", "2a28081c"])
 def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(release, tmp_path):
     try:
         extract_revision(release, tmp_path / "old")

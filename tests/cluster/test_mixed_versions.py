@@ -1,7 +1,9 @@
-"""A node of the last release below feature level 10 beside a node of this version, as real processes."""
+"""A node of an earlier release beside a node of this version, as real processes."""
 
+import contextlib
 import json
 import os
+import sqlite3
 from unittest.mock import patch
 
 import pytest
@@ -18,6 +20,7 @@ from store.replica.feature_level import STANDBY_PATHS_LEVEL
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
 RELEASE = "70db8ba6"
+"""The last release below feature level 10."""
 SECONDS = 120
 NVME_PORT = "10.0.0.10:4420"
 READS = ("status -v", "lun ls", "san ls", "guest ls", "events", "incidents", "audit -v", "metrics")
@@ -30,13 +33,13 @@ class MixedCluster:
         self.old, self.new = cluster.nodes
         self._cluster, self._code = cluster, code
 
-    def start(self):
+    def start(self, old_level=STANDBY_PATHS_LEVEL - 1):
         for node in self._cluster.nodes:
             node.start_host()
         with self._old_code():
             self._cluster.start(hosts=False)
         self.upgrade(self.new)
-        assert self.old.get("/v1/cluster/level")["members"][0] == {"name": "n1", "level": STANDBY_PATHS_LEVEL - 1}
+        assert self.old.get("/v1/cluster/level")["members"][0] == {"name": "n1", "level": old_level}
 
     def _old_code(self):
         return patch.dict(os.environ, PYTHONPATH=str(self._code))
@@ -61,10 +64,10 @@ class MixedCluster:
 
 
 @pytest.fixture(scope="module")
-def code(tmp_path_factory):
+def code(request, tmp_path_factory):
     directory = tmp_path_factory.mktemp("release") / "old"
     try:
-        extract_revision(RELEASE, directory)
+        extract_revision(getattr(request, "param", RELEASE), directory)
     except OSError as error:
         pytest.skip(str(error))
     return directory
@@ -83,6 +86,36 @@ def problems(node):
 
 def wait_for_problems(node, *codes):
     wait_for(f"{node.name} lists {codes or 'no problem'}", lambda: tuple(item["code"] for item in problems(node)) == codes, SECONDS)
+
+
+@pytest.mark.parametrize("code", ["2a28081c"], indirect=True)
+def test_both_versions_share_changes_and_health_and_the_newer_node_sees_the_older_one_fall_behind(cluster, code, tmp_path):
+    san = SimulatedSan(tmp_path, 2, luns=1, guests=True)
+    san.write()
+    mixed = MixedCluster(cluster, code)
+    mixed.start(STANDBY_PATHS_LEVEL)
+    add_luns(cluster, san)
+    assert "does not support --wait" in mixed.old.run("node", "maintenance", "n2", "off", "--wait", check=False).stderr
+    mixed.old.run("node", "maintenance", "n1", "on")
+    wait_for("the maintenance has arrived", lambda: mixed.new.get("/v1/members")["members"][0]["maintenance"])
+    mixed.new.run("node", "maintenance", "n1", "off", "--wait=50")
+
+    with contextlib.closing(sqlite3.connect(mixed.old.directory / "state/pathmesh.db")) as other_program:
+        other_program.execute("BEGIN IMMEDIATE")
+        mixed.new.run("lun", "set", "vm-01", "no-path-retry=7")
+        wait_for(
+            "n1 is behind", lambda: ["n1"] in [item["nodes"] for item in problems(mixed.new) if item["code"] == "node-behind"], SECONDS, 2
+        )
+    wait_for_problems(mixed.new)
+    mixed.new.run("config", "rollout", "--wait", "50")
+
+    def failed_ports(node):
+        return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
+
+    san.fail(san.array_ports[0].name)
+    san.write()
+    wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
+    mixed.assert_old_node_reads_all()
 
 
 def test_an_alua_transition_on_a_newer_node_takes_the_yes_from_the_older_one(cluster, code, tmp_path):
