@@ -130,6 +130,7 @@ class Host:
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
+        self._storage_loop.users.on_unannounced_change = self._wake_due_readers
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
@@ -191,6 +192,7 @@ class Host:
             retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
             unmounts=self._mounts.unmounts,
             fresh_nodes=view.fresh_nodes,
+            unannounced_use=lambda: self._storage_loop.users.unannounced,
         )
 
     def _create_poll_loop(
@@ -273,6 +275,11 @@ class Host:
         self._readers.on_mounts_changed()
         self.apply_loop.on_mounts_changed()
 
+    def _wake_due_readers(self) -> None:
+        for subject in self._subjects:
+            if subject.is_due():
+                self._readers.wake(subject.job)
+
     def _read_again_after_apply(self) -> None:
         for subject in self._subjects:
             if subject.follows_apply:
@@ -336,9 +343,8 @@ class Host:
         self.tasks.on_change(change)
         if self._state.name in change.health:
             self._follow_own_disks()
-        for subject in self._subjects if change.health or change.freshness else ():
-            if subject.is_due():
-                self._readers.wake(subject.job)
+        if change.health or change.freshness:
+            self._wake_due_readers()
         if change.keys or change.settled:
             self.portals.on_change(change)
             self._wake_for_edit(change)

@@ -6,7 +6,8 @@ from typing import NotRequired, TypedDict
 class SilencedJson(TypedDict):
     """A warning that an acceptance ends for the LUNs or subsystems `ids` on `nodes`.
 
-    `kind` is `paths`, `namespaces`, `standby`, `san` or `audit`. `paths` are no longer expected. `ends` says what would end the acceptance.
+    `kind` is `paths`, `namespaces`, `standby`, `mount`, `san` or `audit`. `paths` are no longer expected.
+    `ends` says what would end the acceptance.
     """
 
     kind: str
@@ -50,7 +51,7 @@ class AcceptancePlanJson(TypedDict):
 
 
 class StoredAcceptanceJson(TypedDict):
-    """One acceptance. `kind` is `paths`, `namespaces`, `standby`, `disk`, `size`, `san`, `audit` or `confirmation`.
+    """One acceptance. `kind` is `paths`, `namespaces`, `standby`, `disk`, `size`, `mount`, `san`, `audit` or `confirmation`.
 
     `by` is the node on which `person` made it. `expires` is null if it is permanent. `irrevocable` is the reason why it cannot be revoked,
     or null if it can.

@@ -76,6 +76,9 @@ class CodeEntry(NamedTuple):
     outdates_view: bool = False
     """The view of the node that has this problem does not reflect the cluster."""
 
+    follow_up: str = ""
+    """What to do after the problem has ended, because its damage remains. The alert that reports the end has this step."""
+
     # The origin of the problem.
     describes_map: bool = False
     """The problem was seen on a map or its paths, so no restart can cause it. Alerts need no grace period, and follow the usable paths."""

@@ -23,7 +23,7 @@ from store.codes.entry import SEVERITY_RANK, Code, CodeEntry, Severity
 from store.codes.hints import fill_placeholders
 from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
 from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
-from store.codes.mounts import MOUNT_CODES
+from store.codes.mounts import MOUNT_CODES, POOL_CODES
 from store.codes.multipath_options import SETTINGS_CODES, VALIDATION_ERRORS, VALIDATION_NOTES, VALIDATION_WARNINGS
 from store.codes.node_lifecycle import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, STARTUP_CODES
 from store.codes.rejections import EDIT_ERRORS, FILE_ERRORS, MEMBERSHIP_ERRORS, REQUEST_ERRORS, STORAGE_ERRORS, STORAGE_WARNINGS
@@ -40,6 +40,7 @@ CONDITION_GROUPS = (
     FLAG_CODES,
     DRIFT_CODES,
     MOUNT_CODES,
+    POOL_CODES,
     DAEMON_CODES,
     APPLY_CODES,
     NODE_NOTE_CODES,

@@ -8,7 +8,7 @@ from store.codes.cluster import MEMBERSHIP_CODES
 from store.codes.entry import Code, CodeGroup
 from store.codes.host import APPLY_CODES, DAEMON_CODES
 from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
-from store.codes.mounts import MOUNT_CODES
+from store.codes.mounts import MOUNT_CODES, POOL_CODES
 from store.codes.node_lifecycle import IDENTITY_CODES, JOIN_CODES, STARTUP_CODES
 from store.codes.revocation import TRUST_CODES
 from store.codes.storages import ISCSI_SESSION_CODES
@@ -20,7 +20,7 @@ MANUAL_ROOTS = (Path(__file__).parents[3], Path("/usr/share/doc/pathmesh"))
 _GROUPS_BY_PAGE: Mapping[str, tuple[CodeGroup, ...]] = {
     "paths-down": (MAP_CODES, FLAG_CODES, DRIFT_CODES, ISCSI_SESSION_CODES),
     "lun-missing": (NO_MAP_CODES,),
-    "mounted-twice": (MOUNT_CODES,),
+    "mounted-twice": (MOUNT_CODES, POOL_CODES),
     "change-not-applied": (APPLY_CODES, DAEMON_CODES),
     "node-offline": (UNKNOWN_STATE_CODES, MEMBERSHIP_CODES, STARTUP_CODES, JOIN_CODES),
     "disaster-recovery": (IDENTITY_CODES,),

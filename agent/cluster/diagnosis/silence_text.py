@@ -19,6 +19,7 @@ _ACCEPTANCE_PHRASES = {
     "size": ("", "smaller size"),
     "san": ("", "SAN warning"),
     "audit": ("", "audit warning"),
+    "mount": ("", "outdated mount"),
     "confirmation": ("", "SAN confirmation"),
 }
 """By kind of acceptance: the words before its count, and the noun that is counted."""

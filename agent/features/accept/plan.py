@@ -19,8 +19,10 @@ from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
 from agent.features.audit.acceptances.covers import acceptance_value, accepting_values
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.remainders import remainder_acceptance
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
+from agent.features.audit.report.double_mounts import remainder_finding
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.responses.acceptances import AcceptancePlanJson, SilencedJson
 from apply.cells.multipath_map import MapDetail
@@ -37,6 +39,7 @@ _REVOKED = "when you revoke it"
 _ENDS = {
     "paths": "A path that has worked for a minute is expected again. You cannot revoke this acceptance",
     "audit": f"It ends {_REVOKED}, or when a weakness turns into a fault. The same warning on another node is reported",
+    "mount": f"It ends with this mount, when another node mounts the file system for writing again, or {_REVOKED}",
     "standby": f"It ends {_REVOKED}. A lost controller and a namespace without an accessible path are still reported",
     SINGLE_POINT_OF_FAILURE: f"It ends {_REVOKED}, or when the affected nodes or parts change",
     SINGLE_FAILURE_DOMAIN: f"It ends {_REVOKED}, or when the node's cabling changes",
@@ -115,6 +118,8 @@ def _changes(
         yield STANDBY_PREFIX + name, {"reason": reason}
     for name, weakness in targets.weaknesses.items():
         yield ACCEPTED_PREFIX + name, weakness.acceptance(reason)
+    for key, remainder in targets.remainders.items():
+        yield key, remainder_acceptance(remainder, reason)
     warnings = [(code, item.warning, item.places) for code, item in targets.warnings.values()]
     yield from accepting_values(warnings, reason, accepted_in_effect(view)).items()
 
@@ -157,6 +162,8 @@ def _silenced_warnings(view: ClusterView, evidence: Evidence, targets: Targets) 
     if targets.standby:
         message = "paths that are inaccessible on a live controller count as standby paths, also those of later namespaces and nodes"
         yield _silenced(evidence, "standby", [ANA_INACCESSIBLE], message, view.node_names(), targets.standby, _ENDS["standby"])
+    for finding in map(remainder_finding, targets.remainders.values()):
+        yield _silenced(evidence, "mount", [finding.code], finding.message, finding.nodes, finding.ids, _ENDS["mount"])
     for weakness in targets.weaknesses.values():
         code = weakness.code or SINGLE_POINT_OF_FAILURE
         ends = _UNCOVERED if may_be_uncovered(view, code, weakness.nodes, weakness.luns) else _ENDS[code]
@@ -190,5 +197,5 @@ def _silenced(
         "ids": sorted(ids),
         "paths": list(paths),
         "ends": ends,
-        "revocable": kind in ("san", "audit", "standby"),
+        "revocable": kind in ("san", "audit", "standby", "mount"),
     }

@@ -12,6 +12,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.remainders import MOUNT_OPTION
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
 from agent.responses.acceptances import StoredAcceptanceJson
 from apply.health.collect import parse_acceptance
@@ -61,6 +62,9 @@ def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
         acceptances.append(StoredAcceptance(identify(STANDBY_PREFIX + name, ()), "standby", [STANDBY_PREFIX + name], [name]))
     for key, options in accepted_in_effect(view).items():
         kind, nodes = ("audit", sorted(covered_luns(options))) if CHECK_OPTION in options else ("san", [])
+        if MOUNT_OPTION in options:
+            kind = "mount"
+            nodes = [options[MOUNT_OPTION]]
         acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), kind, [key], nodes=nodes))
     for key in config.san:
         if key.startswith(CONFIRMED_PREFIX):

@@ -6,6 +6,7 @@
 | lost paths of an NVMe namespace | these paths |
 | inaccessible paths of NVMe namespaces, and no other fault | the standby paths of the whole subsystem |
 | a single point of failure, a single failure domain, or the direct use of a path | the weakness of the SAN |
+| the remainder of a double mount | that one mount |
 | another warning of the audit, or the problem that repeats it | that warning |
 | any other problem that the audit has as `host-problem` | that warning, which silences only the audit |
 
@@ -28,7 +29,9 @@ from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.san_report import all_weaknesses
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.model.check import Check
+from agent.features.audit.model.mount_remainders import Remainder
 from agent.features.audit.report.cluster import run_audit
+from agent.features.audit.report.double_mounts import remainders_of
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, is_unintended_error, needs_own_acceptance
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import Weakness
@@ -41,6 +44,7 @@ from store.codes.maps import (
     PATH_SUSPECT,
     SINGLE_POINT_OF_FAILURE,
 )
+from store.codes.mounts import MOUNT_OUTDATED
 from store.codes.table import NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
@@ -69,6 +73,8 @@ class Targets:
     weaknesses: dict[str, Weakness] = field(default_factory=dict)
     warnings: dict[tuple[str, str | None], tuple[Code, FoldedWarning]] = field(default_factory=dict)
     """By their ID and their kinds of fault."""
+    remainders: dict[str, Remainder] = field(default_factory=dict)
+    """By the key of their acceptance."""
     problems: list[Problem] = field(default_factory=list)
     open_weaknesses: list[Weakness] = field(default_factory=list)
     """All weaknesses that are not accepted yet, whether or not the IDs name them."""
@@ -122,6 +128,9 @@ class _Resolver:
         return self._links
 
     async def _add_problem(self, problem: Problem) -> None:
+        if problem.code == MOUNT_OUTDATED and (remainders := remainders_of(self._view, problem.findings)):
+            self.targets.remainders |= remainders
+            return
         if await self._add_repeating_warnings(problem):
             return
         is_dangerous = not (RISKS_DATA | OVERRULES_PATHS).isdisjoint(problem.codes)

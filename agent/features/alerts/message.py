@@ -23,7 +23,7 @@ from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
-from store.codes.table import worst_first
+from store.codes.table import lookup_condition, worst_first
 from store.errors import abbreviate_list
 from store.limits import limit
 from store.text_decoding import blank_unprintable
@@ -96,6 +96,7 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "more_findings": len(findings[max_lines:]),
         "passed": _findings(due.transient, origin)[:max_lines],
         "duration": _duration_json(due, origin),
+        "follow_up": _follow_up(due),
     }
     subject = blank_unprintable(_subject(message, due, problems, origin))
     return {
@@ -166,6 +167,16 @@ def _duration_json(due: DueAlert, origin: Origin) -> dict[str, Any] | None:
     return due.duration._asdict()
 
 
+def _follow_up(due: DueAlert) -> list[str]:
+    """Return the steps that remain of the ended problems. While a problem with the same follow-up lasts, its own step comes first."""
+
+    def steps(codes: Iterable[str]) -> set[str]:
+        return {entry.follow_up for entry in map(lookup_condition, codes) if entry is not None and entry.follow_up}
+
+    ended = steps([*due.ended_codes, *(problem.finding.code for problem in due.transient)])
+    return sorted(ended - steps({problem.finding.code for problem in due.problems}))
+
+
 def _urgency(problem: AlertProblem) -> tuple[object, ...]:
     finding, paths = problem.finding, problem.paths
     paths_left = (RANK_OK, RANK_OK) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
@@ -209,6 +220,8 @@ def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, An
 def _subject(message: AlertMessage, due: DueAlert, problems: Sequence[Problem], origin: Origin) -> str:
     if due.kind is AlertKind.TEST:
         return plain_subject(origin.cluster, f"test from {origin.node}")
+    if not problems and message["follow_up"]:
+        return plain_subject(origin.cluster, "problems have ended, but check the data")
     if not problems:
         in_maintenance = origin.maintenance or origin.outages.maintenance
         return plain_subject(origin.cluster, "no problems outside maintenance" if in_maintenance else "all problems resolved")
@@ -255,6 +268,8 @@ def _opening(message: AlertMessage, due: DueAlert) -> str:
         return "The nodes that are not in maintenance have no problems."
     if not due.problems and message["parts_in_maintenance"] and due.kind is not AlertKind.TEST:
         return "There are no problems outside maintenance."
+    if due.kind is AlertKind.RESOLVED and message["follow_up"]:
+        return "No problem is reported any more, but action is required."
     return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.kind]
 
 

@@ -8,7 +8,7 @@ from agent.cluster.view.time_format import approximate_duration
 
 
 def remarks(message: Mapping[str, Any], max_luns: int) -> Iterator[str]:
-    """Yield where I/O fails, with the guests, and how long the problems that have ended lasted."""
+    """Yield where I/O fails, with the guests, and the follow-up and the duration of the problems that have ended."""
     failing = [lun for lun in message["luns"] if lun["io_fails"]]
     failing.sort(key=lambda lun: not (lun["guests"] and lun["guests"]["running"]))
     for lun in failing[:max_luns]:
@@ -17,6 +17,7 @@ def remarks(message: Mapping[str, Any], max_luns: int) -> Iterator[str]:
         yield f"{sentence}: {impact}." if impact else f"{sentence}."
     if len(failing) > max_luns:
         yield "I/O also fails on other LUNs or nodes."
+    yield from (f"{step}." for step in message["follow_up"])
     if duration := message["duration"]:
         subject = "The problems that have ended" if message["findings"] else "The problems"
         yield f"{subject} lasted {'' if duration['exact'] else 'at least '}{approximate_duration(duration['seconds'])}."

@@ -55,6 +55,7 @@ class DueAlert(NamedTuple):
     """An alert that must be sent now. `transient` contains the problems that began and ended since the last alert.
 
     `improved` means that nothing is worse than in the last message. `duration` is that of the problems that have ended since.
+    `ended_codes` are the codes that the last message had for a node, and that the node no longer has.
     """
 
     kind: AlertKind
@@ -63,6 +64,7 @@ class DueAlert(NamedTuple):
     transient: Sequence[AlertProblem] = ()
     improved: bool = False
     duration: Duration | None = None
+    ended_codes: Collection[str] = ()
 
 
 def elect_sender(reports: Mapping[str, DeliveryReport]) -> str:
@@ -169,16 +171,16 @@ class Schedule:
             return None
         listed = [key for key in snapshot.problems if key in snapshot.nearly_alertable or key in last_marks]
         marks = snapshot.marks_after(last_marks, listed)
+        ended_codes = {key.partition(" ")[2] for key in last_marks.keys() - marks.keys()}
         if not pending.current:
             if not self.waiting or not snapshot.all_clear or not all(map(snapshot.in_maintenance, marks)):
                 return None  # no problem is known to exist or to have ended
-            return DueAlert(
-                AlertKind.CHANGE if marks else AlertKind.RESOLVED, marks, (), pending.transient, duration=self._durations.of_ended()
-            )
+            kind = AlertKind.CHANGE if marks else AlertKind.RESOLVED
+            return DueAlert(kind, marks, (), pending.transient, duration=self._durations.of_ended(), ended_codes=ended_codes)
         occasion = AlertKind.PROBLEM if not last_marks else AlertKind.CHANGE if self.waiting else AlertKind.REMINDER
         problems = [problem for key in listed for problem in snapshot.problems[key]]
         improved = pending.is_improvement and snapshot.alertable.issuperset(snapshot.problems)
-        return DueAlert(occasion, marks, problems, pending.transient, improved, self._durations.of_ended())
+        return DueAlert(occasion, marks, problems, pending.transient, improved, self._durations.of_ended(), ended_codes)
 
     def _is_due(self, snapshot: ProblemSnapshot, now: float) -> bool:
         """Return whether the pending change has lasted long enough, and enough time has passed since the last message."""

@@ -11,6 +11,7 @@ from agent.host.readers.access import AuditAccess
 from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.unannounced_use import UnannouncedUse
 from apply.volumes.unmounts import Unmounts
 from store.document import Options
 from store.kv import Records
@@ -53,6 +54,8 @@ class AuditHost(NamedTuple):
     """Set by `subject_readers`."""
     unmounts: Unmounts | None = None
     """The evidence of the watcher of the mount table, if an agent runs."""
+    unannounced_use: Callable[[], UnannouncedUse] = UnannouncedUse
+    """Returns the result of the last scan of the users."""
 
 
 def root_of(host: AuditHost) -> Path:
@@ -84,7 +87,7 @@ class Source(NamedTuple):
     before_first_poll: bool = False
     """Whether the node's first report waits for these facts (see `Job`). The reader must not need that report."""
     is_due: Callable[[Reader], bool] = lambda _: False
-    """Returns whether the nodes' reports call for a reading. It is called after every new report, so it must be cheap."""
+    """Returns whether a reading is needed. It is called after each new report and change of `unannounced_use`, so it must be cheap."""
     busy_interval: Callable[[Reader], float] = lambda _: math.inf
     """Returns a shorter interval while the reader has something to watch."""
     former: Callable[[Reader], Facts] | None = None

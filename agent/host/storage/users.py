@@ -30,6 +30,7 @@ from apply.host.device_mapper import read_open_counts
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.open_files import OpenFileScanner
+from apply.volumes.unannounced_use import UnannouncedUse, unannounced_use
 from apply.volumes.unmounts import Unmounts
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
 from store.errors import UnavailableError
@@ -63,6 +64,8 @@ class UserScanner:
         """The uses of each map, including its processes, by WWID."""
         self.uncertain: set[str] = set()
         """The maps that may have further uses."""
+        self.unannounced = UnannouncedUse()
+        self.on_unannounced_change: Callable[[], None] = lambda: None
         self.releases = ReleaseTracker(root, self.open_files, unmounts or Unmounts())
         self._monotonic = monotonic
         self._root = root
@@ -198,6 +201,10 @@ class UserScanner:
             if usage.unread or device.number not in self._openers.counted:
                 uncertain.add(device.wwid)
         self.usage, self.uses, self.uncertain = usage, uses, uncertain
+        unannounced = unannounced_use(usage, self._openers.openers, self._openers.counted)
+        if unannounced != self.unannounced:
+            self.unannounced = unannounced
+            self.on_unannounced_change()
 
 
 def _ask_kernel(numbers: Collection[str], root: Path) -> dict[str, int] | None:

@@ -1,6 +1,8 @@
-"""The file systems for one host that a node has mounted now, and the other nodes' mounts of the same volumes."""
+"""The file systems for one host and the thin pools that a node uses now, and the other nodes' uses of the same volumes."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+
+from msgspec import UNSET, UnsetType
 
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
@@ -15,10 +17,11 @@ class RivalMount(Detail, frozen=True, omit_defaults=True):
     read_only: bool = False
     has_confirmed: bool = False
     """Whether the other node has confirmed the same about this node's mount."""
+    is_open: bool = False
 
 
 class CurrentMount(Detail, frozen=True, omit_defaults=True):
-    """One mounted file system, however many mount points it has."""
+    """One mounted file system, however many mount points it has, or one active thin pool, whose `target` is its name."""
 
     volumes: Sequence[tuple[str, str]] = ()
     """Each of its LUNs, with a text that names its place on that LUN alike on all nodes. The text is empty for the whole LUN."""
@@ -29,13 +32,26 @@ class CurrentMount(Detail, frozen=True, omit_defaults=True):
     token: str = ""
     """A random name that the mount has until the node finds it unmounted or remounted."""
     rivals: Sequence[RivalMount] = ()
+    instance: str = ""
+    """Like `identity`, but a remount does not change it."""
+    is_hidden: bool = False
+    """Whether the host's mount table lacks the file system."""
+    co_writers: Mapping[str, str] = {}
+    """The nodes that had the file system mounted for writing together with this instance, each with the token of its last such mount."""
+    is_open: bool = False
+    """Of a pool: whether one of its thin volumes is open."""
 
 
 class CurrentMountFacts(Facts, frozen=True):
-    """The mounts of one node. Those with rivals are also stored, in the same form."""
+    """The mounts of one node. Those that a new reading could not reproduce are also stored, in the same form."""
 
     SUBJECT = "current-mounts"
 
     mounts: Sequence[CurrentMount] = ()
     omitted: int = 0
     """The number of mounts that do not fit into the cell."""
+    ended: Sequence[CurrentMount] = ()
+    """The tokens of ended mounts, with the proven writing rivals that have outlasted them."""
+    pools: Sequence[CurrentMount] | UnsetType = UNSET
+    """The active thin pools. Older agents report none, and would take them for file systems if they were among the `mounts`."""
+    omitted_pools: int = 0

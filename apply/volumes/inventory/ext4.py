@@ -23,6 +23,11 @@ class Ext4Mounts:
         except FileNotFoundError:
             return {}
 
+    def is_read_only(self, kernel: str) -> bool | None:
+        """Return whether the file system is read-only. The kernel also shows this after a lazy unmount."""
+        options = self._files.text(f"proc/fs/ext4/{kernel}/options").split()
+        return "ro" in options if options else None
+
     def error_count(self, kernel: str) -> int | None:
         """Return the number of errors since the last file system check."""
         return self._number(kernel, "errors_count")

@@ -38,6 +38,11 @@ class BlockDevice(NamedTuple):
         return bool(self.wwid) and not self.partition
 
     @property
+    def is_thin_pool(self) -> bool:
+        """Whether the device is the layer of an LVM thin pool on which its thin volumes are stacked."""
+        return self.uuid.startswith("LVM-") and self.uuid.endswith("-tpool")
+
+    @property
     def volume(self) -> str:
         """The name of the logical volume, if the device is one."""
         return lv_in_dm_name(self.name) if self.uuid.startswith("LVM-") else ""

@@ -71,10 +71,11 @@ class Processes:
     @cached_property
     def mount_types(self) -> dict[str, str]:
         """The file system type of each device in `mounted`."""
-        return {mount.number: mount.kind for mount in self._mounts}
+        return {mount.number: mount.kind for mount in self.mounts}
 
     @cached_property
-    def _mounts(self) -> set[Mount]:
+    def mounts(self) -> set[Mount]:
+        """The mounts in the namespaces of all processes."""
         return set[Mount]().union(*self._mounts_by_pid.values())
 
     @cached_property
@@ -102,7 +103,7 @@ class Processes:
         pids: dict[str, set[str]] = {}
         directory = f"{self._files.prefix}dev/"
         # Kubernetes and LXC mount single device nodes elsewhere, and a chroot mounts all of /dev.
-        elsewhere = {mount.where: mount.inside.lstrip("/") for mount in self._mounts if mount.kind == "devtmpfs"}
+        elsewhere = {mount.where: mount.inside.lstrip("/") for mount in self.mounts if mount.kind == "devtmpfs"}
         for pid in self._pids:
             for link, target in self._open_files(pid):
                 parent, _, name = target.rpartition("/")

@@ -228,7 +228,7 @@ class Inventory:
     def mount_instance(self, kernel: str, kind: str) -> int | None:
         """Return a number that changes when a device is mounted again: the inode of its file system's entry in sysfs, if it has one."""
         directory = self.root / "sys/fs" / ("ext4" if kind.startswith("ext") else kind)
-        entry = next(directory.glob(f"*/devices/{kernel}"), None) if kind == "btrfs" else directory / kernel
+        entry = next((link.parents[1] for link in directory.glob(f"*/devices/{kernel}")), None) if kind == "btrfs" else directory / kernel
         try:
             return entry.lstat().st_ino if entry is not None else None
         except OSError:
@@ -238,6 +238,11 @@ class Inventory:
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the agent's namespace."""
         return frozenset(self._mount_types)
+
+    def file_systems(self) -> dict[str, str]:
+        """Return the driver of each file system that sysfs shows, by the kernel name of each member. They need not be in any namespace."""
+        disks = set(self._block_names)
+        return {kernel: file_system.kind for kernel, file_system in sorted(self._file_systems.items()) if whole_disk(kernel) in disks}
 
     def file_system_type(self, device: BlockDevice) -> str:
         """Return the driver of the file system that is mounted from a device in any namespace, or an empty string."""

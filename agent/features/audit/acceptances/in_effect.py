@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns, with_covered_luns
+from agent.features.audit.acceptances.remainders import has_mount_ended
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.repairs import Repair, RepairFacts
@@ -28,7 +29,7 @@ def accepted_in_effect(view: ClusterView) -> dict[str, Options]:
             del values[key]
         else:
             values[key] = rest
-    return values
+    return {key: value for key, value in values.items() if not has_mount_ended(view, key, value)}
 
 
 def reported_repairs(view: ClusterView) -> set[Repair]:

@@ -45,7 +45,7 @@ def _uncompared_mounts(evidence: AuditEvidence, node: str) -> Iterator[NotChecke
         return
     if error:
         yield NotChecked(node, error)
-    elif facts.omitted:
+    elif facts.omitted or facts.omitted_pools:
         yield NotChecked(node, OMITS_EXCLUSIVE)
 
 

@@ -13,6 +13,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.retired_luns import is_retired
 from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.remainders import MOUNT_OPTION
 from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
 from agent.responses.san import AuditFindingJson, AuditJson
@@ -100,7 +101,7 @@ async def audit_json(view: ClusterView) -> AuditJson:
     """Return the report. `unused_acceptances` are those whose weakness does not exist now."""
     weaknesses = await all_weaknesses(view)
     stored, used = accepted_in_effect(view), {key for weakness in weaknesses for key in weakness.keys}
-    used |= {key for key in stored if CHECK_OPTION in stored[key]}  # `pathmesh audit` lists its own
+    used |= {key for key in stored if CHECK_OPTION in stored[key] or MOUNT_OPTION in stored[key]}  # these are not about the SAN
     unused = {key.removeprefix(ACCEPTED_PREFIX): stored[key] for key in sorted(stored.keys() - used) if key.startswith(ACCEPTED_PREFIX)}
     return {
         "findings": [_weakness_json(weakness, weakness.accepted_reason(stored)) for weakness in weaknesses],

@@ -1,22 +1,26 @@
-"""The reader of the file systems for one host that this node has mounted now. `agent.features.audit.model.rival_mounts` has the rules.
+"""The reader of the file systems for one host and the thin pools that this node uses now.
 
-It reads after a change of the mount table, and when a peer's report calls for a confirmation. Only mounts with a rival are stored, so
-that a restart of the agent does not end a double mount while the other node is offline.
+`agent.features.audit.model.rival_mounts` and `mount_remainders` have the rules. It reads after a change of the mount table, when the scan
+of the users has found a change, and when a peer's report calls for a confirmation. It stores only what a restart of the agent would lose:
+confirmations, other writers, and the flag of a hidden read-only mount.
 """
 
 import math
 import secrets
+from collections.abc import Sequence
 from typing import cast
 
 import msgspec
 
 from agent.cluster.view.expiry.timers import boot_id
-from agent.features.audit.facts.exclusive_mounts import current_mounts
+from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
 from agent.features.audit.facts.mounts import shows_mounts
 from agent.features.audit.model.cell_size import fit_into_cell
+from agent.features.audit.model.mount_remainders import co_writers_of, ended_writers, proven_co_writers, with_co_writers
 from agent.features.audit.model.rival_mounts import MountReports, Peers, after_reading
 from agent.host.readers.source import AuditHost, Reader, Source, root_of
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
+from apply.volumes.unannounced_use import UnannouncedUse
 from store.threads import run_in_own_thread
 
 RECORD_KIND, RECORD_ID = "current-mounts", "with-rivals"
@@ -33,59 +37,112 @@ class CurrentMountReader:
         self._host = host
         self._boot_id = boot_id()
         self._reports = MountReports()
-        self._mounts: list[CurrentMount] = []
+        self._pool_reports = MountReports(of_pools=True)
+        self._mounts: Sequence[CurrentMount] = ()
+        self._pools: Sequence[CurrentMount] = ()
+        self._ended: Sequence[CurrentMount] = ()
         self._stored: bytes | None = None
+        self._use = UnannouncedUse()
+        """The scan of the users at the start of the last reading."""
         self._compared: Peers | None = None
         """The input of the last call of `is_due`."""
 
     async def read(self, requested: bool) -> CurrentMountFacts:
         """Return the current facts."""
-        host = self._host
         if self._stored is None:
-            self._stored = (await host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
-            self._mounts = decode_mounts(self._stored)
-        peers = self._peers()  # before the reading, because a confirmation says that the mount has outlasted these reports
-        found = await run_in_own_thread(current_mounts, root_of(host), self._boot_id) if shows_mounts(host) else []
-        self._mounts, self._compared = after_reading(self._mounts, found, peers, lambda: secrets.token_hex(6)), None
+            await self._load()
+        # The reports are taken before the reading, because a confirmation says that the mount has outlasted them.
+        peers = self._peers(self._reports)
+        pool_peers = self._peers(self._pool_reports)
+        self._use = self._host.unannounced_use()
+        mounts, pools = await run_in_own_thread(self._read_kernel)
+        before = self._mounts
+        self._mounts = with_co_writers(before, after_reading(before, mounts, peers, _new_token), proven_co_writers(peers.reports))
+        self._ended = ended_writers([*before, *self._ended], self._mounts, peers.reports)
+        self._pools = after_reading(self._pools, pools, pool_peers, _new_token)
+        self._compared = None
         await self._store()
-        listed = fit_into_cell(self._mounts, _urgency, share=0.9, is_local=host.is_local)
-        return CurrentMountFacts(listed, len(self._mounts) - len(listed))
+        return self._facts()
 
     def is_due(self) -> bool:
-        """Return whether the nodes' reports would change a confirmation."""
-        if not self._mounts:
+        """Return whether the scan of the users has changed, or the nodes' reports would change a confirmation."""
+        if self._host.unannounced_use() != self._use:
+            return True
+        if not self._mounts and not self._pools:
             return False
-        before, peers = self._compared, self._peers()
+        peers = self._peers(self._reports)
+        if peers == self._compared:  # the pools are in the same cells
+            return False
         self._compared = peers
-        return peers != before and any(peers.rivals_of(mount) != tuple(mount.rivals) for mount in self._mounts)
+        proven = proven_co_writers(peers.reports)
+        if any(co_writers_of(mount, proven) != mount.co_writers for mount in self._mounts):
+            return True
+        return _has_other_rivals(self._mounts, peers) or _has_other_rivals(self._pools, self._peers(self._pool_reports))
 
     def interval(self) -> float:
-        """Return the seconds until the next reading that looks for a remount."""
-        return REMOUNT_SECONDS if any(mount.read_only or mount.rivals for mount in self._mounts) else math.inf
+        """Return the seconds until the next reading that looks for a remount, or for an end that no scan shows."""
+        is_watched = any(mount.read_only or _is_contested(mount) for mount in (*self._mounts, *self._pools))
+        return REMOUNT_SECONDS if is_watched else math.inf
 
-    def _peers(self) -> Peers:
-        return Peers(self._host.node, self._reports.read(self._host.cells), self._host.fresh_nodes())
+    def _peers(self, reports: MountReports) -> Peers:
+        return Peers(self._host.node, reports.read(self._host.cells), self._host.fresh_nodes())
+
+    def _read_kernel(self) -> tuple[list[CurrentMount], list[CurrentMount]]:
+        """Return the mounts and the pools. This call blocks."""
+        if not shows_mounts(self._host):
+            return [], []
+        root = root_of(self._host)
+        mounts = current_mounts(root, self._boot_id, self._mounts, has_held_devices=bool(self._use.held))
+        return mounts, active_pools(root, self._boot_id, self._pools, self._use.pools, self._host.devices)
+
+    def _facts(self) -> CurrentMountFacts:
+        """Return as much as fits into the cell."""
+        items = [*self._pools, *self._mounts, *self._ended]
+        fitting = {item.token for item in fit_into_cell(items, _urgency, share=0.9, is_local=self._host.is_local)}
+        mounts = [mount for mount in self._mounts if mount.token in fitting]
+        pools = [pool for pool in self._pools if pool.token in fitting]
+        ended = [mount for mount in self._ended if mount.token in fitting]
+        return CurrentMountFacts(mounts, len(self._mounts) - len(mounts), ended, pools, len(self._pools) - len(pools))
+
+    async def _load(self) -> None:
+        self._stored = (await self._host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
+        facts = decode_mounts(self._stored)
+        self._mounts = facts.mounts
+        self._ended = facts.ended
+        self._pools = () if facts.pools is msgspec.UNSET else facts.pools
 
     async def _store(self) -> None:
-        """Store the mounts with rivals."""
-        with_rivals = [mount for mount in self._mounts if mount.rivals]
-        record = msgspec.json.encode(CurrentMountFacts(with_rivals)) if with_rivals else b""
+        mounts = [mount for mount in self._mounts if _is_contested(mount) or (mount.is_hidden and mount.read_only)]
+        pools = [pool for pool in self._pools if pool.rivals]
+        record = msgspec.json.encode(CurrentMountFacts(mounts, ended=self._ended, pools=pools)) if mounts or pools or self._ended else b""
         if record == self._stored:
             return
         await self._host.records.change(RECORD_KIND, {RECORD_ID: record} if record else {}, () if record else [RECORD_ID])
         self._stored = record
 
 
-def decode_mounts(record: bytes) -> list[CurrentMount]:
-    """Return the stored mounts. A missing or damaged record has none."""
+def decode_mounts(record: bytes) -> CurrentMountFacts:
+    """Return the stored mounts and pools. A missing or damaged record has none."""
     try:
-        return list(msgspec.json.decode(record, type=CurrentMountFacts).mounts)
+        return msgspec.json.decode(record, type=CurrentMountFacts)
     except msgspec.MsgspecError:
-        return []
+        return CurrentMountFacts()
+
+
+def _new_token() -> str:
+    return secrets.token_hex(6)
+
+
+def _has_other_rivals(mounts: Sequence[CurrentMount], peers: Peers) -> bool:
+    return any(peers.rivals_of(mount) != tuple(mount.rivals) for mount in mounts)
+
+
+def _is_contested(mount: CurrentMount) -> bool:
+    return bool(mount.rivals or mount.co_writers)
 
 
 def _urgency(mount: CurrentMount) -> int:
-    return 2 * bool(mount.rivals) + (not mount.read_only)
+    return 2 * _is_contested(mount) + (not mount.read_only)
 
 
 def _own(reader: Reader) -> CurrentMountReader:
@@ -98,6 +155,7 @@ SOURCES = (
         CurrentMountReader,
         interval=READ_SECONDS,
         follows_mounts=True,
+        before_first_poll=True,
         is_due=lambda reader: _own(reader).is_due(),
         busy_interval=lambda reader: _own(reader).interval(),
     ),

@@ -14,12 +14,15 @@ of these states for each pair of an own mount and another node's mount of the sa
 
 A confirmation shows that the own mount ended after the other began. Two of them show that the mounts overlapped, so `proven` is a
 problem. A mount is named by a token that the next mount of the volume does not get, so no confirmation outlives its mount.
+
+An active thin pool is compared like a writable mount. Its token does not change when its volumes are opened or closed.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from agent.cluster.view.reported_cells import ReportedCells
@@ -36,6 +39,8 @@ class MountReport:
         self.error = error
         self.by_token = {mount.token: mount for mount in facts.mounts} if facts is not None else {}
         self.with_rivals = [mount for mount in self.by_token.values() if mount.rivals]
+        self.overwritten = {token for token, mount in self.by_token.items() if mount.co_writers}
+        self.ended = facts.ended if facts is not None else ()
         self._by_volume: dict[tuple[str, str], list[CurrentMount]] = defaultdict(list)
         for mount in self.by_token.values():
             for volume in mount.volumes:
@@ -52,9 +57,13 @@ class MountReport:
 
 
 class MountReports:
-    """A cache of the nodes' decoded reports. A node that stops reporting its mounts keeps its last ones."""
+    """A cache of the nodes' decoded reports. A node that stops reporting its mounts keeps its last ones.
 
-    def __init__(self) -> None:
+    With `of_pools`, the reports have the thin pools in place of the mounts.
+    """
+
+    def __init__(self, *, of_pools: bool = False) -> None:
+        self._of_pools = of_pools
         self._cells: dict[str, CellView | None] = {}
         self._reports: dict[str, MountReport] = {}
 
@@ -66,6 +75,8 @@ class MountReports:
             last = self._reports.get(node)
             if last is None or cell is not self._cells[node]:
                 facts, error = read_facts(cell, CurrentMountFacts)
+                if self._of_pools and facts is not None:
+                    facts = None if facts.pools is UNSET else CurrentMountFacts(facts.pools, facts.omitted_pools)
                 last = MountReport(last.facts if facts is None and last is not None else facts, error)
             reports[node] = last
         self._cells, self._reports = current, reports
@@ -91,7 +102,7 @@ class Peers(NamedTuple):
             for other in report.conflicts_with(own):
                 known = rivals.get((node, other.token), RivalMount())
                 has_confirmed = known.has_confirmed or any(rival.token == own.token for rival in other.rivals)
-                rivals[node, other.token] = RivalMount(node, other.token, other.target, other.read_only, has_confirmed)
+                rivals[node, other.token] = RivalMount(node, other.token, other.target, other.read_only, has_confirmed, other.is_open)
         return tuple(rivals[key] for key in sorted(rivals))
 
 
@@ -115,6 +126,14 @@ class Mounter(NamedTuple):
     node: str
     target: str
     read_only: bool
+    token: str
+    is_open: bool
+    is_hidden: bool
+
+    @staticmethod
+    def of(node: str, mount: CurrentMount | RivalMount) -> "Mounter":
+        """Return the side of a node, from its own report or from a rival's copy."""
+        return Mounter(node, mount.target, mount.read_only, mount.token, mount.is_open, isinstance(mount, CurrentMount) and mount.is_hidden)
 
 
 class DoubleMount(NamedTuple):
@@ -122,6 +141,11 @@ class DoubleMount(NamedTuple):
 
     lun: str
     mounters: Sequence[Mounter]
+
+    @property
+    def writers(self) -> list[Mounter]:
+        """The sides that are not read-only."""
+        return [side for side in self.mounters if not side.read_only]
 
 
 def double_mounts(reports: Mapping[str, MountReport], fresh: Collection[str]) -> list[DoubleMount]:
@@ -134,8 +158,8 @@ def double_mounts(reports: Mapping[str, MountReport], fresh: Collection[str]) ->
             groups.append(group)
         volumes, mounters = group
         volumes.update(mount.volumes)
-        mounters[node] = Mounter(node, mount.target, mount.read_only)
-        mounters.setdefault(rival.node, Mounter(rival.node, rival.target, rival.read_only))
+        mounters[node] = Mounter.of(node, mount)
+        mounters.setdefault(rival.node, Mounter.of(rival.node, reports[rival.node].by_token.get(rival.token, rival)))
     return [DoubleMount(min(volumes)[0], sorted(mounters.values())) for volumes, mounters in groups if volumes]
 
 

@@ -1,9 +1,18 @@
-"""The problems of the file systems that several nodes have mounted now. They are no warnings of a check, so nobody can accept them."""
+"""The problems of the file systems and thin pools that several nodes use now, and of the mounts that remain of a double mount.
+
+They are no warnings of a check. Only a remainder can be accepted.
+"""
+
+from collections.abc import Iterable
 
 from agent.cluster.problems.sources import Contribution, Scope
-from agent.features.audit.model.rival_mounts import DoubleMount, MountReports, double_mounts
-from store.codes.finding import Finding, Subject, finding
-from store.codes.mounts import MOUNTED_BESIDE_WRITER, MOUNTED_TWICE
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.audit.acceptances.remainders import acceptance_key, is_accepted
+from agent.features.audit.model.mount_remainders import Remainder, remainders
+from agent.features.audit.model.rival_mounts import DoubleMount, Mounter, MountReports, double_mounts
+from store.codes.finding import Finding, Source, Subject, finding
+from store.codes.mounts import MOUNT_OUTDATED, MOUNTED_BESIDE_WRITER, MOUNTED_TWICE, POOL_ACTIVE_TWICE, POOL_USED_TWICE
+from store.codes.table import FORBIDS_REASSURANCE
 from store.errors import abbreviate_list
 
 _MAX_LISTED = 6
@@ -13,22 +22,54 @@ class DoubleMounts:
     """The `ProblemSource`. A problem names an offline node or one in maintenance too, because its mount harms the others."""
 
     def __init__(self) -> None:
-        self._reports = MountReports()
+        self._mounts = MountReports()
+        self._pools = MountReports(of_pools=True)
 
     def __call__(self, scope: Scope) -> Contribution:
-        reports = self._reports.read(scope.view)
-        rivals = {rival.node for report in reports.values() for mount in report.with_rivals for rival in mount.rivals}
-        if not rivals:
+        view = scope.view
+        mounts = self._mounts.read(view)
+        pools = self._pools.read(view)
+        reports = [*mounts.values(), *pools.values()]
+        rivals = {rival.node for report in reports for mount in (*report.with_rivals, *report.ended) for rival in mount.rivals}
+        if not rivals and not any(report.overwritten for report in reports):
             return Contribution()
+        doubles = double_mounts(mounts, view.fresh_nodes())
+        findings = [_mount_finding(mount) for mount in doubles]
+        findings += [remainder_finding(item) for item in remainders(mounts, doubles) if not is_accepted(item, view.config.san)]
+        findings += [_pool_finding(pool) for pool in double_mounts(pools, view.fresh_nodes())]
         watched = {*scope.nodes, *scope.silent}
-        findings = [_finding(mount) for mount in double_mounts(reports, scope.view.fresh_nodes())]
-        starting = [node for node in scope.nodes if node in rivals and reports[node].facts is None]
-        return Contribution([item for item in findings if not watched.isdisjoint(item.nodes)], undecided_nodes=starting)
+        starting = [node for node in scope.nodes if node in rivals and mounts[node].facts is None]
+        shown = [item for item in findings if item.code in FORBIDS_REASSURANCE or not watched.isdisjoint(item.nodes)]
+        return Contribution(shown, undecided_nodes=starting)
 
 
-def _finding(mount: DoubleMount) -> Finding:
-    writers = [f"on {side.node} at {side.target}" for side in mount.mounters if not side.read_only]
-    readers = [f"on {side.node} at {side.target}" for side in mount.mounters if side.read_only]
+def remainders_of(view: ClusterView, findings: Iterable[Finding]) -> dict[str, Remainder]:
+    """Return the current remainders that the findings report, by the key of their acceptance."""
+    keys = {source.key for item in findings for source in item.sources}
+    reports = MountReports().read(view)
+    current = remainders(reports, double_mounts(reports, view.fresh_nodes()))
+    return {key: item for item in current if (key := acceptance_key(*item)) in keys}
+
+
+def remainder_finding(remainder: Remainder) -> Finding:
+    """Return the finding that reports a remainder."""
+    node, mount = remainder
+    others = abbreviate_list(sorted(mount.co_writers), _MAX_LISTED)
+    message = (
+        f"data at risk: a file system is still mounted {_place(Mounter.of(node, mount))}, after {others} had it mounted for writing too"
+    )
+    item = finding(MOUNT_OUTDATED, message, about=Subject.LUN, ids=[remainder.lun], nodes=[node])
+    return item._replace(sources=(Source(node, acceptance_key(node, mount), remainder.lun),))
+
+
+def _place(side: Mounter) -> str:
+    place = f"on {side.node} at {side.target}"
+    return f"{place} (in a container, or unmounted lazily)" if side.is_hidden else place
+
+
+def _mount_finding(mount: DoubleMount) -> Finding:
+    writers = [_place(side) for side in mount.writers]
+    readers = [_place(side) for side in mount.mounters if side.read_only]
     message = f"one file system is mounted for writing {abbreviate_list(writers, _MAX_LISTED)}"
     if readers:
         message += f", and read-only {abbreviate_list(readers, _MAX_LISTED)}"
@@ -36,3 +77,14 @@ def _finding(mount: DoubleMount) -> Finding:
     if len(writers) > 1:
         return finding(MOUNTED_TWICE, f"data at risk: {message}", about=Subject.LUN, ids=[mount.lun], nodes=nodes)
     return finding(MOUNTED_BESIDE_WRITER, message, about=Subject.LUN, ids=[mount.lun], nodes=nodes)
+
+
+def _pool_finding(pool: DoubleMount) -> Finding:
+    nodes = [side.node for side in pool.mounters]
+    users = [side.node for side in pool.mounters if side.is_open]
+    message = f"thin pool {pool.mounters[0].target} is active on {abbreviate_list(nodes, _MAX_LISTED)}"
+    if users:
+        message += f", and has open volumes on {abbreviate_list(users, _MAX_LISTED)}"
+    if len(users) > 1:
+        return finding(POOL_USED_TWICE, f"data at risk: {message}", about=Subject.LUN, ids=[pool.lun], nodes=nodes)
+    return finding(POOL_ACTIVE_TWICE, message, about=Subject.LUN, ids=[pool.lun], nodes=nodes)

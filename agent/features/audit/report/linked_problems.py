@@ -27,7 +27,7 @@ from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Source, Subject
 from store.codes.maps import ANA_INACCESSIBLE, NO_OPTIMIZED, PATH_USED_DIRECTLY, PRODUCT_DIFFERS, SINGLE_FAILURE_DOMAIN
-from store.codes.mounts import MOUNT_CODES
+from store.codes.mounts import MOUNT_CODES, POOL_CODES
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.shell import shell_command
 
@@ -118,7 +118,7 @@ def is_unintended_error(problem: Problem) -> bool:
 def needs_own_acceptance(problem: Problem) -> bool:
     """Return whether it would be wrong to hide a problem from the audit alone."""
     is_about_paths = any(item.code in _ABOUT_PATHS and item.about is not Subject.STORAGE for item in problem.findings)
-    is_about_disk = not problem.codes.isdisjoint({PRODUCT_DIFFERS, *RISKS_DATA, *MOUNT_CODES.entries})
+    is_about_disk = not problem.codes.isdisjoint({PRODUCT_DIFFERS, *RISKS_DATA, *MOUNT_CODES.entries, *POOL_CODES.entries})
     return problem.severity is Severity.ERROR or problem.outage is not None or is_about_paths or is_about_disk
 
 

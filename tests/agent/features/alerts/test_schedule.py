@@ -10,6 +10,7 @@ from agent.features.alerts.delivery_state import DeliveryReport, SentAlert, deco
 from agent.features.alerts.message import AlertMessage, Origin, compose
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
+from agent.features.alerts.short_message import short_body
 from scripts.golden.alerts import alert_files
 from store.codes.entry import Code
 from store.codes.finding import Subject, finding
@@ -24,6 +25,7 @@ from store.codes.maps import (
     SINGLE_PATH,
     STANDBY_ONLY,
 )
+from store.codes.mounts import MOUNT_OUTDATED, MOUNTED_TWICE
 from store.health.detail import read_detail
 from store.limits import limit
 
@@ -389,3 +391,16 @@ def test_an_alert_from_the_future_delays_no_other_after_a_restart(world: World, 
         world.nodes[name][1].merge_sent(sent, age, world.now)
     assert world.run(25, first) + world.run(100, first, second) == expected
     assert world.run(80_000, first, second, step=1000) == [], "the reminder is not due yet"
+
+
+@pytest.mark.parametrize("others", [(), (lun("b"),)])
+def test_the_last_message_about_a_double_mount_says_to_check_the_file_system(others: tuple[AlertProblem, ...]) -> None:
+    world = World()
+    for code in (MOUNTED_TWICE, MOUNT_OUTDATED):
+        assert world.run(200, AlertProblem(finding(code, about=Subject.LUN, ids=["a"], nodes=["n3"])), *others, step=10)
+        assert not world.last["follow_up"]
+    world.broken = {"n1"}  # the next sender knows only the marks of the last message
+    world.run(300, *others, step=10)
+    for text in (world.last["text"], short_body(world.last)):
+        assert "Check the file system" in text and "No action" not in text
+    assert "resolved" not in world.last["subject"]

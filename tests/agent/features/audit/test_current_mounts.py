@@ -7,13 +7,17 @@ from unittest.mock import patch
 import msgspec
 import pytest
 
+from agent.features.audit.acceptances.remainders import is_accepted
 from agent.features.audit.facts.current_mounts import decode_mounts
-from agent.features.audit.facts.exclusive_mounts import current_mounts
+from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
 from agent.features.audit.facts.table import SOURCES
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import read_facts
+from apply.volumes.inventory.model import Process
+from apply.volumes.unannounced_use import unannounced_use
+from apply.volumes.usage import scan_usage
 from scripts.golden.__main__ import DIRECTORY
-from scripts.golden.host.current_mounts import CURRENT_MOUNTS
+from scripts.golden.host.current_mounts import CURRENT_MOUNTS, KERNEL_MOUNTS, REMAINDER
 from store.errors import PathmeshError
 from store.health.cells import Cell
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
@@ -104,15 +108,82 @@ def test_an_unreadable_table_is_no_unmount(host):
         current_mounts(host.root, "boot")
 
 
-def test_the_golden_files_are_readable():
-    folder = DIRECTORY / "current_mounts-1"
+@pytest.mark.parametrize("options", ["rw", "ro"])
+@pytest.mark.parametrize(("kind", "entry"), [("ext4", "dm-0"), ("xfs", "dm-0"), ("btrfs", "u1/devices/dm-0")])
+def test_a_mount_that_leaves_the_table_lasts_until_the_kernel_releases_it(host, kind, entry, options):
+    host.write(f"sys/fs/{kind}/features")
+    entry = host.write(f"sys/fs/{kind}/{entry}")
+    host.change({"proc/self/mountinfo": f"1 1 0:40 / /srv rw - {kind} /dev/dm-0 {options}"})
+    [mount] = current_mounts(host.root, "boot")
+    host.mount({"/": "sdz1"})
+    assert current_mounts(host.root, "boot", [mount]) == [msgspec.structs.replace(mount, is_hidden=True)]
+    entry.rmdir()
+    assert not current_mounts(host.root, "boot", [mount])
+
+
+@pytest.mark.parametrize(
+    ("files", "read_only"),
+    [
+        ({"sys/fs/ext4/dm-0/errors_count": "0", "proc/fs/ext4/dm-0/options": "ro\nbarrier"}, True),
+        ({"sys/fs/ext4/dm-0/errors_count": "0", "proc/fs/ext4/dm-0/options": "rw\nerrors=remount-ro"}, False),
+        ({"sys/fs/xfs/dm-0/log": "", "proc/7/mountinfo": "1 1 253:0 / /data ro - xfs /dev/dm-0 ro"}, True),
+        ({"sys/fs/xfs/dm-0/log": ""}, False),
+        ({"proc/7/mountinfo": "1 1 253:0 / /data rw - vfat /dev/dm-0 rw"}, False),
+    ],
+)
+def test_a_mount_that_was_never_in_the_table(host, files, read_only):
+    host.mount({"/": "sdz1"})
+    host.change(files)
+    [mount] = current_mounts(host.root, "boot", has_held_devices=True)
+    assert (mount.volumes, mount.read_only, mount.is_hidden) == ([(WWID, "")], read_only, True)
+    assert current_mounts(host.root, "boot", [mount]) == [mount]
+
+
+@pytest.fixture
+def pool(host):
+    """The UUID of a pool on the shared LUN, with the thin volume dm-12. A local disk has a pool too."""
+    uuid = f"LVM-{GROUP_UUID}{'d' * 32}"
+    host.device(10, "vg-my--pool-tpool", f"{uuid}-tpool", "dm-1")
+    host.device(11, "vg-my--pool", f"{uuid}-pool", "dm-10")
+    host.device(12, "vg-thin", f"LVM-{GROUP_UUID}{'e' * 32}", "dm-10")
+    host.device(13, "pve-data-tpool", f"LVM-{'f' * 64}-tpool", "dm-5")
+    host.mount({"/": "sdz1"})
+    return f"{uuid}-tpool"
+
+
+def test_only_a_real_user_of_a_thin_volume_opens_a_pool(host, pool):
+    def is_open(openers, counted=("253:12",)):
+        return unannounced_use(scan_usage(host.root), openers, counted).pools[pool]
+
+    assert is_open({"253:10": [Process(1, "dmeventd")], "253:11": [Process(2, "dd")], "253:12": [Process(3, "blkid")]}) is False
+    assert is_open({}, counted=()) is None
+    assert is_open({"253:12": [Process(4, "kvm")]})
+    assert is_open({"253:12": []})
+    host.mount({"/srv": "dm-12"})
+    assert is_open({})
+
+
+def test_a_pool_keeps_its_identity_and_stays_open_until_a_scan_knows_better(host, pool):
+    [found] = active_pools(host.root, "boot", [], {pool: True})
+    assert (found.target, found.volumes, found.is_open) == ("vg/my-pool", [(WWID, pool)], True)
+    assert active_pools(host.root, "boot", [found], {}) == [found]
+    assert active_pools(host.root, "boot", [found], {pool: False}) == [msgspec.structs.replace(found, is_open=False)]
+
+
+@pytest.mark.parametrize(("name", "facts"), [("current_mounts-1", CURRENT_MOUNTS), ("kernel_mounts-1", KERNEL_MOUNTS)])
+def test_the_golden_files_are_readable(name, facts):
+    folder = DIRECTORY / name
     cell = msgspec.msgpack.decode((folder / "mounts.cell").read_bytes(), type=Cell)
-    assert read_facts(cell, CurrentMountFacts).facts == CURRENT_MOUNTS
-    assert decode_mounts((folder / "mounts.json").read_bytes()) == CURRENT_MOUNTS.mounts
-    assert decode_mounts(b"{") == []
+    assert read_facts(cell, CurrentMountFacts).facts == facts
+    assert decode_mounts((folder / "mounts.json").read_bytes()) == facts
+    assert decode_mounts(b"{") == CurrentMountFacts()
 
 
-def describe(node, mount=""):
+def test_the_golden_acceptance_applies():
+    assert is_accepted(REMAINDER, json.loads((DIRECTORY / "kernel_mounts-1/accepted.json").read_bytes()))
+
+
+def describe(node, mount="", guest=""):
     lines = [
         "[[lun]]",
         f'wwid = "{WWID}"',
@@ -121,6 +192,8 @@ def describe(node, mount=""):
         'product = "X"',
         f'mount = "{mount}"' if mount else "open = false",
     ]
+    if guest:
+        lines += ['volume_group = "san"', f"guest = [{{ id = 101, {guest} }}]"]
     for port in (1, 2):
         lines += ["[[lun.path]]", f'dev = "sd{"ab"[port - 1]}"', f'target_wwpn = "0x2{port}7000c0ff3a0000"']
         lines.append(f'host_wwpn = "0x2100000e1e000{node.name[1]}0{port}"')
@@ -131,6 +204,16 @@ def describe(node, mount=""):
 
 def shown(node):
     return [item for item in node.get("/v1/status")["problems"] if item["code"].startswith("mounted-")]
+
+
+def wait_for_codes(cluster, *codes):
+    """Wait until the first node shows exactly these problems of mounts and pools, and return them."""
+
+    def problems():
+        return [item for item in cluster.nodes[0].get("/v1/status")["problems"] if item["code"].startswith(("mount", "thin-"))]
+
+    cluster.wait_for(f"the codes {codes}", lambda: tuple(item["code"] for item in problems()) == codes, 90, 2)
+    return problems()
 
 
 @pytest.fixture
@@ -210,8 +293,56 @@ def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
     [repeating] = [item for _, item in warnings if problem["id"] in item.get("problems", ())]
     assert not repeating["accept_command"] and n1.run("accept", repeating["id"], "--reason", "x", check=False).returncode
     of_layers = [item for code, item in warnings if code == "layer-not-persistent"]
-    overruled = [item for item in of_layers if problem["id"] in item["cure"] and not item["accept_command"]]
+    overruled = [item for item in of_layers if "double mount of problem" in item["cure"] and not item["accept_command"]]
     assert overruled == [item for item in of_layers if item["evidence"].startswith("mount ")] != [], of_layers
     assert len(overruled) < len(of_layers), "the other layers of the LUN keep their steps"
     describe(n1)
     cluster.wait_for("the end", lambda: not shown(n1) and not shown(n2), 10, 1)
+
+
+@pytest.mark.slow
+def test_the_remainder_of_a_mount_in_a_container_outlasts_a_restart_and_can_be_accepted(cluster):
+    n1, n2 = cluster.nodes
+    describe(n2, "/srv")  # a simulated host is scanned only after it has had a user
+    describe(n2)
+    cluster.wait(30)
+    entry = n2.luns.parent / "multipathd.sock.host/sys/fs/ext4/dm-0"
+    entry.mkdir(parents=True)
+    wait_for_codes(cluster, "mounted-twice")
+    describe(n1)
+    [problem] = wait_for_codes(cluster, "mount-outdated")
+    assert (problem["severity"], problem["nodes"], problem["acceptable"]) == ("error", ["n2"], True)
+    n2.stop()
+    cluster.wait(40)
+    assert [item["id"] for item in wait_for_codes(cluster, "mount-outdated")] == [problem["id"]]
+    n2.start_agent()
+    cluster.wait(10)
+
+    n1.run("accept", problem["id"], "--reason", "until tonight")
+    wait_for_codes(cluster)
+    [acceptance] = n1.get("/v1/acceptances")["acceptances"]
+    assert (acceptance["kind"], acceptance["nodes"]) == ("mount", ["n2"])
+    describe(n1, POD)
+    wait_for_codes(cluster, "mounted-twice")
+    describe(n1)
+    wait_for_codes(cluster, "mount-outdated")
+    entry.rmdir()
+    wait_for_codes(cluster)
+    assert not n1.get("/v1/acceptances")["acceptances"]
+
+
+@pytest.mark.slow
+def test_a_thin_pool_on_two_nodes_is_a_problem_and_a_plain_volume_is_none(cluster):
+    n1, n2 = cluster.nodes
+    describe(n1, guest='disk = "thin"')
+    describe(n2, guest='disk = "thin", running = false')
+    [problem] = wait_for_codes(cluster, "thin-pool-active-twice")
+    assert (problem["severity"], problem["nodes"]) == ("warning", ["n1", "n2"])
+    assert n1.run("accept", problem["id"], "--reason", "x", check=False).returncode
+    describe(n2, guest='disk = "thin"')
+    [problem] = wait_for_codes(cluster, "thin-pool-used-twice")
+    assert problem["severity"] == "error" and "san/data" in problem["message"]
+    for node in cluster.nodes:
+        describe(node, guest='disk = "lv"')
+    cluster.wait(40)
+    wait_for_codes(cluster)

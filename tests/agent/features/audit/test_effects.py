@@ -36,7 +36,7 @@ CHECKS = {
     ("yes yes", "yes yes"): "path-groups-differ outage-tolerance array-settings",
 }
 PROBLEMS = {
-    "no cannot-tell": "merged-luns wrong-disk lun-shrunk mounted-twice",
+    "no cannot-tell": "merged-luns wrong-disk lun-shrunk mounted-twice mount-outdated thin-pool-used-twice",
     "no yes": "path-used-directly pv-on-path lv-on-path",
     "cannot-tell cannot-tell": """
         standby-only all-paths-failed no-paths namespace-lost namespace-replaced not-visible map-vanished direct-path-down""",
