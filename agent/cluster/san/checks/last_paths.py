@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.takeover import active_links, stays_on_standby
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, InUse, LunAccess, Pattern
@@ -38,10 +39,13 @@ def find_last_paths(san: San, pending: Sequence[Part]) -> Iterator[LastPaths]:
     for node in san.nodes.values():
         if not node.fresh or node.left:
             continue
-        for pattern, luns in node.groups:
+        for group in node.groups:
+            pattern, luns = group
             if not pattern.known or pattern.truncated or not _may_be_in_use(pattern):
                 continue
             working = _links(node.name, pattern, without=DOWN_STATES)
+            if not working.isdisjoint(stopping) and stays_on_standby(san, group, pending):
+                working &= active_links(node.name, pattern)
             if working and working <= stopping and not _links(node.name, pattern) <= planned_outage:
                 titles = tuple(part.title for part in pending if not part.links.isdisjoint(working))
                 yield LastPaths(node.name, luns, pattern.attachment, titles)

@@ -11,12 +11,13 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from agent.cluster.san.checks.agentless import check_agentless
-from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt
+from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt, needs_label
 from agent.cluster.san.checks.given_up import give_up_warnings
 from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unchecked_iscsid, unproven_paths
 from agent.cluster.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
 from agent.cluster.san.checks.path_doubts import PathDoubts
 from agent.cluster.san.checks.question import Question
+from agent.cluster.san.checks.takeover import active_gateway, has_active_and_standby, stays_on_standby, stopped_ports
 from agent.cluster.san.gaps import REMEDIES
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
@@ -26,6 +27,7 @@ from store.limits import limit
 from store.shell import shell_command
 
 _MAX_LISTED = 3
+_NO_TAKEOVER = " (standby paths serve I/O only if the active gateway stops, with all its ports)"
 
 
 class Answer(StrEnum):
@@ -199,20 +201,36 @@ class _Check:
         pattern, needed = group.pattern, self._question.min_paths
         remaining = [(link, path) for link, path in alive if self._paths.exposure(link).dependence is not Dependence.CERTAIN]
         self._exposed_links.update(link for link, _ in alive if self._paths.exposure(link).dependence >= Dependence.POSSIBLE)
+        remark = ""
+        if any(path.is_passive for _, path in remaining) and stays_on_standby(self._san, group, self._question.parts):
+            remaining = [(link, path) for link, path in remaining if not path.is_passive]
+            alive = [(link, path) for link, path in alive if not path.is_passive]
+            remark = _NO_TAKEOVER
         if pattern.detaching and _count_links(remaining) < needed:
             self._doubt_lun("{luns} would keep too few paths, and may be about to be detached", WAIT, node, group)
         elif not remaining:
             direct = " (used without a multipath map)" if pattern.attachment is LunAccess.DIRECT else ""
-            self._objections.add(f"{{luns}} would lose the last path{direct}", node, group)
+            self._objections.add(f"{{luns}} would lose the last path{direct}{remark}", node, group)
             self._lost[node.name].append(group)
         elif _count_links(remaining) < needed:
-            self._objections.add(f"{{luns}} would keep fewer than {needed} paths", node, group)
+            self._objections.add(f"{{luns}} would keep fewer than {needed} paths{remark}", node, group)
         elif any(not path.host_port and not path.array_port for path in pattern.paths):
             self._doubt_lun("a path of {luns} is of unknown origin", "Check its paths with `pathmesh lun show`", node, group)
         elif pattern.in_use is not InUse.NO and _has_only_standby_paths(alive):
             self._doubt_lun("only standby paths lead to {luns} already, and they serve no I/O", "Restore the others", node, group)
+        elif doubt := self._takeover_doubt(group, remaining):
+            self._doubts.add(f"the standby paths of {{luns}} do not count, because {self._explain(doubt)}", node, group)
         else:
             self._check_remaining(node, group, remaining, is_affected=len(remaining) < len(alive))
+
+    def _takeover_doubt(self, group: Group, remaining: Sequence[tuple[Link, SanPath]]) -> Doubt | None:
+        """Return why the active gateway may outlast the stop of its known ports, if the answer relies on a takeover."""
+        if not has_active_and_standby(group.pattern) or not any(path.is_passive for _, path in remaining):
+            return None
+        ports = sorted(active_gateway(self._san, group).possible_ports - stopped_ports(self._question.parts))
+        if not ports:
+            return None
+        return needs_label(f"array port {self._san.port_name(ports[0])} may belong to the active gateway", "controller", ports[0])
 
     def _check_remaining(self, node: SanNode, group: Group, remaining: Sequence[tuple[Link, SanPath]], *, is_affected: bool) -> None:
         doubts = [self._paths.of(link, path) for link, path in remaining]
@@ -232,7 +250,8 @@ class _Check:
         if is_affected and len(counted) < group.pattern.min_paths:
             self._warnings.add(f"{{luns}} would keep only {amount(len(counted), 'path')}, which is below min-paths", node, group)
         if is_affected and all(path.state is PathState.STANDBY for _, path in counted):
-            self._warnings.add("{luns} would keep only standby paths, so the array must fail over", node, group)
+            advice = ". Stop the gateway itself, and not just its network" if any(path.is_passive for _, path in counted) else ""
+            self._warnings.add(f"{{luns}} would keep only standby paths, so the array must fail over{advice}", node, group)
         if is_affected and not group.pattern.queues:
             self._warnings.add("I/O to {luns} is not queued, so it fails if the remaining paths are interrupted even briefly", node, group)
 
@@ -245,7 +264,7 @@ def _unreachable(node: SanNode) -> Doubt:
 
 def _has_only_standby_paths(alive: Collection[tuple[Link, SanPath]]) -> bool:
     """Return whether the only paths with access are on standby."""
-    return {path.state for _, path in alive} - {PathState.NO_ACCESS} == {PathState.STANDBY}
+    return {PathState.STANDBY if path.is_passive else path.state for _, path in alive} - {PathState.NO_ACCESS} == {PathState.STANDBY}
 
 
 def _count_links(paths: Collection[tuple[Link, SanPath]]) -> int:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import NamedTuple
 
 from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.checks.takeover import active_links, has_active_and_standby, stays_on_standby
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.cluster.san.paths import UP_STATES, Group, LunAccess, SanNode
@@ -144,6 +145,7 @@ def audit(san: San) -> Audit:
     node_count = sum(not node.left for node in san.nodes.values())
     weaknesses = [_weakness(parts, [uses[index] for index in indices], peers, node_count) for indices, parts in parts_by_cost.items()]
     weaknesses += _single_controllers(san, uses)
+    weaknesses += _without_takeover(san, uses)
     weaknesses += _contradictions(san)
     weaknesses.sort(key=lambda item: (not item.unlike_peers, not item.is_warning, item.nodes, item.id))
     return Audit(tuple(weaknesses), tuple(_not_checked(san, uses)))
@@ -168,8 +170,32 @@ def _use(san: San, node: SanNode, group: Group) -> _Use:
     links = frozenset(Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths)
     if group.pattern.truncated or group.pattern.lacks_dropped:  # an unlisted path may avoid any part
         return _Use(node, group, links, frozenset())
+    return _Use(node, group, links, _common_parts(san, links))
+
+
+def _common_parts(san: San, links: Iterable[Link]) -> frozenset[str]:
     parts = [{part.id for part in san.parts_of(link) if part.kind in _AUDITED_KINDS} for link in links]
-    return _Use(node, group, links, frozenset(set.intersection(*parts)))
+    return frozenset(set.intersection(*parts))
+
+
+def _without_takeover(san: San, uses: Sequence[_Use]) -> Iterator[Weakness]:
+    """Yield the nodes that reach an active NVMe gateway through one part. The ID names no part, because the gateways can swap roles."""
+    parts: dict[str, set[Part]] = defaultdict(set)
+    luns: dict[str, set[str]] = defaultdict(set)
+    for node, group, _, single_points in uses:
+        if group.pattern.truncated or not has_active_and_standby(group.pattern):
+            continue
+        for part_id in _common_parts(san, active_links(node.name, group.pattern)) - single_points:
+            if stays_on_standby(san, group, [san.by_id[part_id]]):
+                parts[node.name].add(san.by_id[part_id])
+                luns[node.name] |= group.luns
+    for name, found in parts.items():
+        ordered = tuple(sorted(found, key=lambda part: (KIND_ORDER[part.kind], part.id)))
+        titles = ", and on ".join(part.title for part in reversed(ordered))
+        message = f"{name} depends on {titles} for {amount(len(luns[name]), 'LUN')}, "
+        message += "because standby paths serve I/O only if the active gateway stops"
+        is_warning = any(part.kind is not PartKind.ADAPTER for part in ordered)
+        yield Weakness(identify("standby", [name]), ordered, (name,), frozenset(luns[name]), is_warning, (), message)
 
 
 def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[PartKind, _Peers], node_count: int) -> Weakness:

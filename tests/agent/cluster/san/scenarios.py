@@ -31,6 +31,7 @@ class Path:
     host: str
     target: str
     state: PathState = PathState.WORKING
+    is_passive: bool = False
 
 
 @dataclass
@@ -123,7 +124,8 @@ class Scenario:
         """Return the snapshot."""
         paths: dict[str, dict[str, list[SanPath]]] = defaultdict(lambda: defaultdict(list))
         for path in self.paths:
-            paths[path.node][path.lun].append(SanPath(self.host_id(path.node, path.host), self.target_id(path.target), path.state))
+            ends = (self.host_id(path.node, path.host), self.target_id(path.target))
+            paths[path.node][path.lun].append(SanPath(*ends, path.state, is_passive=path.is_passive))
         nodes = []
         described = tuple(ArrayPort(self.target_id(target), **facts) for target, facts in self.array_ports.items())
         for name, by_lun in paths.items():

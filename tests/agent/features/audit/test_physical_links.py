@@ -211,6 +211,17 @@ def test_nvme_over_tcp_has_the_same_rule(sole, expected):
     assert verdict(single_physical_ports(evidence)) == expected
 
 
+@pytest.mark.parametrize(("state", "expected"), [("non-optimized", "passed"), ("inaccessible", "warning")])
+def test_a_link_to_a_standby_gateway_is_no_alternative(state, expected):
+    paths = [f"nvme:tcp:10.0.{net}.1>10.0.{net}.100:4420" for net in (1, 2, 3)]
+    ports = [HostPort(path_ends(path)[0], nics=[nic]) for path, nic in zip(paths, ("eth1", "eth1", "eth2"), strict=True)]
+    cell = namespace(*paths)
+    cell.detail["has_standby_paths"] = True
+    cell.detail["namespaces"][0]["paths"][paths[2]] = state
+    evidence = with_ports(cell, *ports, cabling=[Cabling(port.id, port.nics) for port in ports])
+    assert verdict(single_physical_ports(evidence)) == expected
+
+
 def test_the_golden_cell_is_readable():
     cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/ports-1/cabled-ports.cell").read_bytes(), type=Cell)
     assert msgspec.json.encode(cell.read(PortFacts)) == msgspec.json.encode(CABLED_PORTS)

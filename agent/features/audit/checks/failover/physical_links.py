@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.takeover import active_links
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, LunAccess, SanNode
@@ -83,7 +84,11 @@ def _cabled_groups(node: SanNode) -> Iterator[tuple[Group, list[Link]]]:
     for group in node.groups:
         paths = group.pattern.paths
         if paths and group.pattern.attachment is not LunAccess.DIRECT and not any(map(is_own_target, paths)):
-            yield group, [Link(node.name, path.host_port, path.array_port) for path in paths]
+            links = [Link(node.name, path.host_port, path.array_port) for path in paths]
+            # No standby gateway takes over for a cable. The audit of the SAN reports an active gateway behind one host port.
+            active = active_links(node.name, group.pattern)
+            has_several_ports = len({link.host_port for link in active}) > 1
+            yield group, [link for link in links if link in active] if has_several_ports else links
 
 
 def _is_iscsi(links: Sequence[Link]) -> bool:
