@@ -236,7 +236,7 @@ def diagnose_map_paths(
     if suspended:
         reasons.append(SUSPENDED)
     state = MapHealth.FAILED if unsafe else MapHealth.DEGRADED if reasons else MapHealth.HEALTHY
-    return MapDiagnosis(state, tuple(reasons), _redundancy(usable, len(classes), expected))
+    return MapDiagnosis(state, tuple(reasons), redundancy_of(usable, len(classes), expected))
 
 
 def _diagnose_without_io(classes: Sequence[PathClass], reasons: Sequence[Code], unsafe: bool) -> MapDiagnosis:
@@ -264,7 +264,10 @@ def _below_minimum(usable: int, expected: PathExpectation) -> tuple[Code, ...]:
     return (SINGLE_PATH,) if usable == 1 else (BELOW_MIN_PATHS,)
 
 
-def _redundancy(usable: int, visible: int, expected: PathExpectation) -> Redundancy:
+def redundancy_of(usable: int, visible: int, expected: PathExpectation) -> Redundancy:
+    """Return the redundancy of a map with these numbers of paths."""
+    if not usable:
+        return Redundancy.NONE
     wanted = expected.count if expected.count is not None else visible
     if usable == 1 and not (expected.explicit and wanted <= 1):
         return Redundancy.SINGLE

@@ -35,6 +35,7 @@ from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
+from apply.health.transitions import TransitionWatcher
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
@@ -43,7 +44,7 @@ from apply.host.kernel.nvme_records import NvmeScan
 from apply.host.path_facts import IscsiSession, NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache
-from apply.multipathd.topology import Topology, sanitize
+from apply.multipathd.topology import sanitize
 from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.errors import abbreviate_list
@@ -118,6 +119,7 @@ class HealthCollector:
         self._context = context
         self._devices: DeviceFacts = devices or NoFacts()
         self._access_states = AccessStates(lambda dev: self._devices.access_state(dev))
+        self._transitions = TransitionWatcher(io_counters)
         self._nvme = nvme
         self._ports = ports
         self._wrong_disks = wrong_disks
@@ -258,7 +260,8 @@ class HealthCollector:
 
     def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
-        view = identify_outside_paths(self._add_kernel_data(view), baselines, self._identify_device)
+        view = self._add_access_states(self._add_kernel_data(view))
+        view = identify_outside_paths(view, baselines, self._identify_device)
         view = find_claimed_paths(view, self._memory.cell_cache, self._identify_device, self._udev)
         monitor = self._sick_paths
         if monitor is not None and monitor.sick:
@@ -331,19 +334,21 @@ class HealthCollector:
             attached=frozenset(disks.values()),
             sessions=endpoints,
             interrupted=self._devices.interrupted_disks(),
-            access_states=self._read_access_states(view.topology),
         )
 
-    def _read_access_states(self, topology: Topology | None) -> dict[str, dict[str, str]]:
-        """Return the ALUA states that allow no I/O, by WWID and device. A request stays open until multipathd lists the maps."""
+    def _add_access_states(self, view: PollInputs) -> PollInputs:
+        """Return the inputs with the ALUA states and the stuck paths. A request stays open until multipathd lists the maps."""
+        topology = view.topology
         if topology is None:
-            return {}
+            return view
+        self._access_states.sweep((path.dev for mpath in topology.maps for _, path in mpath.paths()), view.now)
         flagged = self._access_states.update(path.dev for mpath in topology.maps for _, path in mpath.paths())
         by_wwid: dict[str, dict[str, str]] = {}
-        for mpath in topology.maps if flagged else ():
+        for mpath in topology.by_wwid.values() if flagged else ():
             if states := {path.dev: flagged[path.dev] for _, path in mpath.paths() if path.dev in flagged}:
                 by_wwid[mpath.uuid] = states
-        return by_wwid
+        stuck = self._transitions.update(topology.by_wwid, by_wwid, view.interrupted, view.now)
+        return replace(view, access_states=by_wwid, stuck=stuck)
 
     def _facts_cells(self, view: PollInputs, truncated: int) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []

@@ -7,10 +7,12 @@ path does not make the state oscillate. `unknown` and `pending` are not bad stat
 from msgspec import Struct
 from msgspec.structs import replace
 
+from apply.cells.multipath_map import BLOCKED
+from apply.health.classify import PathClass
 from apply.health.path_history import DEFAULT_RECOVERY_SECONDS, FLAP_FAILURES, PathHistory, record_poll
 from store.codes.entry import Code
 from store.codes.maps import FLAPPING, PATH_MARGINAL, RECOVERING
-from store.health.cells import Cell
+from store.health.cells import NVME_SUBSYSTEM, Cell
 
 GOOD_POLLS = 2
 """The number of consecutive better polls after which a bad state is left."""
@@ -59,7 +61,11 @@ def update_holddown(
     holddown = next_holddown(before, cell.state, cell.reasons)
     if cell.state in _UNOBSERVED:
         return holddown
-    classes = {path["id"]: path["class"] for path in cell.detail.get("path_list", ())}
+    classes = {}
+    for path in cell.detail.get("path_list", ()):
+        # A reconnecting controller keeps its class for longer than the kernel needs to connect it again.
+        has_lost_connection = cell.kind == NVME_SUBSYSTEM and path.get("dev_state") == BLOCKED
+        classes[path["id"]] = PathClass.FAILED if has_lost_connection else path["class"]
     history = record_poll(holddown.history, classes, now, marginal, recovery_seconds, flap_failures, planned)
     return holddown if history is holddown.history else replace(holddown, history=history)
 

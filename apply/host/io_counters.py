@@ -19,6 +19,8 @@ class DiskStats(Struct, frozen=True, gc=False):
     writes: int
     write_ms: int
     sectors: int = 0
+    in_flight: int = 0
+    """The requests that have not completed yet."""
 
 
 class DiskTable(Protocol):
@@ -53,9 +55,10 @@ class DiskstatsText:
     def get(self, dev: str, /) -> DiskStats | None:
         """Return the counters of a device, or None if it has no valid line."""
         try:
-            _, _, name, reads, _, read, read_ms, writes, _, written, write_ms, _ = self._lines[self.positions[dev]].split(None, 11)
+            columns = self._lines[self.positions[dev]].split(None, 12)
+            name, reads, _, read, read_ms, writes, _, written, write_ms, in_flight = columns[2:12]
             if name == dev:
-                return DiskStats(int(reads), int(read_ms), int(writes), int(write_ms), int(read) + int(written))
+                return DiskStats(int(reads), int(read_ms), int(writes), int(write_ms), int(read) + int(written), int(in_flight))
         except (LookupError, ValueError):
             pass
         if self._indexed:

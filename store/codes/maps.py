@@ -7,6 +7,11 @@ from store.codes.precautions import RELEASE
 CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
 """multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
 ADD_PATH_COMMAND = f"{CHECK_WWID_COMMAND} && multipathd add path PATH"
+REFRESH_ALUA_COMMAND = (
+    "for d in /sys/block/sd*; do grep -qsxE 'transitioning|unavailable|offline' $d/device/access_state"
+    " && sg_readcap -b /dev/$(basename $d) && echo 1 > $d/device/rescan; done"
+)
+"""A rescan makes the kernel read the ALUA state again. A device that does not report its size is left out, as it would get the size 0."""
 
 _RETIRE_IF_INTENDED = Step("If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`", Role.LOSES_DATA, retires="LUN")
 
@@ -52,6 +57,27 @@ PATH_SUSPECT = MAP_CODES.warning(
     "eine Pfadprüfung hängt oder liefert einen unbekannten Zustand",
     "Check the fabric, the array port and the cable. The path does not count as usable",
     follows_path_loss=True,
+    names_path_fault=True,
+)
+PATH_TRANSITIONING = MAP_CODES.warning(
+    "path-transitioning",
+    "a path has shown an ALUA transition for over a minute, and has completed no I/O",
+    "ein Pfad zeigt seit über einer Minute einen ALUA-Übergang und hat kein I/O abgeschlossen",
+    Advice.of(
+        "Check on the array whether a takeover is stuck. If it has finished, the kernel's value is stale: "
+        f"refresh it on NODE with `{REFRESH_ALUA_COMMAND}`",
+        Step("`pathmesh node maps NODE` shows the paths", Role.DETAILS),
+    ),
+    names_path_fault=True,
+)
+TRANSITION_HANGS = MAP_CODES.error(
+    "transition-hangs",
+    "I/O hangs during an ALUA transition",
+    "I/O hängt während eines ALUA-Übergangs",
+    Advice.of("Complete or undo the takeover on the array", Step("`pathmesh node maps NODE` shows the paths", Role.DETAILS)),
+    reboot=Effect.DOUBTS,
+    hangs_io=True,
+    forbids_reassurance=True,
     names_path_fault=True,
 )
 PATH_MARGINAL = MAP_CODES.warning(

@@ -136,6 +136,11 @@ def test_an_alua_transition_on_a_newer_node_takes_the_yes_from_the_older_one(clu
     assert "transitioning" in json.dumps(mixed.old.get(f"/v1/luns/{san.wwids['vm-01']}/paths")), "the old node has the new cell"
     assert mixed.new.get("/v1/san/ok-to-stop?parts=CT1&settle=0")["answer"] == "unknown"
     assert problems(mixed.old) == problems(mixed.new) == []
+
+    wait_for("the old node warns", lambda: problems(mixed.old), 60 + SECONDS)
+    assert [(item["code"], item["severity"]) for item in problems(mixed.old)] == [("path-transitioning", "warning")]
+    (mixed.new.host_root / "proc/diskstats").write_text("253 0 dm-0 9 0 0 0 9 0 0 0 4 0 0\n")
+    wait_for("the old node reports the hang", lambda: mixed.old.run("check", check=False).returncode == 2, 30 + SECONDS)
     mixed.assert_old_node_reads_all()
 
 

@@ -26,6 +26,8 @@ USUAL_CAUSES: Mapping[str, str] = {
     ),
     "path-left-out": "The LUN was enlarged while this path was absent, multipathd missed an event, or the path was deleted by command.",
     "path-suspect": "The link was interrupted and has not timed out yet, or the array responds slowly.",
+    "path-transitioning": "A takeover or a giveback on the array has not finished, or the kernel has missed its end.",
+    "transition-hangs": "A takeover or a giveback on the array has not finished, and multipathd still sends I/O to the affected ports.",
     "path-slow": "A link loses frames, a port or an inter-switch link is congested, or one controller of the array is overloaded.",
     "path-errors": "A damaged cable, dirty optics or a faulty port corrupts or drops commands, while the path checks still succeed.",
     "path-marginal": "An unreliable link caused more errors than the `marginal-path-*` or `san-path-err-*` options allow.",

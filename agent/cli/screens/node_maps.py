@@ -58,7 +58,7 @@ def _path_rows(entry: "NodeMapJson", label: Labeller) -> Iterator[list[TableCell
     has_io = _has_io(entry)
     for group in entry.get("path_groups") or ():
         for path in group.get("paths") or ():
-            state = "blocked" if path.get("dev_state") == "blocked" else path.get("class")
+            state = "blocked" if path.get("dev_state") == "blocked" else path.get("access_state") or path.get("class")
             yield [
                 f"{group.get('group')}{' (active)' if group.get('active') else ''}",
                 format_value(path.get("priority")),

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from agent.cluster.diagnosis.redundancy import usable_paths
 from store.codes.advice import Advice
 from store.codes.finding import Finding
+from store.codes.maps import PATH_TRANSITIONING
 from store.codes.table import OVERRULES_PATHS, STOPS_IO
 from store.health.matrix import Row
 
@@ -19,7 +20,9 @@ def is_reached_by_others(row: Row | None, nodes: Collection[str]) -> bool:
     if row is None:
         return False
     others = (cell for node, cell in row.nodes.items() if node not in nodes)
-    return any(usable_paths(cell) and _DOUBTS_THE_PATHS.isdisjoint(cell.reasons) for cell in others)
+    # A path in transition does not count as usable, but the array still presents the LUN there.
+    with_paths = (cell for cell in others if usable_paths(cell) or PATH_TRANSITIONING in cell.reasons)
+    return any(_DOUBTS_THE_PATHS.isdisjoint(cell.reasons) for cell in with_paths)
 
 
 def without_removal(item: Finding, maps: Mapping[str, Row]) -> Finding:

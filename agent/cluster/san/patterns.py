@@ -84,6 +84,12 @@ def _expects_one(counts: PathCounts) -> bool:
     return counts["expected"] == 1 and counts["expected_source"] in _EXACT_SOURCES
 
 
+def _mark_flapping(path: SanPath, flapping: Set[tuple[str, str]]) -> SanPath:
+    """Mark a path even while it reconnects, so that its problem stays the same."""
+    is_flapping = path.state not in DOWN_STATES and (path.host_port, path.array_port) in flapping
+    return path._replace(state=PathState.FLAPPING) if is_flapping else path
+
+
 def _mark_down_again(path: SanPath, flapping: Set[tuple[str, str]]) -> SanPath:
     return path._replace(down_again=path.state in DOWN_STATES and (path.host_port, path.array_port) in flapping)
 
@@ -157,7 +163,7 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     truncated = TRUNCATED in cell.reasons or max(detail.paths["visible"], len(detail.path_list), len(detail.missing_paths)) > _MAX_PATHS
 
     def pattern(paths: Iterator[SanPath], in_use: InUse = InUse.UNKNOWN) -> Pattern:
-        marked = (path._replace(state=PathState.FLAPPING) if path[:2] in flapping and path.state in UP_STATES else path for path in paths)
+        marked = (_mark_flapping(path, flapping) for path in paths)
         all_paths = sorted(_mark_down_again(path, flapping) for path in (*marked, *lost))
         detaching = DETACHING in cell.reasons and any(path.state not in UP_STATES for path in all_paths)
         return Pattern(

@@ -12,9 +12,12 @@ from apply.health.classify import (
     SERVING,
     MapDiagnosis,
     MapHealth,
+    PathClass,
     PathExpectation,
+    Redundancy,
     count_paths,
     diagnose_map_paths,
+    redundancy_of,
 )
 from apply.health.identify_paths import single_failure_domain
 from apply.health.maps.expectation import compare_with_peers, path_expectation
@@ -36,9 +39,11 @@ from store.codes.maps import (
     PATH_LOST,
     PATH_REASSIGNED,
     PATH_SLOW,
+    PATH_TRANSITIONING,
     PATHS_NOT_LEARNED,
     SESSION_WITHOUT_PATH,
     SINGLE_FAILURE_DOMAIN,
+    TRANSITION_HANGS,
     UNLIKE_PEER,
     UNMANAGEABLE_WWID,
 )
@@ -78,6 +83,9 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     diagnosis = diagnose_map_paths(
         classes, faults, present, expected, suspended=mpath.suspended, unsafe=on_disk.unsafe, optimized=optimized
     )
+    if inputs.stuck_paths:
+        classes = [PathClass.SUSPECT if path.id in inputs.stuck_paths else path.cls for path in mpath.paths]
+        diagnosis = _with_stuck_paths(diagnosis, inputs, expected)
     flags = _flags(inputs, missing.difference(inputs.left_out_paths), diagnosis, baseline)
     reasons = diagnosis.reasons or ((PATHS_NOT_LEARNED,) if _is_learning(inputs, expected) else ())
     if inputs.has_reassigned and not _LACKS_PATHS.isdisjoint(reasons):
@@ -113,6 +121,18 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     return Cell(MULTIPATH_MAP, "", state, reasons, detail.to_plain(), {}, wall)
 
 
+def _with_stuck_paths(diagnosis: MapDiagnosis, inputs: PathInputs, expected: PathExpectation) -> MapDiagnosis:
+    """Return the diagnosis with the paths that are stuck in transition. Their state may be stale, so only stuck I/O fails the map."""
+    reasons = (PATH_TRANSITIONING, *diagnosis.reasons)
+    if diagnosis.redundancy is Redundancy.NONE:
+        return replace(diagnosis, reasons=reasons)
+    if inputs.has_stuck_io and not inputs.mpath.suspended:
+        return MapDiagnosis(MapHealth.FAILED, (TRANSITION_HANGS, *reasons), Redundancy.NONE)
+    state = MapHealth.DEGRADED if diagnosis.state is MapHealth.HEALTHY else diagnosis.state
+    usable = inputs.mpath.usable.difference(inputs.stuck_paths)
+    return MapDiagnosis(state, reasons, redundancy_of(len(usable), len(inputs.mpath.paths), expected))
+
+
 def _still_usable(sick: frozenset[str], mpath: MapStatus) -> list[str]:
     """Return the sick paths that are up. A path that has failed since is only reported as failed."""
     return sorted(sick & mpath.usable)[:MAX_PATHS_LISTED] if sick else []
@@ -141,7 +161,8 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
     is_serving = any(path.cls in SERVING for path in mpath.paths)
     # The kernel holds the I/O of a blocked path, whatever the map's settings are.
     holds_io = mpath.queueing in ("on", "retry") or any(path.dev_st == BLOCKED for path in mpath.paths)
-    if diagnosis.state is MapHealth.FAILED and not is_serving and holds_io:
+    waits_for_path = diagnosis.state is MapHealth.FAILED and not is_serving and holds_io
+    if waits_for_path or TRANSITION_HANGS in diagnosis.reasons:
         flags.append(IO_HANGS)
     if inputs.drifted:
         flags.append(MAP_DIFFERS)

@@ -83,7 +83,15 @@ class WrongPaths(Struct, frozen=True, gc=False):
     unverified: bool = False
 
 
+class StuckPaths(Struct, frozen=True, gc=False):
+    """The devices of a map that are stuck in an ALUA transition, and whether the map's I/O hangs (see `apply.health.transitions`)."""
+
+    devices: frozenset[str] = frozenset()
+    io_hangs: bool = False
+
+
 _NONE_SICK = SickPaths()
+_NONE_STUCK = StuckPaths()
 _NONE_WRONG = WrongPaths()
 
 
@@ -116,6 +124,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     used_directly: frozenset[str] = frozenset()
     arriving: int = 0
     access_states: Mapping[str, str] = {}
+    stuck: StuckPaths = _NONE_STUCK
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -208,6 +217,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     answered: float = 0.0
     sick: Mapping[str, SickPaths] = {}
     wrong: Mapping[str, WrongPaths] = {}
+    stuck: Mapping[str, StuckPaths] = {}
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
         """Return the WWIDs in `among` that this node should carry. All of them must be keys of `expected`."""
@@ -253,6 +263,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.used_directly,
             self.arriving.get(wwid, 0),
             self.access_states.get(wwid, _NO_STATES),
+            self.stuck.get(wwid, _NONE_STUCK),
         )
 
 

@@ -105,6 +105,8 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     sick: SickPaths
     has_reassigned: bool
     arriving: int
+    stuck_paths: list[str]
+    has_stuck_io: bool
 
     @property
     def enabled_lun(self) -> LunPolicy | None:
@@ -147,6 +149,8 @@ class PathInputsBuilder:
             sick=inputs.sick,
             has_reassigned=inputs.wrong.reassigned,
             arriving=inputs.arriving,
+            stuck_paths=_stuck_paths(inputs),
+            has_stuck_io=inputs.stuck.io_hangs,
         )
 
     def _sessions_for_missing_paths(self, baseline: Baseline, present: list[str], portals: Mapping[str, object]) -> list[tuple[str, str]]:
@@ -184,6 +188,16 @@ def left_out_devices(inputs: MapInputs, *, path_missing: bool) -> list[str]:
         if (may_have_grown and size > map_size > 0) or (is_wanted and size == map_size):
             devices.append(dev)
     return sorted(devices)
+
+
+def _stuck_paths(inputs: MapInputs) -> list[str]:
+    """Return the identities of the paths to report as stuck. A part in maintenance may stay in transition while other paths serve I/O."""
+    if not inputs.stuck.devices:
+        return []
+    paths = inputs.mpath.paths
+    stuck = [view.id for view in paths if view.path.dev in inputs.stuck.devices and view.cls in USABLE]
+    others_serve = not inputs.stuck.io_hangs and any(view.cls in SERVING and view.id not in stuck for view in paths)
+    return [] if others_serve and inputs.rules.planned_paths.issuperset(stuck) else stuck
 
 
 def _with_wrong_paths(disk: DiskFaults, inputs: MapInputs) -> DiskFaults:

@@ -23,12 +23,13 @@ from store.codes.maps import (
     PATH_LOST,
     PATH_SUSPECT,
     SUSPENDED,
+    TRANSITION_HANGS,
 )
 from store.codes.table import OVERRULES_PATHS, RISKS_DATA
 from store.health.matrix import Row
 
 DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
-_NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED}
+_NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED, TRANSITION_HANGS}
 _MAY_BE_ANOTHER_DISK = OVERRULES_PATHS | RISKS_DATA | {NO_PATHS, NOT_VISIBLE}
 _FITS_FLAPPING = ("", Reason.NO_LINK, Reason.ROUTER_SILENT, Reason.PORTAL_SILENT, Reason.LEFT_FABRIC)
 """The reasons that a loose cable produces. Until they last, they would only hide that the failure repeats."""

@@ -16,17 +16,13 @@ from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import PathState, SanPath
 from agent.cluster.san.probes import Probes
+from store.codes.maps import REFRESH_ALUA_COMMAND
 
 _REPAIR = "Repair the path (see `pathmesh status`), and add `--wait`"
-_REFRESH_ALUA = (
-    "`for d in /sys/block/sd*; do grep -qsxE 'transitioning|unavailable|offline' $d/device/access_state"
-    " && sg_readcap -b /dev/$(basename $d) && echo 1 > $d/device/rescan; done`"
-)
-"""A rescan makes the kernel read the ALUA state again. A device that does not report its size is left out, as it would get the size 0."""
 _STATE_DOUBTS = {
     PathState.NO_ACCESS: Doubt(
         "its ALUA state is transitioning, unavailable or offline",
-        f"{WAIT}. If the array reports that the port is active, refresh the state on that node with {_REFRESH_ALUA}",
+        f"{WAIT}. If the array reports that the port is active, refresh the state on that node with `{REFRESH_ALUA_COMMAND}`",
     ),
     PathState.BLOCKED: Doubt("it is blocked, and its port or session carries no I/O", WAIT),
     PathState.CHECKING: Doubt("its check has not finished", WAIT),

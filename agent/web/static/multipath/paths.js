@@ -56,7 +56,7 @@ export function paintPath(element, path) {
   const [state, target, dev, more] = element.children;
   const kind = path.class ?? "unknown";
   // A blocked path keeps its class for some seconds, but carries no I/O.
-  const style = !path.known ? "unknown" : path.dev_state === "blocked" ? "suspect" : kind;
+  const style = !path.known ? "unknown" : path.dev_state === "blocked" || path.access_state ? "suspect" : kind;
   const label = tOr(`multipath.path.${kind}`, kind);
   attr(element, "data-state", style);
   attr(state, "data-state", style);
@@ -66,6 +66,7 @@ export function paintPath(element, path) {
   attr(target, "title", escapeInvisible(path.id));
   text(dev, path.dev ?? "");
   const anomalies = Object.entries(NORMAL_VALUES).filter(([name, usual]) => path[name] && !usual.has(path[name])).map(([name]) => anomalyText(name, String(path[name])));
+  if (path.access_state) anomalies.unshift(`ALUA ${path.access_state}`);
   if (path.erring) anomalies.unshift(t("multipath.path-erring"));
   if (path.slow) anomalies.unshift(t("multipath.path-slow"));
   if (path.flapping) anomalies.unshift(t("multipath.path-flapping"));

@@ -101,9 +101,9 @@ def test_no_yes_relies_on_a_path_in_an_alua_transition(iscsi):
     with running(iscsi, poll_seconds=10) as site:
         set_state("transitioning")
         assert site.may_stop("CT1", "--settle", "0") == "unknown"
-        site.cluster.wait(130)
-        assert site.n1.get("/v1/san/ok-to-stop?parts=CT1")["answer"] == "unknown", "time alone must not make the path count"
-        assert site.may_stop("CT1", "--ignore-lun", "vm-01") == site.may_stop("CT0") == "yes"
+        site.cluster.wait(50)
+        assert site.n1.get("/v1/san/ok-to-stop?parts=CT1&settle=20")["answer"] == "unknown", "time alone must not make the path count"
+        assert site.may_stop("CT1", "--ignore-lun", "vm-01", "--settle", "20") == site.may_stop("CT0") == "yes"
         set_state("active/non-optimized")
         site.cluster.wait(20)
         assert site.n1.get("/v1/san/ok-to-stop?parts=CT1&settle=0")["answer"] == "yes", "an ordinary poll reads the path again"

@@ -10,7 +10,7 @@ from agent.cluster.diagnosis.reached_luns import without_removal
 from apply.cells.multipath_map import no_paths
 from store.codes.finding import Subject, finding
 from store.codes.host import WAITING_IO
-from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, NO_PATHS, PATH_REASSIGNED, WRONG_DISK
+from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, NO_PATHS, PATH_REASSIGNED, PATH_TRANSITIONING, WRONG_DISK
 from store.codes.published import advice_from_text
 from store.codes.table import hint_for
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -33,6 +33,7 @@ def rows(node, state, usable, *reasons):
 def test_only_a_lun_that_no_other_node_reaches_may_be_retired(item):
     shown = without_removal(item, rows("n2", CellState.DEGRADED, 1))
     assert "lun retire" not in shown.hint and len(shown.advice.steps) == len(item.advice.steps) - 1
+    assert without_removal(item, rows("n2", CellState.DEGRADED, 0, PATH_TRANSITIONING)) == shown
     unreached = [rows("n2", CellState.FAILED, 0), rows("n2", CellState.UNKNOWN, 2), rows("n2", CellState.FAILED, 2, WRONG_DISK), {}]
     assert all("lun retire" in without_removal(item, maps).hint for maps in (*unreached, rows("n1", CellState.DEGRADED, 1)))
 

@@ -39,11 +39,12 @@ PROBLEMS = {
     "no cannot-tell": "merged-luns wrong-disk lun-shrunk mounted-twice mount-outdated thin-pool-used-twice",
     "no yes": "path-used-directly pv-on-path lv-on-path",
     "cannot-tell cannot-tell": """
+        transition-hangs
         standby-only all-paths-failed no-paths namespace-lost namespace-replaced not-visible map-vanished direct-path-down""",
     "cannot-tell yes": """
         path-failed path-left-out path-lost path-suspect path-marginal path-slow path-errors path-phantom single-path below-min-paths
         below-expected fewer-than-peers no-optimized suspended controller-lost ana-inaccessible flapping session-without-path
-        single-failure-domain same-initiator session-missing portal-unreachable login-failed""",
+        single-failure-domain same-initiator session-missing portal-unreachable login-failed path-transitioning""",
     "yes no": "boot-name",
     "yes cannot-tell": "disabled-cmdline initramfs-stale copied-lun vg-on-two-luns pv-missing duplicate-vg",
 }

@@ -17,7 +17,7 @@ from apply.health.baseline import Baseline
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
-from apply.health.maps.inputs import HostRules, MapInputs, MapUsage, SickPaths, WrongPaths, same_for_health
+from apply.health.maps.inputs import HostRules, MapInputs, MapUsage, SickPaths, StuckPaths, WrongPaths, same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import DaemonPath, parse_paths
@@ -165,6 +165,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "claimed": {"claimed": {W: frozenset({"sdc"})}},
     "used_directly": {"used_directly": frozenset({"sdc"})},
     "arriving": {"arriving": {W: 1}},
+    "stuck": {"stuck": {W: StuckPaths(frozenset({"sda"}))}},
     "access_states": {"access_states": {W: {"sda": "transitioning"}}},
     "settings": {"model": model(min_paths=3)},
     "storages": {"model": MODELS[-1]},

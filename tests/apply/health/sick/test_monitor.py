@@ -186,10 +186,10 @@ def test_the_kernel_files_are_parsed(tmp_path: Path) -> None:
     (device / "ioerr_cnt").write_text("0x1f\n")
     (device / "iotmo_cnt").write_text("0x3\n")
     first = counters.disk_stats()
-    assert first is not None and (first.get("sdb"), first.get("sdc")) == (DiskStats(1, 4, 5, 8, 3 + 7), None)
+    assert first is not None and (first.get("sdb"), first.get("sdc")) == (DiskStats(1, 4, 5, 8, 3 + 7, 9), None)
     (tmp_path / "proc/diskstats").write_text(f"8 16 sdb 7 {counts}\n8 32 sdc {counts}\n8 48 sdd {counts}\n")
     moved = counters.disk_stats()
-    assert moved is not None and (moved.get("sdb"), moved.get("sda")) == (DiskStats(7, 3, 4, 7, 2 + 6), None)
+    assert moved is not None and (moved.get("sdb"), moved.get("sda")) == (DiskStats(7, 3, 4, 7, 2 + 6, 8), None)
     assert counters.error_counts("sda") == (31, 3)
 
 

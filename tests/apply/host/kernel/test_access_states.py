@@ -35,6 +35,22 @@ def test_without_a_request_only_flagged_devices_are_read() -> None:
     assert reads == ["sda", "sdb", "sda", "sda"]
 
 
+@pytest.mark.parametrize(("count", "sweeps"), [(4, 6), (200, 2), (2000, 2)])
+def test_sweeps_find_only_transitions_and_are_rarer_on_a_large_host(count: int, sweeps: int) -> None:
+    devices = [f"sd{number}" for number in range(count)]
+    reads: list[str] = []
+
+    def read(dev: str) -> str:
+        reads.append(dev)
+        return "transitioning" if dev == "sd1" else "unavailable"
+
+    states = AccessStates(read)
+    for now in range(0, 120, 10):
+        states.sweep(devices, now)
+    assert len(reads) == sweeps * count
+    assert states.update(devices) == {"sd1": "transitioning"}
+
+
 def test_the_released_cells_are_readable() -> None:
     golden = Path(__file__).parents[3] / "data/golden/access_states-1"
     disks, mpath = (msgspec.msgpack.decode((golden / name).read_bytes(), type=Cell) for name in ("disks.cell", "map.cell"))
