@@ -22,6 +22,7 @@ FAILED = "pathmesh-launcher: failed: "
 _DEVICE_MAPPER = "/dev/mapper/control"
 DEVICE_PROGRAMS: dict[str, tuple[str, ...]] = {
     "blkid": (),
+    "partx": (),
     "dmsetup": (_DEVICE_MAPPER,),  # libdevmapper opens it for writing, even for a query
     "lvm": (
         _DEVICE_MAPPER,  # LVM asks which devices are suspended, because reading one would hang

@@ -1,7 +1,7 @@
 """The LUNs below a block device, through partitions, LVM, LUKS and RAID, and the file systems that the host has mounted from them."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -117,16 +117,27 @@ class Backings:
                 places.setdefault(kernel, where)
         return places
 
+    def partitions_below(self, kernel: str) -> Iterator[tuple[str, str]]:
+        """Yield the kernel name of each partition at or below a device, and that of the device which has its table."""
+        for name, device, below in self._stack(kernel):
+            if name != device.kernel:
+                yield name, device.kernel
+            elif device.partition and below:
+                yield name, below[0]
+
     def _lowest(self, kernel: str) -> Iterator[BlockDevice]:
         """Yield the maps and the disks on which a device is stacked, or the device itself."""
+        yield from dict.fromkeys(device for _, device, below in self._stack(kernel) if not below)
+
+    def _stack(self, kernel: str) -> Iterator[tuple[str, BlockDevice, Sequence[str]]]:
+        """Yield each name from a device down to its maps and disks, with its device in /sys/block and the names directly below that."""
         seen, pending = set(), self.inventory.members(BlockDevice(kernel, "")).copy() if kernel else []
         while pending:
-            name = whole_disk(pending.pop())
+            name = pending.pop()
             if name in seen:
                 continue
             seen.add(name)
-            device = self.inventory.device(name)
-            below = [] if device.is_map else self.inventory.below(name)
+            device = self.inventory.device(whole_disk(name))
+            below = [] if device.is_map else self.inventory.below(device.kernel)
             pending += below
-            if not below:
-                yield device
+            yield name, device, below

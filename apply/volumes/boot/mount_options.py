@@ -34,6 +34,7 @@ _ACCEPTED = {
     ),
     "ocfs2": r"(no)?intr|barrier=[01]|data=(ordered|writeback)|coherency=(full|buffered)|errors=(remount-ro|panic)|commit=\d{1,6}",
     "zfs": "zfsutil",
+    "tmpfs": r"size=\d+[kmgKMG%]?|nr_inodes=\d+[kmgKMG]?|mode=[0-7]{1,5}|[ug]id=\d{1,9}",
 }
 _SYNONYMS = {
     "xfs": {"quota": "usrquota", "uquota": "usrquota", "gquota": "grpquota", "pquota": "prjquota", "qnoenforce": "uqnoenforce"},
@@ -43,10 +44,21 @@ _SYNONYMS = {
 _XFS_SIZE = re.compile(r"(allocsize|logbsize)=([0-9]+)([kmg]?)", re.IGNORECASE)
 
 
+def is_bind(options: str) -> bool:
+    """Return whether these options make a bind mount."""
+    return not {"bind", "rbind"}.isdisjoint(_OPTION.findall(options))
+
+
+def is_read_only(options: str) -> bool:
+    """Return whether these options make a mount read-only. The last of `ro` and `rw` applies."""
+    flags = [option for option in _OPTION.findall(options) if option in ("ro", "rw")]
+    return flags[-1:] == ["ro"]
+
+
 def unproven_options(wanted: str, kind: str, shown: str, *, has_journal: bool = True) -> list[str]:
     """Return the `wanted` options that a file system of this kind may refuse. `shown` has the options of its running mount."""
     options = _OPTION.findall(wanted)
-    if "bind" in options or "rbind" in options:  # no file system reads them
+    if is_bind(wanted):  # no file system reads them
         return []
     accepted = [_GENERIC, _ACCEPTED.get(kind, "")]
     if kind in ("ext3", "ext4") and has_journal:

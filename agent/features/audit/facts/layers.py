@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from agent.features.audit.facts.mounts import shows_mounts
 from agent.features.audit.facts.shared_groups import require_usable_lvm
-from agent.features.audit.facts.signatures import read_signatures
+from agent.features.audit.facts.signatures import read_partition_tables, read_signatures
 from agent.features.audit.layers.controllers import Controllers, Owners
 from agent.features.audit.layers.devices import Devices
 from agent.features.audit.layers.folding import layer_facts
@@ -55,6 +55,7 @@ from apply.volumes.boot.host_names import HOSTNAME, next_host_name
 from apply.volumes.boot.last_boot import read_last_boot, with_runs
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware, volume_platform
+from apply.volumes.boot.partition_tables import PartitionTable
 from apply.volumes.boot.signatures import Signature
 from apply.volumes.boot.tools import Tools, run_tool
 from apply.volumes.boot.units import GeneratedUnits, Units
@@ -93,6 +94,7 @@ class _Answers(NamedTuple):
     hypervisor: Hypervisor
     own_groups: Sequence[tuple[str, str]]
     signatures: Mapping[str, Signature]
+    tables: Mapping[str, PartitionTable]
 
 
 class LayerReader:
@@ -147,9 +149,12 @@ class LayerReader:
             hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt", "/run/libvirt/qemu"], state=guests)
         groups = [(name, cell.read(BaseVolumeGroupDetail).vg) for name, cell in host.cells.cells_of(host.node, STORAGE).items()]
         signatures = {}
-        if host.access.has_tools:  # otherwise udev's links are the evidence
+        tables = {}
+        if host.access.has_tools:  # otherwise udev's links and the existing partitions are the evidence
             signatures = await read_signatures(boot, scan.backings, [disk.device for disk in hypervisor.disks], self._blocked_luns())
-        return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, [item for item in groups if item[1]], signatures)
+            tables = await read_partition_tables(boot, scan.backings, self._blocked_luns())
+        own_groups = [item for item in groups if item[1]]
+        return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, own_groups, signatures, tables)
 
     def _blocked_luns(self) -> set[str]:
         """Return the LUNs that are not known to answer a read."""
@@ -258,7 +263,7 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer, *, is_local: bool) -> 
     owners = Owners(hypervisor.storages, hypervisor.disks, platform)
     controllers = Controllers(boot, scan.backings, scan.controllers, answers.network, owners)
     wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network, controllers), Volumes(boot, scan.groups, lvm)
-    maps = Maps(boot, inventory, wires, answers.maps)
+    maps = Maps(boot, inventory, wires, answers.maps, answers.tables)
     devices = Devices(boot, scan.backings, maps, volumes, Names(boot, scan.backings, maps, answers.signatures))
     mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
     guests = Guests(devices, mounts, wires, hypervisor, platform)

@@ -1,7 +1,8 @@
 """The layers of multipath maps, of their partitions, and of LUNs that are used without a map.
 
 A map returns if it passes the rules of `map-not-persistent`, even if nothing uses it. multipathd must also have read the stored
-`uid_attribute`, and the blacklist's rules by property or protocol.
+`uid_attribute`, and the blacklist's rules by property or protocol. A partition below one of the host's own mounts
+must still be in its table.
 """
 
 import re
@@ -9,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
-from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable, with_objection
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.starters import program_starters
 from agent.features.audit.layers.wires import Wires
@@ -20,6 +21,7 @@ from apply.multipathd.topology import sanitize
 from apply.options.wwid import FRIENDLY_NAME
 from apply.reconcile.maps.persistence import has_users
 from apply.reconcile.maps.unread_settings import UnreadSettings
+from apply.volumes.boot.partition_tables import PartitionTable
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.boot import MAP_NOT_PERSISTENT
@@ -43,11 +45,12 @@ class MapState(NamedTuple):
 class Maps:
     """The lowest block devices of one host. All methods block."""
 
-    def __init__(self, boot: NextBoot, inventory: Inventory, wires: Wires, state: MapState) -> None:
+    def __init__(self, boot: NextBoot, inventory: Inventory, wires: Wires, state: MapState, tables: Mapping[str, PartitionTable]) -> None:
         self._boot = boot
         self._inventory = inventory
         self._wires = wires
         self._state = state
+        self._tables = tables
         self._by_platform = returns(f"{state.platform} creates the map when it attaches the volume")
 
     def map(self, device: BlockDevice) -> Layer:
@@ -67,20 +70,21 @@ class Maps:
     def partition(self, device: BlockDevice, lower: Layer) -> Layer:
         """Return the layer of a partition on the device of the layer `lower`."""
         name = f"{_number(device)} of {lower.name}"
+        of_table = self._table_obstacle(device)
         if not device.uuid:
-            return Layer(Kind.PARTITION, name, returns("the kernel reads the partition table"), [lower])
+            return Layer(Kind.PARTITION, name, of_table or returns("the kernel reads the partition table"), [lower])
         if not device.wwid:
             verdict = not_checked(
                 "no-kpartx", "udev creates partitions only on multipath maps", "Check that an enabled service runs kpartx"
             )
-            return Layer(Kind.PARTITION, name, verdict, [lower])
+            return Layer(Kind.PARTITION, name, with_objection(verdict, of_table), [lower])
         verdict = returns("udev runs kpartx for the map")
         if self._state.obstacles.get(device.wwid) == NO_PARTITIONS:
             verdict = fails(
                 "skip-kpartx", "the files on disk set skip_kpartx for its map", "Set skip_kpartx to no for the LUN", MAP_NOT_PERSISTENT
             )
         software = self._boot.software("kpartx", programs=["kpartx"], rules=[_KPARTX_RULES])
-        return Layer(Kind.PARTITION, name, verdict, [*software, lower], lun=sanitize(device.wwid))
+        return Layer(Kind.PARTITION, name, with_objection(verdict, of_table), [*software, lower], lun=sanitize(device.wwid))
 
     def name_at_boot(self, partition: BlockDevice) -> str:
         """Return the name that udev gives to the partition of a map. `kpartx -a` chooses another."""
@@ -88,6 +92,22 @@ class Maps:
         name = self._inventory.device(lower[0]).name if lower else ""
         delimiter = ("p" if name[-1:].isdigit() else "") if self._delimiter is None else self._delimiter
         return f"{name}{delimiter}{_number(partition)}"
+
+    def _table_obstacle(self, partition: BlockDevice) -> Verdict | None:
+        table = self._tables.get(partition.kernel)
+        if table is None or _number(partition) in table.numbers:
+            return None
+        if table.unknown:
+            return unreadable(table.unknown)
+        if partition.name:
+            show = shell_command("dmsetup", "table", "--", sanitize(partition.name))
+        else:
+            show = shell_command("cat", f"/{partition.directory}/start", f"/{partition.directory}/size")
+        cure = (
+            "Back up its data before you unmount it or reboot. "
+            f"Then restore the partition with the same start and size, which `{show}` shows in sectors of 512 bytes"
+        )
+        return fails("not-in-table", "its device has no readable partition table that lists it, so only the running kernel knows it", cure)
 
     def _map_verdict(self, device: BlockDevice) -> Verdict:
         state, obstacle = self._state, self._state.obstacles.get(device.wwid)

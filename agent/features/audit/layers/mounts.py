@@ -2,10 +2,7 @@
 
 A mount returns if the default target leads to its unit, which is the admin's or comes from systemd's fstab generator. Its source, type
 and options must be right, and the mounts and units that it requires must be able to start. An entry without a source is not checked if it
-has `_netdev` or would stop the boot.
-
-The audit never mounts anything. An option is proven if it is generic or in `apply/volumes/boot/mount_options.py`, if the running mount
-shows it, or if systemd has mounted the entry since its file changed. After an edit, that start must follow systemd's last reload.
+has `_netdev` or would stop the boot. So is a local entry that is not mounted, and whose options may stop the boot.
 
 An `x-systemd.device-timeout` below 30 seconds in fstab or crypttab is proven only if the device came in that time at the last boot. A
 longer one is in doubt if the device came later during that boot. An automount is exempt, because the next access tries again. An
@@ -16,24 +13,22 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from pathlib import PurePosixPath
-from urllib.parse import quote
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.entry_options import ENDS_IN_EMERGENCY, EntryOptions
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
-from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
 from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.mounters import Mounter, runtime_of
 from agent.features.audit.layers.starters import program_starters
 from apply.cells.audit.boot import LIBVIRT, PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.host.kernel.mounts import Mount
-from apply.host.kernel.system import ext4_lacks_journal
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
 from apply.volumes.boot.generators import GENERATORS, generator_of
 from apply.volumes.boot.login_owners import pool_mount_points
-from apply.volumes.boot.mount_options import unproven_options
+from apply.volumes.boot.mount_options import is_bind
 from apply.volumes.boot.units import path_of, unit_name
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
@@ -46,7 +41,6 @@ _MOVE_SWAP = (
     "Before version 261, systemd would wait for an entry in /etc/fstab before it starts the network"
 )
 _OTHER_NETWORK_DEVICES = ("/dev/rbd", "/dev/nbd", "/dev/drbd")
-_BIND = frozenset({"bind", "rbind"})
 _EXT = ("ext2", "ext3", "ext4")
 
 
@@ -62,6 +56,7 @@ class Mounts:
         self._platform = platform
         self._pools_of_storages = pools_of_storages
         self._layers: dict[str, Layer | None] = {}
+        self._options = EntryOptions(self._boot, self._mounted.values())
 
     def layers(self) -> list[Layer]:
         """Return the layer of each that is on a LUN."""
@@ -125,16 +120,10 @@ class Mounts:
             below, obstacle = [named] if named else self._loops(kernel), self._type_obstacle(unit, source, mount)
         else:
             below, obstacle = self._other_source(unit, source, mount, kernel)
-        if not below and (danger := self._danger_of_absence(unit, source, mount)):
-            reason = f"its source {sanitize(source)} does not exist, and {danger}"
-            return Layer(
-                Kind.MOUNT,
-                name,
-                not_checked("absent-source", reason, "Restore the source, or correct or remove the entry", MOUNT_SOURCE_WRONG),
-            )
         if not below:
-            return None
-        objections = [obstacle, self._option_doubt(unit, source, mount, kernel)]
+            doubt = self._doubt_without_lun(unit, source, mount)
+            return Layer(Kind.MOUNT, name, doubt) if doubt else None
+        objections = [obstacle, self._options.read_only_obstacle(unit, mount), self._option_doubt(unit, source, mount, kernel)]
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
             problem = f"systemd refuses {unit}, because its name does not match Where="
             objections.insert(0, fails("wrong-where", problem, "Correct the setting"))
@@ -166,16 +155,24 @@ class Mounts:
         files = {file: self.holding(file) for file in loop_files(self._devices.backings, kernel)}
         return [Layer(Kind.UNKNOWN, sanitize(file), verdict, [mount]) for file, mount in files.items() if mount is not None]
 
+    def _doubt_without_lun(self, unit: str, source: str, mount: Mount | None) -> Verdict | None:
+        """Return the verdict on an entry that matters although it is not known to be on a LUN."""
+        if danger := self._danger_of_absence(unit, source, mount):
+            reason = f"its source {sanitize(source)} does not exist, and {danger}"
+            return not_checked("absent-source", reason, "Restore the source, or correct or remove the entry", MOUNT_SOURCE_WRONG)
+        if mount is not None:
+            return None
+        content = self._content(source) if source.startswith("/dev/") else ""
+        return self._options.local_doubt(unit, content or self._units.value(unit, "Mount.Type"))
+
     def _danger_of_absence(self, unit: str, source: str, mount: Mount | None) -> str:
         """Return why a missing source matters although it is not known to be on a LUN, or an empty string."""
-        options = set(self._units.value(unit, "Mount.Options").split(","))
-        if not self._is_absent(source) or not options.isdisjoint(_BIND):
+        options = self._options.of(unit)
+        if not self._is_absent(source) or is_bind(options):
             return ""
-        if "_netdev" in options and mount is None and not source.startswith(_OTHER_NETWORK_DEVICES):
+        if "_netdev" in options.split(",") and mount is None and not source.startswith(_OTHER_NETWORK_DEVICES):
             return "it may be a LUN, because the entry has `_netdev`"
-        if "nofail" not in options and "local-fs.target" in self._units.generated_parents(unit) and self._boot.has_udev:
-            return "without it the boot ends in emergency mode, before it starts any storage"
-        return ""
+        return f"without it {ENDS_IN_EMERGENCY}" if self._options.stops_boot(unit) else ""
 
     def _is_absent(self, source: str) -> bool:
         return source.startswith("/dev/") and not present_device(source, self._boot.root)
@@ -185,15 +182,14 @@ class Mounts:
         below = self._below(mount, kernel, Setup())
         if mount is None or (mount.kind == "zfs" and source == mount.source):
             return below, None
-        options = self._units.value(unit, "Mount.Options")
-        is_bind = not _BIND.isdisjoint(options.split(","))
-        if not is_bind and (paths := self._paths_below(mount, kernel)):
+        options = self._options.of(unit)
+        if not is_bind(options) and (paths := self._paths_below(mount, kernel)):
             if paths in ([source], overlay_directories(options)):
                 return below, None
             return below, not_checked(
                 "unproven-source", f"its entry does not name {sanitize(' and '.join(paths))}", "Name the mounted files without links"
             )
-        if not is_bind or not source.startswith("/"):
+        if not is_bind(options) or not source.startswith("/"):
             return below, fails(
                 "wrong-source",
                 f"its source {sanitize(source)!r} is not the device that is mounted",
@@ -218,23 +214,7 @@ class Mounts:
         return fails("other-type", problem, "Correct the type, and run `systemctl daemon-reload`", MOUNT_SOURCE_WRONG)
 
     def _option_doubt(self, unit: str, source: str, mount: Mount | None, kernel: str) -> Verdict | None:
-        """Return the verdict on an entry with an option that its file system may refuse. Nothing is mounted to find out."""
-        kind = mount.kind if mount else self._content(source)
-        has_journal = not kernel or not ext4_lacks_journal(self._boot.root, kernel)
-        shown = f'{mount.options},X-mount.subdir="{mount.inside}"' if mount else ""
-        options = unproven_options(self._units.value(unit, "Mount.Options"), kind, shown, has_journal=has_journal)
-        if not options or self._boot.has_mounted_as_written(unit):
-            return None
-        names = [sanitize(re.sub("=.*", "=…", option)) for option in options]  # a value can be a secret
-        faults = " ".join(f"option-{quote(name.partition('=')[0])}" for name in names)  # an admin vouches only for these options
-        reason = (
-            f"its entry has the option {' and the option '.join(names)}, which the running mount does not show, "
-            "and systemd is not known to have mounted it since the entry's file last changed"
-        )
-        settle = f"Correct or remove the option. If it is right, {REBOOT_OR_ACCEPT}"
-        if self._boot.starts.has_automount(unit):
-            settle += ". After a reboot, open its directory once, because only an access mounts it"
-        return not_checked(faults, reason, settle)
+        return self._options.doubt(unit, mount.kind if mount else self._content(source), mount, kernel)
 
     def _content(self, source: str) -> str:
         """Return the type of the file system on a device, if udev knows it."""

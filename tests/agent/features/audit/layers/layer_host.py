@@ -4,6 +4,7 @@ Its generators are this machine's.
 """
 
 import os
+import struct
 from pathlib import Path
 
 from agent.features.audit.acceptances.covers import Acceptances
@@ -43,11 +44,19 @@ _PROGRAMS = "multipath multipathd dmsetup iscsiadm kpartx lvm mdadm thin_check"
 _MARKS = {"does-not-return": "!", "not-checked": "?"}
 
 
+def partition_table(number):
+    """Return the start of a disk whose MBR has one partition."""
+    entry = struct.pack("<4xB3xII", 0x83, 8, 8)
+    return (bytes(446 + 16 * (number - 1)) + entry).ljust(510, b"\0") + b"\x55\xaa" + bytes(8192 - 512)
+
+
 class LayerHost(MountHost):
     def __init__(self, root):
         super().__init__(root)
         self.access.paths = HostPaths(root / "etc/multipath", root)
         self.started = []
+        self.disk = partition_table(1)
+        """The content that partx finds on any device, or None if it cannot open the device."""
         self.signature = None
         """blkid's answer. By default, it agrees with the links that lead to the device."""
         for name in ("dm/name", "dm/uuid"):  # the second LUN is unknown to its multipathd
@@ -103,6 +112,11 @@ class LayerHost(MountHost):
         self.started.append(program)
         if program == "blkid":
             return self.signature or self._signature_of(Path(arguments[-1]))
+        if program == "partx":
+            image = self.root / "disk.img"
+            if self.disk is not None:
+                image.write_bytes(self.disk)
+            arguments = (*arguments[:-1], str(image))
         if (program, *arguments) == ("lvm", "systemid"):
             return ProgramOutput(0, "  system ID: n1\n", "")
         return await super().run(program, *arguments, seconds=seconds)

@@ -133,11 +133,11 @@ async def test_an_idle_host_starts_no_program_and_a_change_repeats_one_question(
         await reader.read(requested)
         return set(host.started)
 
-    assert await programs() == {"env", "grep", "cat", "lvm"}
+    assert await programs() == {"env", "grep", "cat", "lvm", "partx"}
     assert await programs() == set()
     host.change({"etc/fstab": FSTAB_LINE.replace("mapper/data", "mapper/vg-lv")})
     assert await programs() == {"env"}
-    assert await programs(requested=True) == {"env", "grep", "cat", "lvm"}
+    assert await programs(requested=True) == {"env", "grep", "cat", "lvm", "partx"}
     host.session(3, "sdd")
     assert "grep" in await programs()
     assert [entry.name for entry in tmp_path.iterdir()] == ["host"]

@@ -44,7 +44,7 @@ def mark(host, *names, seconds):
 @pytest.mark.anyio
 async def test_editing_another_line_casts_no_doubt_on_a_usual_entry(host):
     use_options(host, "noatime,acl,data=ordered")
-    host.change({"etc/fstab": (host.root / "etc/fstab").read_text() + "/dev/sdz1 /srv/local ext4 noatme"})
+    host.change({"etc/fstab": (host.root / "etc/fstab").read_text() + "/dev/sdz1 /srv/local ext4 noatme,nofail"})
     assert await host.faults() == ""
     host.mount({})
     assert await host.faults() == ""
