@@ -161,3 +161,23 @@ class AcceptedAdapterJson(RecordedJson):
     path_labels: NotRequired[dict[str, str]]
     shown: str
     edits: list[str]
+
+
+class NodeUsersJson(TypedDict):
+    """The active volumes, mounts and processes on a LUN on one node. `state` is in-use, no-users or unknown.
+
+    `references` has the entries that name the LUN, as in fstab or a stopped guest. `unknown` says why either list may be incomplete.
+    """
+
+    state: str
+    users: list[str]
+    references: list[str]
+    unknown: list[str]
+
+
+class LunUsersJson(TypedDict):
+    """The users of a LUN on each node."""
+
+    wwid: str
+    alias: str | None
+    nodes: dict[str, NodeUsersJson]

@@ -98,9 +98,10 @@ class SubsystemJson(SinceJson):
 
 @final
 class SubsystemDetailsJson(SubsystemJson):
-    """An NVMe subsystem with its problems. `wwid` repeats its NQN."""
+    """An NVMe subsystem with its problems. `wwid` repeats its NQN. `namespace` is the WWID of the requested namespace, if any."""
 
     wwid: str
+    namespace: NotRequired[str | None]
     findings: list[FindingJson]
     affects: NotRequired[list[ImpactJson]]
     path_labels: NotRequired[dict[str, str]]

@@ -78,6 +78,8 @@ class TaskProgress(Detail, frozen=True):
     """Whether a resize has grown the map or the physical volume on this node. None in older versions."""
 
 
+MAX_TEXTS = 32
+"""The length of each list of descriptions. The inactive volumes are never shortened, because the admin confirms each of them."""
 LISTED_IN = "it is listed in "
 """The beginning of a description of a user that continues with an entry of `LunInspection.listed_in`."""
 

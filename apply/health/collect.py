@@ -228,6 +228,11 @@ class HealthCollector:
         names |= {path.dev: mpath.uuid for mpath in replies.topology.maps for _, path in mpath.paths()}
         return names | {name: mpath.uuid for mpath in replies.topology.maps for name in (mpath.sysfs, mpath.name) if name}
 
+    def namespace_devices(self) -> dict[str, tuple[str, str]]:
+        """Return the NQN and the WWID behind the device name of each native NVMe namespace at the last poll."""
+        subsystems = self._subsystems.scan.subsystems
+        return {namespace.dev: (subsystem.nqn, namespace.wwid) for subsystem in subsystems for namespace in subsystem.namespaces}
+
     def mapped_paths(self) -> dict[str, str]:
         """Return the WWID of each path device that was in a map at the last poll. The result is empty if the daemon did not respond."""
         topology = self._replies.topology

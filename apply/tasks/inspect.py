@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from apply.cells.tasks import LISTED_IN, DiskUsers, LunInspection
+from apply.cells.tasks import LISTED_IN, MAX_TEXTS, DiskUsers, LunInspection
 from apply.config import recheck_wwid
 from apply.files.allow_list import active_lines
 from apply.files.allow_list_file import read_allow_list
@@ -55,8 +55,6 @@ READ_SECONDS = 40.0
 OPEN_COUNT_SAMPLES = 4
 OPEN_COUNT_PAUSE_SECONDS = 0.25
 """A map that is open for no known reason is counted again after this pause, because udev opens a device briefly after each event."""
-MAX_TEXTS = 32
-"""The length of each list of descriptions. The inactive volumes are never shortened, because the admin confirms each of them."""
 _SPANNING_FILE_SYSTEMS = frozenset({"btrfs", "bcachefs"})
 
 

@@ -19,7 +19,7 @@ from agent.cluster.diagnosis.reached_luns import is_reached_by_others
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
-from agent.cluster.view.queries.lun_names import find_namespace, lun_names, resolve_lun
+from agent.cluster.view.queries.lun_names import find_namespace, find_namespace_device, lun_names, resolve_lun
 from agent.cluster.view.queries.unapplied import unapplied_findings
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.cluster.view.san.reasons import current_reasons
@@ -29,6 +29,7 @@ from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
+from agent.reports.lun_users import lun_users_json
 from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, port_gaps_json, unmapped_luns, with_disk_of_paths
 from agent.reports.nvme import subsystem_json
 from agent.reports.status import lun_json
@@ -39,6 +40,7 @@ from agent.responses.luns import (
     AcceptedSizeJson,
     AdapterLunJson,
     ConfirmedDiskJson,
+    LunUsersJson,
     NodeAcceptanceJson,
     ScanJson,
     VisibleLunJson,
@@ -137,6 +139,9 @@ def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *
         return text, ""
     if text not in node.view.matrix.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.view, text)):
         return namespace
+    # A change reaches other nodes too, where the name of a device can mean another namespace.
+    if not writing and (namespace := find_namespace_device(node.view, text)):
+        return namespace
     return resolve_lun(node.view, text, nodes, writing=writing), ""
 
 
@@ -174,7 +179,15 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
         shown = (lun for name, lun in rows.items() if namespace in ("", name.removesuffix(FORMER_SUFFIX)))
         subsystem, affects = subsystem_json(view, row, rows), impact_json(shown, evidence.storages_on)
         return json_response(
-            {"wwid": wwid, **subsystem, "findings": problems, "affects": affects, "path_labels": labels, "not_visible": absent}
+            {
+                "wwid": wwid,
+                "namespace": namespace or None,
+                **subsystem,
+                "findings": problems,
+                "affects": affects,
+                "path_labels": labels,
+                "not_visible": absent,
+            }
         )
     lun, no_map = with_disk_of_paths(lun_json(node, row), unmapped), no_map_json(view, unmapped, wwid)
     absent = lun_absences(view, unmapped, wwid)
@@ -204,6 +217,21 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
             nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
     namespaces = {"namespaces": subsystem_json(node.view, row, namespace_rows(row))["namespaces"]} if kind == NVME_SUBSYSTEM else {}
     return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes, **namespaces})
+
+
+async def post_lun_users(node: Node, request: Request) -> JsonResponse[LunUsersJson]:
+    """Ask every node for a LUN's users. This changes nothing, but makes all hosts read the LUN, and can take 30 seconds."""
+    view = node.view
+    text: str = request.path_params["wwid"]
+    await view.prepare_diagnosis()
+    wwid, namespace = _resolve_lun(node, request)
+    is_native = wwid in view.matrix.rows(NVME_SUBSYSTEM)
+    if not is_native and wwid not in view.matrix.rows(MULTIPATH_MAP):
+        unmapped = unmapped_luns(view)
+        wwid = unmapped.with_device(view.own_name, text.removeprefix("/dev/")) or wwid
+        if not unmapped.sightings(wwid) and lun_names(view).find(wwid) is None:  # a mistyped name would have no users anywhere
+            raise lun_names(view).not_found_error(text)
+    return json_response(await lun_users_json(node, namespace or wwid, is_native=is_native))
 
 
 async def post_confirm_disk(node: Node, request: Request) -> JsonResponse[ConfirmedDiskJson]:
@@ -338,6 +366,7 @@ OPERATIONS = (
         AcceptSizeBody,
         query=DRY_RUN,
     ),
+    Operation("POST", "/v1/luns/{wwid}/users", post_lun_users, "Ask every node for the volumes, mounts and processes on a LUN", WRITE),
     Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are visible but not configured"),
     Operation(
         "GET", "/v1/luns/{wwid}/paths", get_lun_paths, "The paths on each node of a LUN, or of a native NVMe subsystem specified by its NQN"

@@ -8,6 +8,7 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, LUNS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.commands.lun_accept import accept, accept_adapter, accept_size, confirm_disk
+from agent.cli.commands.lun_users import show_users
 from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import ApiError
 from agent.cli.screens.filters import LUN_STATES, StatusFilter
@@ -198,8 +199,9 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
 
 @lun.command("show")
 @click.argument("wwid")
+@click.option("--users", is_flag=True, help="Ask every node for the active volumes, mounts and processes on the LUN. Needs write access.")
 @click.pass_obj
-def show(console: Console, wwid: str) -> None:
+def show(console: Console, wwid: str, users: bool) -> None:
     """Show a LUN's options and its status on each node.
 
     You can specify the LUN by its alias, by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), or by a device name on this
@@ -209,13 +211,16 @@ def show(console: Console, wwid: str) -> None:
 
     If a node has no map for the LUN, or does not see it although other nodes do, the output says why.
 
-    To show a native NVMe subsystem with its controllers and namespaces, specify its NQN or the WWID of one of its namespaces.
+    To show a native NVMe subsystem with its controllers and namespaces, specify its NQN, or a namespace's WWID or device (nvme0n1).
     """
+    if users:
+        show_users(console, wwid)
+        return
     found: LunDetailsJson | SubsystemDetailsJson | ScanJson | None
     section: LunConfigJson | None
     found, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     if found is not None and "nqn" in found:
-        show_subsystem(console, found, wwid)
+        show_subsystem(console, found, found.get("namespace") or wwid)
         return
     # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias.
     health = found if found is not None and "wwid" in found else None

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def show_subsystem(console: Console, subsystem: "SubsystemDetailsJson", requested: str) -> None:
-    """Print one subsystem with its controllers and namespaces on every node. `requested` is the argument of the command."""
+    """Print one subsystem with its controllers and namespaces on every node. `requested` may name one namespace."""
     if console.output == "json":
         console.json({"wwid": subsystem["wwid"], "options": None, "health": subsystem})
     elif console.output == "tsv":

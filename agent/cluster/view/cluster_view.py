@@ -68,6 +68,8 @@ class ClusterView(ReportedCells):
         """The snapshot of the local multipathd from the last apply."""
         self.device_names: Callable[[], Mapping[str, str]] = dict
         """Returns the current local device names, each with the WWID of its LUN."""
+        self.namespace_devices: Callable[[], Mapping[str, tuple[str, str]]] = dict
+        """Returns the current local names of native NVMe namespaces, each with its NQN and its WWID."""
         self.connection_failures: Callable[[], Mapping[str, ExplainedFailure]] = dict
         """Returns why this node's connections fail, by the name of the peer."""
         self.volume_groups = ReportedVolumeGroups()

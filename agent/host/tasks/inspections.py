@@ -1,4 +1,4 @@
-"""The exchange of inspections: a node asks all nodes for the facts about a LUN before it creates a task or writes to the LUN.
+"""The exchange of inspections: a node asks all nodes for the facts about a LUN before a task or a write, or to list its users.
 
 Requests and answers travel in one cell of each node's health, so the exchange writes no edit and a dry run leaves no trace. An answer
 is withdrawn together with its request. Any member can ask, so the work is bounded: a node inspects `MAX_PARALLEL` LUNs at a time,
@@ -115,7 +115,7 @@ class InspectionExchange:
         view = self._view
         if view.config.level < TASKS_LEVEL:
             hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {TASKS_LEVEL} --dry-run`"
-            raise UsageError(f"tasks require feature level {TASKS_LEVEL}", code="level-too-low", hint=hint)
+            raise UsageError(f"inspecting a LUN requires feature level {TASKS_LEVEL}", code="level-too-low", hint=hint)
         if len(self._requests) >= MAX_REQUESTS:
             raise PathmeshError(f"this node is already inspecting {MAX_REQUESTS} LUNs", code="busy", hint="Repeat the command")
         number, arrived = 1 + secrets.randbelow(2**48), asyncio.Event()  # random, so that no answer from before a restart matches

@@ -57,6 +57,7 @@ IDLE_SECONDS = 60.0
 ROUND_PAUSE_SECONDS = 0.02
 POLL_WAIT_SECONDS = 5.0
 """How long a pass waits for a poll that began before it. That poll would report the pass's intermediate steps as problems."""
+USERS_INSPECTION_SECONDS = 30.0
 WRITE_INSPECTION_SECONDS = 60.0
 """How long the nodes have to inspect a LUN before a write."""
 CREATION_SECONDS = 600.0
@@ -109,6 +110,7 @@ class TaskLoop:
         self._report = TaskReport(state, view, store, self._peers)
         self._inspections = InspectionExchange(view, lambda wwid: self._host.inspect(wwid), self._publish)
         self._write_inspection = asyncio.Lock()
+        self._users_inspection = asyncio.Lock()
         self._wake = asyncio.Event()
         self._created: dict[str, float] = {}
         """The tasks that this process is creating or has created, each with the event loop's time of that."""
@@ -136,6 +138,13 @@ class TaskLoop:
     async def inspect_everywhere(self, wwid: str, seconds: float) -> Answers:
         """Return a new inspection of a LUN from each node, or the reason why its answer is unknown. See `InspectionExchange.ask_all`."""
         return await self._inspections.ask_all(wwid, seconds)
+
+    async def inspect_users(self, wwid: str) -> Answers:
+        """Like `inspect_everywhere`, for an admin's question. A second question is refused, so that room is left for tasks."""
+        if self._users_inspection.locked():
+            raise PathmeshError("this node is already listing the users of a LUN", code="busy", hint="Repeat the command")
+        async with self._users_inspection:
+            return await self.inspect_everywhere(wwid, USERS_INSPECTION_SECONDS)
 
     async def inspect_before_write(self, wwid: str) -> Answers:
         """Return every node's answer for `WriteGuard`. Raises PathmeshError.

@@ -35,6 +35,8 @@ class Namespace:
     wwid: str
     size_bytes: int | None
     ana: Mapping[str, str]
+    dev: str = ""
+    """The name of its block device on this host."""
 
 
 @dataclass(frozen=True)

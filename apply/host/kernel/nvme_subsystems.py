@@ -107,7 +107,7 @@ def _read_namespace(device: Path, states: dict[str, str]) -> Namespace | None:
     size, nsid = read_attribute(device / "size"), read_attribute(device / "nsid")
     if not nsid.isdecimal():
         return None
-    return Namespace(int(nsid), read_attribute(device / "wwid"), int(size) * SECTOR_BYTES if size.isdigit() else None, states)
+    return Namespace(int(nsid), read_attribute(device / "wwid"), int(size) * SECTOR_BYTES if size.isdigit() else None, states, device.name)
 
 
 def _matching(directory: Path, pattern: re.Pattern[str]) -> list[Path]:

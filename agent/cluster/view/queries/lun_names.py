@@ -1,5 +1,6 @@
 """Construction of the LUN name resolver (`apply.config.lun_names`) from the cluster view."""
 
+import re
 from collections.abc import Collection
 from functools import partial
 
@@ -18,6 +19,7 @@ from store.health.detail import read_detail
 from store.shell import shell_command
 
 _ABSENT_STATES = frozenset({"missing", "absent"})
+_NVME_DEVICE = re.compile(r"(?:/dev/)?(nvme[0-9]+n[0-9]+)(?:p[0-9]+)?")
 
 
 def lun_names(view: ClusterView, document: Document | None = None) -> LunNames:
@@ -69,6 +71,14 @@ def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
             if match is None and any(namespace.wwid == wwid for namespace in detail.namespaces or ()):
                 match = nqn, wwid
     return match
+
+
+def find_namespace_device(view: ClusterView, text: str) -> tuple[str, str] | None:
+    """Like `find_namespace`, for the name that a namespace or its partition has on this node. A LUN with that name takes precedence."""
+    match = _NVME_DEVICE.fullmatch(text)
+    if match is None or lun_names(view).find(text) is not None:
+        return None
+    return view.namespace_devices().get(match[1])
 
 
 def resolve_task_lun(view: ClusterView, text: str) -> str:

@@ -81,8 +81,8 @@ def test_a_subsystem_is_read(host: Host) -> None:
     assert (found.nqn, found.model, found.serial, found.iopolicy) == (NQN, "Pure FlashArray", "SN1", "numa")
     assert found.controllers == (Controller("nvme3", ONE, "tcp", "live"), Controller("nvme4", TWO, "tcp", "connecting"))
     assert found.namespaces == (
-        Namespace(1, "eui.0000000000000001", 1 << 30, {"nvme3": "optimized", "nvme4": "inaccessible"}),
-        Namespace(2, "eui.0000000000000002", 1 << 30, {"nvme3": ""}),
+        Namespace(1, "eui.0000000000000001", 1 << 30, {"nvme3": "optimized", "nvme4": "inaccessible"}, "nvme3n1"),
+        Namespace(2, "eui.0000000000000002", 1 << 30, {"nvme3": ""}, "nvme3n2"),
     )
 
 
