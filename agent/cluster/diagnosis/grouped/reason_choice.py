@@ -31,6 +31,8 @@ from store.health.matrix import Row
 DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
 _NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED, TRANSITION_HANGS}
 _MAY_BE_ANOTHER_DISK = OVERRULES_PATHS | RISKS_DATA | {NO_PATHS, NOT_VISIBLE}
+_OF_ABSENT_CONNECTION = (Reason.NOT_CONNECTED, Reason.INTERFACE_DISABLED, Reason.NO_LINK, Reason.NO_ROUTE)
+"""The reasons that a path can have after its session, remote port or controller was removed."""
 _FITS_FLAPPING = ("", Reason.NO_LINK, Reason.ROUTER_SILENT, Reason.PORTAL_SILENT, Reason.LEFT_FABRIC)
 """The reasons that a loose cable produces. Until they last, they would only hide that the failure repeats."""
 
@@ -43,7 +45,7 @@ def choose_step(
     is_about_paths = bool(reasons) and _is_about_down_paths(group)
     if not is_about_paths and not (reasons and _may_lack_connections(group)):
         return None
-    paths = [item for item in reasons.of_problem(places) if is_about_paths or item.entry.reason == Reason.NOT_CONNECTED]
+    paths = [item for item in reasons.of_problem(places) if is_about_paths or item.entry.reason in _OF_ABSENT_CONNECTION]
     if outage is not None and outage.parts:
         paths = _without_reasons_of_others([item for item in paths if item.link in outage.links], outages)
     else:  # a failed part is another problem, and has its own step

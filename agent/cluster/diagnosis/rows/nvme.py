@@ -33,13 +33,17 @@ from store.shell import shell_command
 
 _LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
 _MAX_LISTED = 4
-_RECONNECT = "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again"
-_SUBSYSTEM_LOST = f"{_RECONNECT}. If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`"
+_RECONNECT = Advice.of(
+    "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again", is_general=True
+)
+_SUBSYSTEM_LOST = Advice.of(_RECONNECT, "If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`")
 """The loss of all controllers is an error, which `pathmesh accept` refuses."""
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
 _CHECK_ARRAY_THEN_RECONNECT = f"{_CHECK_ARRAY}. If it is, restore the lost connections"
 _CHECK_ARRAY_OR_ACCEPT = Advice.of(_CHECK_ARRAY, Step("If it was detached on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT))
-_WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
+_RECONNECT_WHILE_WAITING = Advice.of(
+    _RECONNECT, "The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first", is_general=True
+)
 
 _Text = tuple[str, Hint]
 """A message and its hint."""
@@ -199,7 +203,7 @@ def _no_path(detail: SubsystemDetail, message: str) -> _Text:
 
 def _waiting_io(detail: SubsystemDetail, _message: str) -> _Text:
     if not detail.paths["usable"]:
-        return "I/O is queued because no controller is live", _RECONNECT + _WAITING
+        return "I/O is queued because no controller is live", _RECONNECT_WHILE_WAITING
     return _with_names("I/O is queued because a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
 
 
