@@ -142,6 +142,18 @@ MEMBERSHIP_ERRORS = described_codes(
     },
 )
 
+READINESS_WAITS = described_codes(
+    "Reasons why a node is not back yet",
+    Severity.INFO,
+    {
+        "not-reporting": "the node is offline, or has no current report",
+        "no-new-report": "the node has not answered the request for a new report",
+        "not-applied": "the node has not applied the current configuration",
+        "unsettled": "a LUN, a path or a mount of the node is still pending or unknown",
+        "view-outdated": "the responding node's own view of the cluster is out of date",
+    },
+)
+
 FILE_ERRORS = described_codes(
     "Rejected files",
     Severity.ERROR,
