@@ -20,7 +20,7 @@ MOUNTED_TWICE = MOUNT_CODES.error(
 )
 MOUNT_OUTDATED = MOUNT_CODES.error(
     "mount-outdated",
-    "data at risk: a file system is still mounted after another node had it mounted for writing too",
+    "data at risk: a file system is still mounted after it had two writers",
     "Daten in Gefahr: ein Dateisystem ist noch eingehängt, nachdem auch ein anderer Knoten es zum Schreiben eingehängt hatte",
     Advice.of(
         "Stop the programs that use the file system, and take a snapshot on the array. Then unmount and check the file system. A remount "

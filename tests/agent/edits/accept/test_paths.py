@@ -75,6 +75,6 @@ async def test_accepting_ends_the_error_of_a_vanished_map() -> None:
 
 def test_every_warning_of_a_map_that_recommends_accepting_is_covered() -> None:
     recommending = {code for code, entry in CODE_TABLE.items() if re.search("pathmesh (lun )?accept ", entry.hint)}
-    of_the_audit = {"single-point-of-failure", "lun-missing-after-boot"}
+    of_the_audit = {"single-point-of-failure", "lun-missing-after-boot", "mount-outdated"}
     of_maps = {code for code in recommending - of_the_audit if not code.startswith(("controller-", "namespace-"))}
     assert of_maps == {"map-vanished", *(code for code, _, _ in SITUATIONS)}
