@@ -9,7 +9,7 @@ A restart can start the learning window again if the LUN's paths changed in the 
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from enum import Enum
+from enum import Enum, StrEnum
 from math import isfinite
 
 import msgspec
@@ -52,6 +52,14 @@ class DiskRecord(msgspec.Struct, frozen=True):
     risks: tuple[Code, ...] = ()
 
 
+class LastPath(StrEnum):
+    """What has become of the last working path of a map. One that was removed while the map was in use has `FAILED`."""
+
+    WORKS = "works"
+    REMOVED = "removed"
+    FAILED = "failed"
+
+
 class AttachmentRecord(msgspec.Struct, frozen=True):
     """The stored state of a tracked map that is not configured (see `apply.health.maps.attachments`).
 
@@ -61,6 +69,7 @@ class AttachmentRecord(msgspec.Struct, frozen=True):
     - `needed`: a storage needed the LUN then.
     - `faulted`: a path has failed, or was lost while the map was in use, and the map has not recovered since.
     - `vanished`: the map has disappeared without a clean detach.
+    - `last_path`: unset in the records of earlier versions.
     """
 
     boot: str = ""
@@ -70,6 +79,12 @@ class AttachmentRecord(msgspec.Struct, frozen=True):
     needed: bool = False
     faulted: bool = False
     vanished: bool = False
+    last_path: LastPath | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether a failure has left the map without a working path, or may have."""
+        return self.faulted if self.last_path is msgspec.UNSET else self.last_path is LastPath.FAILED
 
 
 class Baseline(msgspec.Struct, frozen=True):

@@ -42,6 +42,12 @@ class PathView(Struct, frozen=True, gc=False):
     path: DaemonPath
     blocked: bool = False
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the path has failed, is suspect, or is blocked. With a short `dev_loss_tmo`, a poll may see nothing but the block."""
+        # An NVMe path is also blocked during an orderly disconnect.
+        return self.cls in (PathClass.FAILED, PathClass.SUSPECT) or (self.blocked and not self.path.dev.startswith("nvme"))
+
 
 class MapView(Struct, frozen=True, gc=False):
     """One map and its paths in the order of their identities."""
@@ -67,10 +73,13 @@ class MapView(Struct, frozen=True, gc=False):
 
     @property
     def has_failed_path(self) -> bool:
-        """Whether a path has failed, is suspect, or is blocked. With a short `dev_loss_tmo`, a poll may see nothing but the block."""
-        # An NVMe path is also blocked during an orderly disconnect.
-        has_blocked_path = any(view.blocked and not view.path.dev.startswith("nvme") for view in self.paths)
-        return has_blocked_path or bool(self.count(PathClass.FAILED, PathClass.SUSPECT))
+        """Whether any path has failed."""
+        return any(view.has_failed for view in self.paths)
+
+    @property
+    def working_ids(self) -> frozenset[str]:
+        """The identities of the paths that have not failed."""
+        return frozenset(view.id for view in self.paths if not view.has_failed)
 
     def count(self, *classes: PathClass) -> int:
         """Return the number of paths in any of `classes`."""

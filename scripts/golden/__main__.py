@@ -63,7 +63,7 @@ from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.activity import activity_files
 from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
-from scripts.golden.host.attachments import attachment_files, namespace_attachment_files
+from scripts.golden.host.attachments import attachment_files, last_path_files, namespace_attachment_files
 from scripts.golden.host.audit import audit_files, fault_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.audit_failover import failover_fact_files
@@ -178,6 +178,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"incidents-1": incident_files, "incident_spans-1": incident_span_files})
         case ["attachments"] | ["attachments", _]:
             create_files(directory, {"attachments-1": attachment_files, "namespace_attachments-1": namespace_attachment_files})
+            create_files(directory, {"last_paths-1": last_path_files})
         case ["disks"] | ["disks", _]:
             create_files(directory, {"disks-1": disk_files})
         case ["links"] | ["links", _]:

@@ -4,13 +4,14 @@ Other software creates and removes these maps, so a lost path or map can be a fa
 once it is in use or its usage is unknown, and always in monitor mode. A tracked map has an `AttachmentRecord` in its baseline, and its
 paths are learned.
 
-A detach is clean if the map was unused, no path had failed first, and no storage needs the LUN. Usage is scanned separately from
-multipathd, and a storage plugin unmounts and detaches a volume between two scans. The decision therefore waits for a scan that began
-after the removal. The kernel does not remove a device that is open, so a map whose device is gone was unused when it was removed.
+A detach is clean if the map was unused, its last working path was removed and did not fail, and no storage needs the LUN. Other paths may
+be down. Usage is scanned separately from multipathd, and a storage plugin unmounts and detaches a volume between two scans. The decision
+therefore waits for a scan that began after the removal. The kernel does not remove a device that is open, so a map whose device is gone
+was unused when it was removed.
 
-A path that has recovered does not make a detach unclean, and neither does one that was lost while the map was unused. While the working
-paths of an unused map are removed one by one, the map is `unexpected` with the code `detaching`, for up to `DETACH_SECONDS` after the
-last removal. When a map that was in use loses a working path, its users are checked again before the path is reported, for at most
+While the working paths of an unused map are removed one by one, the map is `unexpected` with the code `detaching`, for up to
+`DETACH_SECONDS` after the last removal. A map that already has a down path keeps its problem until its last working path is removed.
+When a sound map that was in use loses a path, its users are checked again before the path is reported, for at most
 `USAGE_WAIT_SECONDS`. For a week after a LUN is removed from the configuration, its map may disappear without an error.
 
 `apply.health.nvme.detaches` applies the same rule to namespaces. This module reads no clock, and all state is passed in and returned.
@@ -22,7 +23,7 @@ from typing import Protocol
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
-from apply.health.baseline import AttachmentRecord, Baseline, without_attachment
+from apply.health.baseline import AttachmentRecord, Baseline, LastPath, without_attachment
 from apply.health.maps.inputs import PollInputs
 from apply.health.observation import MapView
 from apply.multipathd.topology import sanitize
@@ -43,6 +44,8 @@ class Attached(Protocol):
     def name(self) -> str: ...
     @property
     def path_ids(self) -> frozenset[str]: ...
+    @property
+    def working_ids(self) -> frozenset[str]: ...
     @property
     def has_failed_path(self) -> bool: ...
 
@@ -93,12 +96,19 @@ class Attachments:
         present = mpath.path_ids
         complete = bool(present) and present.issuperset(baseline.identities)
         faulted = mpath.has_failed_path or (previous.faulted and not complete)
-        removed_at = None if faulted or needed else self._removal_time(watch, present, baseline)
-        if removed_at is not None and self._may_be_detaching(in_use, removed_at):
+        last_path = _last_path(mpath, watch, previous)
+        if in_use is None and last_path is previous.last_path is LastPath.REMOVED and not previous.in_use:
+            in_use = False  # a restart of the agent must not turn an unfinished detach into a failure
+        is_failure = faulted if last_path is LastPath.WORKS else last_path is LastPath.FAILED
+        removed_at = None if is_failure or needed else self._removal_time(watch, mpath, baseline)
+        if removed_at is None or not self._may_be_detaching(in_use, removed_at):
+            removed_at = None
+            faulted |= not complete and in_use is not False
+            if last_path is LastPath.REMOVED and in_use is not False:
+                last_path = LastPath.FAILED
+        elif in_use is False or not faulted:
             self.detaching.add(wwid)
-        else:
-            removed_at, faulted = None, faulted or (not complete and in_use is not False)
-        attachment = AttachmentRecord(view.boot, sanitize(mpath.name), was_used, in_use is not False, needed, faulted)
+        attachment = AttachmentRecord(view.boot, sanitize(mpath.name), was_used, in_use is not False, needed, faulted, last_path=last_path)
         self._store(wwid, attachment)
         self.watches[wwid] = Watch(mpath, removed_at, inputs=inputs if removed_at is None else None)
 
@@ -123,7 +133,7 @@ class Attachments:
         elif attachment.boot != view.boot and not attachment.vanished:
             if view.now - since >= REATTACH_SECONDS:
                 self._forget(wwid)
-        elif attachment.faulted:
+        elif attachment.is_cut_off:
             self._report_vanished(wwid, attachment)
         else:
             self._decide_by_usage(wwid, attachment, since if watch.mpath is not None else None)
@@ -134,13 +144,13 @@ class Attachments:
             self.watches[wwid] = self._before[wwid]
 
     def _decide_by_usage(self, wwid: str, attachment: AttachmentRecord, since: float | None) -> None:
-        """Decide about a map whose paths worked when it was last seen. `since` is None if it disappeared while nobody was polling."""
+        """Decide about a map that no failure has cut off. `since` is None if it disappeared while nobody was polling."""
         usage = self._view.usage
         if not attachment.in_use:
             self._forget(wwid)
         elif since is not None and usage.is_newer_than(since):
             if wwid in usage.devices and usage.in_use.get(wwid) is not False:
-                self._report_vanished(wwid, replace(attachment, faulted=True))
+                self._report_vanished(wwid, replace(attachment, faulted=True, last_path=LastPath.FAILED))
             else:
                 self._forget(wwid)
         elif since is not None and self._can_wait(since):
@@ -148,11 +158,14 @@ class Attachments:
         else:
             self._report_vanished(wwid, attachment)
 
-    def _removal_time(self, watch: Watch | None, present: frozenset[str], baseline: Baseline) -> float | None:
-        """Return when a path was last removed, or None if the map has not just lost a path or was already reported for a lost one."""
+    def _removal_time(self, watch: Watch | None, mpath: Attached, baseline: Baseline) -> float | None:
+        """Return when a path was last removed, or None. After a loss that was reported, only the last working path counts."""
         if watch is None or watch.mpath is None:
             return None
+        if watch.mpath.working_ids and not mpath.working_ids:
+            return self._view.now
         before = watch.mpath.path_ids
+        present = mpath.path_ids
         if before - present and (watch.removed_at is not None or before.issuperset(baseline.identities)):
             return self._view.now
         return None if present - before and present.issuperset(baseline.identities) else watch.removed_at
@@ -184,6 +197,17 @@ class Attachments:
         self.watches.pop(wwid, None)
         if (rest := without_attachment(self._baselines.pop(wwid), accepted=wwid in self._view.acceptances)) is not None:
             self._baselines[wwid] = rest
+
+
+def _last_path(mpath: Attached, watch: Watch | None, previous: AttachmentRecord) -> LastPath:
+    """Return what has become of the last working path. If failed paths remain, two successive polls must have shown its removal."""
+    if mpath.working_ids:
+        return LastPath.WORKS
+    if watch is not None and watch.mpath is not None and (worked := watch.mpath.working_ids):
+        return LastPath.REMOVED if worked.isdisjoint(mpath.path_ids) else LastPath.FAILED
+    if not mpath.path_ids and not previous.is_cut_off:
+        return LastPath.REMOVED
+    return LastPath.REMOVED if previous.last_path is LastPath.REMOVED else LastPath.FAILED
 
 
 def track_attachments(

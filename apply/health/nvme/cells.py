@@ -123,7 +123,7 @@ def nvme_baselines(names: Iterable[str]) -> set[str]:
 
 def present_namespaces(subsystem: Subsystem) -> dict[str, PresentNamespace]:
     """Return the namespaces by WWID. The WWID of a namespace that the kernel is just removing cannot be read, so it is left out."""
-    ids = _identities(subsystem.controllers)
+    ids = controller_identities(subsystem.controllers)
     return {
         _wwid(namespace): PresentNamespace(namespace.nsid, frozenset(ids[name] for name in namespace.ana if name in ids))
         for namespace in subsystem.namespaces
@@ -137,26 +137,26 @@ def _wwid(namespace: Namespace) -> str:
 
 def live_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of the connected controllers."""
-    ids = _identities(subsystem.controllers)
+    ids = controller_identities(subsystem.controllers)
     return frozenset(ids[controller.name] for controller in subsystem.controllers if controller_works(controller.state))
 
 
 def reconnecting_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of the controllers that the kernel is trying to connect."""
-    ids = _identities(subsystem.controllers)
+    ids = controller_identities(subsystem.controllers)
     return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state in RECONNECTING_STATES)
 
 
 def failing_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of the controllers that are reconnecting or dead. An orderly disconnect leads through neither state."""
-    ids = _identities(subsystem.controllers)
+    ids = controller_identities(subsystem.controllers)
     dead = (ids[controller.name] for controller in subsystem.controllers if controller.state == "dead")
     return reconnecting_controllers(subsystem).union(dead)
 
 
 def all_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of all controllers, whether connected or not."""
-    return frozenset(_identities(subsystem.controllers).values())
+    return frozenset(controller_identities(subsystem.controllers).values())
 
 
 def _missing_subsystem_cell(nqn: str, baseline: Baseline, wall: float) -> Cell:
@@ -209,7 +209,7 @@ def _subsystem_cell(
     has_standby: bool,
 ) -> Cell:
     """Build the cell of an existing subsystem from its worst diagnosis, and record its path classes in `memory`."""
-    ids = _identities(subsystem.controllers)
+    ids = controller_identities(subsystem.controllers)
     remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
     awaited = _awaited_controllers(subsystem, was_connected=any(entry is not None and entry.last_class is not None for entry in remembered))
     # Only a controller that has been live has paths. Like a blocked path, it gets no time unless it was seen working.
@@ -306,7 +306,7 @@ def _diagnose_paths(
     return diagnose_map_paths(classes, faults, list(present), expected, suspended=False, optimized=optimized)
 
 
-def _identities(controllers: Sequence[Controller]) -> dict[str, str]:
+def controller_identities(controllers: Sequence[Controller]) -> dict[str, str]:
     """Return the identity of each controller by name. Equal identities are numbered."""
     counts: dict[str, int] = {}
     result = {}

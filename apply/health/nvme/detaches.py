@@ -6,19 +6,30 @@ The namespace must also have been seen released while its device existed (see `a
 A subsystem is tracked like a namespace that nobody uses, and goes together with its last namespace. Whatever is absent without an
 `AttachmentRecord` is lost: an earlier version has reported it, or an acceptance has expired.
 
+A controller that is down cannot learn that a namespace was deleted, so the kernel keeps the device until that controller returns. Such a
+*leftover* of a clean detach stays tracked, but is not reported.
+
 This module reads no clock.
 """
 
-from collections.abc import Collection, Mapping
+import dataclasses
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.health.baseline import AttachmentRecord, Baseline, without_attachment
+from apply.health.baseline import AttachmentRecord, Baseline, LastPath, without_attachment
 from apply.health.maps.attachments import Attachments, Watch
 from apply.health.maps.inputs import PollInputs
-from apply.health.nvme.cells import ANA_LOST, all_controllers, failing_controllers, known_subsystems, present_namespaces
+from apply.health.nvme.cells import (
+    ANA_LOST,
+    all_controllers,
+    controller_identities,
+    failing_controllers,
+    known_subsystems,
+    present_namespaces,
+)
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, expected_paths, without_namespaces
 from apply.host.kernel.nvme_records import Subsystem, controller_works
 from apply.multipathd.topology import namespace_wwid
@@ -31,6 +42,7 @@ class _Seen(NamedTuple):
     """A namespace or a subsystem as an `Attached` device."""
 
     path_ids: frozenset[str]
+    working_ids: frozenset[str]
     has_failed_path: bool
     name: str = ""
 
@@ -77,6 +89,7 @@ class Detaches:
         self._baselines = baselines
         self._before = before
         self._undecided: dict[str, Collection[str]] = {}
+        self._leftovers: dict[str, Collection[str]] = {}
         self.watches: dict[str, Mapping[str, Watch]] = {}
         self.detaching: set[str] = set()
         self.awaits_usage = False
@@ -94,6 +107,17 @@ class Detaches:
             reported[BASELINE_PREFIX + nqn] = without_namespaces(baselines.get(BASELINE_PREFIX + nqn, Baseline()), names)
             if SUBSYSTEM in names:
                 reported.pop(nqn, None)
+        return reported
+
+    def without_leftovers(self, subsystems: Iterable[Subsystem]) -> list[Subsystem]:
+        """Return the subsystems without the detached namespaces that only failed controllers still list."""
+        reported = []
+        for subsystem in subsystems:
+            if leftovers := self._leftovers.get(subsystem.nqn):
+                rest = tuple(namespace for namespace in subsystem.namespaces if namespace_wwid(namespace.wwid) not in leftovers)
+                reported.append(dataclasses.replace(subsystem, namespaces=rest))
+            else:
+                reported.append(subsystem)
         return reported
 
     def _update_subsystem(self, nqn: str, seen: Mapping[str, _Seen]) -> None:
@@ -123,11 +147,13 @@ class Detaches:
         if lost and SUBSYSTEM in absent & current.keys():
             current[SUBSYSTEM] = replace(current[SUBSYSTEM], vanished=True)
             lost.add(SUBSYSTEM)
-        self._undecided[nqn] = absent - lost
+        self._leftovers[nqn] = {name for name in seen.keys() & current.keys() if _is_leftover(current[name], seen[name], seen[SUBSYSTEM])}
+        self._undecided[nqn] = (absent - lost).union(self._leftovers[nqn])
+        staying = [attachment for name, attachment in current.items() if name not in rule.detaching]
         # A namespace's paths are learned after the controllers, so its own record may not show that it has lost one.
-        stays_in_use = any(attachment.in_use and name not in rule.detaching for name, attachment in current.items())
+        stays_in_use = any(attachment.in_use for attachment in staying)
         lost_controller_in_use = SUBSYSTEM in rule.detaching and stays_in_use
-        has_fault = bool(lost) or lost_controller_in_use or any(attachment.faulted for attachment in current.values())
+        has_fault = bool(lost) or lost_controller_in_use or any(attachment.faulted for attachment in staying)
         if rule.detaching and not has_fault:
             self.detaching.add(nqn)
         if before and not tracked:
@@ -143,19 +169,31 @@ class Detaches:
                 self._baselines[name] = rest
 
 
+def _is_leftover(attachment: AttachmentRecord, namespace: _Seen, subsystem: _Seen) -> bool:
+    """Return whether the live controllers have withdrawn a namespace that nothing uses or needs."""
+    if attachment.last_path is not LastPath.REMOVED or attachment.in_use or attachment.needed:
+        return False
+    return bool(subsystem.working_ids) and subsystem.working_ids.isdisjoint(namespace.path_ids)
+
+
 def _seen_in(subsystem: Subsystem) -> dict[str, _Seen]:
     """Return the subsystem and its namespaces by name. A controller that is being deleted has not failed, and is no path any longer."""
     staying = tuple(controller for controller in subsystem.controllers if not controller.state.startswith("deleting"))
     controllers = all_controllers(Subsystem(subsystem.nqn, "", "", "", "", staying, ()))
     failed = failing_controllers(subsystem)
-    live = {controller.name for controller in staying if controller_works(controller.state)}
+    ids = controller_identities(subsystem.controllers)
+    live = {controller.name: ids[controller.name] for controller in staying if controller_works(controller.state)}
     # One inaccessible path is the sound state of an active/standby target.
     refused = set()
+    working = {}
     for namespace in subsystem.namespaces:
-        states = {state for controller, state in namespace.ana.items() if controller in live}
-        if states and states <= ANA_LOST:
-            refused.add(namespace_wwid(namespace.wwid))
-    seen = {SUBSYSTEM: _Seen(controllers, bool(failed))}
+        wwid = namespace_wwid(namespace.wwid)
+        states = {live[controller]: state for controller, state in namespace.ana.items() if controller in live}
+        working[wwid] = frozenset(path for path, state in states.items() if state not in ANA_LOST)
+        if states and not working[wwid]:
+            refused.add(wwid)
+    seen = {SUBSYSTEM: _Seen(controllers, frozenset(live.values()), bool(failed))}
     for wwid, present in present_namespaces(subsystem).items():
-        seen[wwid] = _Seen(present.controllers & controllers, wwid in refused or not failed.isdisjoint(present.controllers))
+        has_failed_path = wwid in refused or not failed.isdisjoint(present.controllers)
+        seen[wwid] = _Seen(present.controllers & controllers, working[wwid], has_failed_path)
     return seen

@@ -43,7 +43,7 @@ class SubsystemObserver:
         self._watches, self.awaits_usage = detaches.watches, detaches.awaits_usage
         await store(after)
         baselines = detaches.without_undecided(after)
-        observed = observe_nvme(subsystems, baselines, self._memory, view.now, view.wall, view.standby)
+        observed = observe_nvme(detaches.without_leftovers(subsystems), baselines, self._memory, view.now, view.wall, view.standby)
         self._memory = observed.memory
         # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.
         cells = [
@@ -66,8 +66,11 @@ class SubsystemObserver:
         return replace(held, state=cell.state, reasons=cell.reasons, better_polls=0)
 
     def _as_detaching(self, cell: Cell) -> Cell:
-        """Return the cell without the problem of the removed paths. A detach must not end a problem that is already reported."""
+        """Return the cell without the problem of the removed paths. A problem that is already reported lasts until the last path goes."""
         reported = self._holddown.get(cell.id)
-        if cell.state == "healthy" or reported is None or reported.state not in ("healthy", "unexpected"):
+        if cell.state == "healthy" or reported is None:
+            return cell
+        has_lost_last_path = reported.state == "degraded" and cell.state == "failed"
+        if reported.state not in ("healthy", "unexpected") and not has_lost_last_path:
             return cell
         return replace(cell, state="unexpected", reasons=(DETACHING,), detail={**cell.detail, "flags": []})

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from apply.health.baseline import AttachmentRecord, Baseline, encode_baseline
+from apply.health.baseline import AttachmentRecord, Baseline, LastPath, encode_baseline
 
 
 def attachment_files() -> Iterator[tuple[str, bytes]]:
@@ -19,3 +19,11 @@ NAMESPACES = Baseline(
 def namespace_attachment_files() -> Iterator[tuple[str, bytes]]:
     """Yield the record of a subsystem with a namespace in use, and with one that an earlier version has reported as lost."""
     yield "baseline.record", encode_baseline(NAMESPACES)
+
+
+LAST_PATHS = Baseline(attachments={f"eui.{fate}": AttachmentRecord("boot-1", faulted=True, last_path=fate) for fate in LastPath})
+
+
+def last_path_files() -> Iterator[tuple[str, bytes]]:
+    """Yield a record that says what has become of the last working path of each namespace."""
+    yield "baseline.record", encode_baseline(LAST_PATHS)

@@ -20,7 +20,7 @@ from apply.simulated.users import Users
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.unmounts import Unmounts
-from scripts.golden.host.attachments import NAMESPACES
+from scripts.golden.host.attachments import LAST_PATHS, NAMESPACES
 from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
 from tests.agent.host.storage import test_namespace_users as users
@@ -272,7 +272,53 @@ async def test_a_controller_that_one_poll_has_seen_failing_is_not_detaching(host
     host.show(UNUSED, controllers=(ONE,))
     assert await host.settle() == ("degraded", CONTROLLER_LOST)
     host.show(UNUSED, exists=False, controllers=())
+    assert await host.settle() is None, "the last working controller was removed"
+
+
+ONE_DOWN = (CONNECTING[0], TWO)
+ONLY_FIRST = ("optimized",)
+
+
+async def with_one_controller_down(host, user):
+    """Return the state of the subsystem."""
+    await host.attach(user)
+    await host.attach(user, controllers=ONE_DOWN)
+    return await host.poll(DETACH_SECONDS)
+
+
+@pytest.mark.parametrize("device_stays", [False, True])
+async def test_a_detach_is_clean_while_a_controller_is_down(host, device_stays):
+    degraded = await with_one_controller_down(host, UNUSED)
+    host.show(UNUSED, exists=device_stays, controllers=ONE_DOWN, ana=ONLY_FIRST)
+    assert await host.poll() == await host.settle() == await host.poll(2 * DETACH_SECONDS) == degraded
+    host.restart()
+    assert "failed" not in await host.poll()
+    await host.attach(UNUSED, exists=False)
+    assert await host.settle() == ("healthy",)
+
+
+@pytest.mark.parametrize("cause", ["in use", "needed", "failed first"])
+async def test_a_namespace_that_the_live_controller_withdraws_can_be_lost(host, cause):
+    user = MOUNTED if cause == "in use" else UNUSED
+    host.needed = frozenset([WWID] if cause == "needed" else [])
+    await with_one_controller_down(host, user)
+    if cause == "failed first":
+        await host.attach(user, controllers=ONE_DOWN, ana=("optimized", "inaccessible"))
+    host.show(user, controllers=ONE_DOWN, ana=ONLY_FIRST)
+    assert "failed" in await host.poll() and "failed" in await host.poll()
+    assert "failed" in await host.settle()
+    await host.attach(UNUSED, controllers=ONE_DOWN, ana=ONLY_FIRST)
+    host.show(UNUSED, exists=False)
     assert await host.is_lost()
+
+
+async def test_the_live_controller_may_be_disconnected_before_the_failed_one(host):
+    await with_one_controller_down(host, UNUSED)
+    host.show(UNUSED, controllers=CONNECTING[:1])
+    assert await host.settle() == ("unexpected", DETACHING)
+    assert "failed" in await host.poll(DETACH_SECONDS)
+    host.show(UNUSED, exists=False, controllers=())
+    assert await host.settle() is None
 
 
 @pytest.mark.parametrize(("user", "ana"), [(MOUNTED, "optimized"), (UNUSED, "inaccessible")])
@@ -292,6 +338,7 @@ async def test_an_old_acceptance_does_not_bring_a_detached_subsystem_back(host):
     assert await host.settle() is None and await host.settle() is None
 
 
-def test_the_golden_record_is_read():
-    file = Path(__file__).parents[3] / "data/golden/namespace_attachments-1/baseline.record"
-    assert decode_baseline(file.read_bytes()) == NAMESPACES
+@pytest.mark.parametrize(("name", "record"), [("namespace_attachments-1", NAMESPACES), ("last_paths-1", LAST_PATHS)])
+def test_the_golden_record_is_read(name, record):
+    file = Path(__file__).parents[3] / "data/golden" / name / "baseline.record"
+    assert decode_baseline(file.read_bytes()) == record

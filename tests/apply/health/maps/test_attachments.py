@@ -25,6 +25,7 @@ from tests.apply.health.maps.views import W, a_map, fc, model, view
 GOLDEN = Path(__file__).parents[3] / "data/golden/attachments-1"
 PATHS = [fc(dev) for dev in ("sda", "sdb", "sdc", "sdd")]
 THREE_FAILED = [PATHS[0], *(fc(dev, dm_st="failed") for dev in ("sdb", "sdc", "sdd"))]
+ALL_FAILED = [fc("sda", dm_st="failed"), *THREE_FAILED[1:]]
 
 
 class Host:
@@ -134,12 +135,38 @@ def test_an_nvme_path_that_is_blocked_by_its_disconnect_has_not_failed() -> None
     assert not host.poll(paths) and not host.poll(paths[:3])
 
 
+@pytest.mark.parametrize("down", [THREE_FAILED[1:], []], ids=["failed", "lost"])
+@pytest.mark.parametrize("one_by_one", [False, True])
+def test_a_detach_is_clean_while_other_paths_are_down(down: list[DaemonPath], one_by_one: bool) -> None:
+    host = attached(monitor=True)
+    host.poll(THREE_FAILED)
+    host.scan(False)
+    assert host.poll([PATHS[0], *down])
+    if one_by_one:
+        host.poll(down)
+        assert host.rows[0].state != "failed" and not host.poll(down)
+    assert not host.poll(None) and not host.baselines
+
+
+def test_a_detach_that_leaves_only_failed_paths_must_finish() -> None:
+    host = attached(False, monitor=True)
+    host.poll(THREE_FAILED)
+    host.poll(THREE_FAILED[1:])
+    assert "all-paths-failed" in host.poll(THREE_FAILED[1:], after=DETACH_SECONDS)
+
+
 def vanished(cause: str) -> Host:
     host = attached(None if cause == "unknown usage" else True, needed=frozenset({W} if cause == "needed" else ()))
     if cause == "failed paths":
-        host.poll(THREE_FAILED)
         host.scan(False)
-        host.poll(PATHS[:1])
+        host.poll(ALL_FAILED)
+        host.poll([])
+    elif cause == "last path removed in use":
+        host.poll(THREE_FAILED)
+        assert "all-paths-failed" in host.poll(THREE_FAILED[1:])
+        for in_use in (True, False):
+            host.scan(in_use)
+            host.poll(THREE_FAILED[1:])
     elif cause == "agent stopped":
         host.restart()
     host.poll(None)
@@ -148,7 +175,7 @@ def vanished(cause: str) -> Host:
     return host
 
 
-@pytest.mark.parametrize("cause", ["failed paths", "unknown usage", "needed", "agent stopped", "still open"])
+@pytest.mark.parametrize("cause", ["failed paths", "last path removed in use", "unknown usage", "needed", "agent stopped", "still open"])
 def test_an_unclean_disappearance_is_a_problem_until_it_is_accepted(cause: str) -> None:
     host = vanished(cause)
     assert host.poll(None) == {"map-vanished"} and host.cells[0].detail["alias"] == "mpatha"
@@ -168,14 +195,14 @@ def test_an_accepted_disappearance_returns_when_the_acceptance_expires() -> None
 
 def test_a_repaired_path_does_not_make_a_later_detach_unclean() -> None:
     host = attached()
-    host.poll(THREE_FAILED)
+    host.poll(ALL_FAILED)
     host.scan(False)
     assert not host.poll(PATHS) and not host.poll(None) and not host.baselines
 
 
 def test_a_volume_that_is_not_attached_after_a_reboot_is_forgotten() -> None:
     host = attached()
-    host.poll(THREE_FAILED)  # the network went down first
+    host.poll(ALL_FAILED)  # the network went down first
     host.restart("boot-2")
     assert not host.poll(None) and not host.poll(None, after=REATTACH_SECONDS) and not host.baselines
 
@@ -221,7 +248,7 @@ def test_the_first_stored_format_is_read() -> None:
 @pytest.mark.parametrize("reported_before", [False, True])
 def test_a_map_that_a_task_retires_has_not_vanished(reported_before: bool) -> None:
     host = attached()
-    host.poll(THREE_FAILED)
+    host.poll(ALL_FAILED)
     if reported_before:
         assert "map-vanished" in host.poll(None)
     host.context["retiring"] = frozenset({W})
