@@ -289,6 +289,7 @@ class _NodeBuilder:
         repairs = RepairReader(problems, writer, engine, self._records.deferred, self._skew.offsets)
         host = Host(
             settings,
+            events=events,
             records=self._records,
             applied_clock=self._applied_clock,
             view=view,

@@ -14,6 +14,7 @@ from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
 from agent.base.statedir.node_records import NodeRecords
+from agent.cluster.events.log import EventLog
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
@@ -89,6 +90,7 @@ class Host:
         applied_clock: AppliedClock,
         view: ClusterView,
         runner: Runner,
+        events: EventLog,
         clock_skew: ClockSkew,
         readers: Sequence[Source],
     ) -> None:
@@ -97,6 +99,7 @@ class Host:
         """Whether this node is in monitor mode. Every component that can change the host is then created read-only."""
         self._settings = settings
         self._view = view
+        self._events = events
         self._state = HostState(name, multipath)
         self._own_maps = NO_MAPS
         self._own_luns: Sequence[VisibleLun] = ()
@@ -216,6 +219,7 @@ class Host:
             monitored=self._storage_readers.monitored,
             check_notes=lambda: [*records.notes(), *self._checks.notes()],
             initiators=initiators,
+            on_presumed_detach=self._record_presumed_detach,
             has_no_devices=lambda: self._storage_readers.has_no_devices,
             reply_cache=self._reply_cache,
         )
@@ -269,6 +273,11 @@ class Host:
         """Run the slow readers for a request. They must not see a fact that was read before it."""
         self._storage_loop.users.devices.expire()
         await self._readers.refresh(purpose=purpose)
+
+    def _record_presumed_detach(self, wwid: str) -> None:
+        node = self._state.name
+        message = f"LUN {wwid} on {node} was unmounted and removed in an unknown order, and counts as detached"
+        self._events.append("detach-presumed", message, node=node, wwid=wwid)
 
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()

@@ -57,13 +57,21 @@ class MountWatcher:
         started, before = time.monotonic(), self._mounts
         self._mounts = await run_in_own_thread(self._examine, before)
         self._due.pause(min(max(PAUSE_FACTOR * (time.monotonic() - started), MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS))
+        self.unmounts.is_delayed = self._due.pending
         return self._mounts != before
+
+    def _on_event(self) -> None:
+        self._due.trigger()
+        if self._due.pause_left:
+            self.unmounts.is_delayed = True
 
     def _examine(self, before: frozenset[Mount]) -> frozenset[Mount]:
         """Return the current mounts, after recording those that have ended. This call blocks."""
+        removed = self.unmounts.removed_namespaces(self._root)
         mounts = device_mounts(self._root)
         if mounts != before:
             self.unmounts.update(self._root, before, mounts, time.monotonic())
+        self.unmounts.note_outlasted(removed)
         return mounts
 
     async def _listen(self) -> None:
@@ -83,7 +91,7 @@ class MountWatcher:
 
             def on_event() -> None:
                 events.poll(0)
-                self._due.trigger()
+                self._on_event()
 
             loop.add_reader(events.fileno(), on_event)
             try:
@@ -101,5 +109,5 @@ class MountWatcher:
                 version = None
             if version != before:
                 before = version
-                self._due.trigger()
+                self._on_event()
             await asyncio.sleep(aligned_delay(FILE_CHECK_MS, time.time()))

@@ -100,6 +100,7 @@ class HealthCollector:
         *,
         devices: DeviceFacts | None = None,
         nvme: Callable[[], NvmeScan] = NvmeScan,
+        on_presumed_detach: Callable[[str], None] = lambda _wwid: None,
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
         wrong_disks: WrongDiskTracker | None = None,
@@ -125,7 +126,7 @@ class HealthCollector:
         self._wrong_disks = wrong_disks
         self._identify_device = identify_device
         self._udev = udev
-        self._subsystems = SubsystemObserver()
+        self._subsystems = SubsystemObserver(on_presumed_detach)
         self._visible: list[VisibleLun] = []
         self._replies = PollReplies(None)
         self._notes = notes

@@ -9,7 +9,19 @@ from collections.abc import Iterable
 
 from store.limits import limit
 
-FREQUENT_KINDS = ("lun", "cell", "cells", "path-lost", "path-failed", "path-back", "paths-expected", "apply", "alarm", "more")
+FREQUENT_KINDS = (
+    "lun",
+    "cell",
+    "cells",
+    "path-lost",
+    "path-failed",
+    "path-back",
+    "paths-expected",
+    "detach-presumed",
+    "apply",
+    "alarm",
+    "more",
+)
 """The event kinds that a single failure can produce many times."""
 _KIND = b'{"kind":"'
 _FREQUENT = tuple(_KIND + kind.encode() + b'"' for kind in FREQUENT_KINDS)

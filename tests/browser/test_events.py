@@ -206,6 +206,7 @@ SAMPLES: dict[str, dict[str, Any]] = {
     "paths-expected": {"node": "n2", "wwid": LUN_B, "before": 2, "after": 4, "expected_source": "learned"},
     "node": {"node": "n2", "before": "online", "after": "offline"},
     "node-flapping": {"node": "n2", "flapping": True},
+    "detach-presumed": {"node": "n2", "wwid": LUN_B},
     "direct-use": {"node": "n2", "wwids": [LUN_B]},
     "apply": {"node": "n2", "before": "in-sync", "after": "in-sync", "codes": ["x"]},
     "edit": {"author": "n1", "keys": ["defaults", f"wwid/{LUN_A}", "storage/s", "overrides"], "more_keys": 3, "reason": "why"},

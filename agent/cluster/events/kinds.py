@@ -165,6 +165,17 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         ),
         "after",
     ),
+    "detach-presumed": EventKind(
+        PATHS,
+        "An NVMe namespace and its mounts disappeared from this node between two readings of the mount table. Fields: `node`, `wwid`.",
+        "presumably detached",
+        "vermutlich getrennt",
+        (
+            EventTemplate("LUN {wwid} on {node} was unmounted and removed in an unknown order, and counts as detached"),
+            EventTemplate("LUN {wwid} auf {node} wurde in unbekannter Reihenfolge ausgehängt und entfernt und gilt als getrennt"),
+        ),
+        log_level=logging.INFO,
+    ),
     "edit": EventKind(
         CONFIGURATION,
         "This node stored a change. Fields: `edit`, `edit_kind`, `author`, `person`, `reason`, `keys` (the first few), `more_keys` (the "

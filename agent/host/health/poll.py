@@ -89,6 +89,7 @@ class PollLoop:
         monitored: Callable[[], Monitored] | None = None,
         reply_cache: ReplyCache | None = None,
         has_no_devices: Callable[[], bool] = lambda: False,
+        on_presumed_detach: Callable[[str], None] = lambda _wwid: None,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
         """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
@@ -108,6 +109,7 @@ class PollLoop:
             self._context,
             devices=devices,
             nvme=NvmeSysfs(devices.root).scan,
+            on_presumed_detach=on_presumed_detach,
             io_counters=io_counters,
             ports=ports,
             wrong_disks=self._wrong_disks,

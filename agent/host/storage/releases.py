@@ -4,6 +4,7 @@
     in use            a scan finds a user, or cannot read all sources
     released          a new scan of the processes finds no user, and the device exists after that scan
     released          its only users were mounts, and the watcher of the mount table has seen them end while the device existed
+    presumed released its only users were mounts, and they ended together with the device during the watcher's own pause
     in use again      a user still has the removed device
 
 The second way to a release serves plugins, which disconnect a subsystem within milliseconds after the unmount.
@@ -50,7 +51,13 @@ class ReleaseTracker:
 
         self._removed_at = {wwid: at for wwid, at in self._removed_at.items() if started - at < DETACH_SECONDS}
         self._removed_at |= dict.fromkeys(removed, started)
-        in_use = {wwid: self._was_in_use(wwid) if wwid in removed else self.usage.in_use[wwid] for wwid in self._removed_at}
+        in_use = {wwid: self.usage.in_use[wwid] for wwid in self._removed_at}
+        presumed = set(self.usage.presumed.intersection(self._removed_at).difference(present))
+        for wwid in removed:
+            unseen = self._unseen_unmounts(wwid)
+            in_use[wwid] = unseen is None
+            if unseen:
+                presumed.add(wwid)
         for wwid, devices in former.items():
             if self._is_still_held(wwid + FORMER_SUFFIX, devices, usage, files, started):
                 in_use[wwid] = True
@@ -63,7 +70,9 @@ class ReleaseTracker:
             in_use[wwid] = mounts != []
             if mounts is not None:
                 mounted[wwid] = mounts
-        self._mounted, self._uses, self.usage = mounted, usage.uses, MapUsage(in_use, frozenset(present), started)
+        self._mounted = mounted
+        self._uses = usage.uses
+        self.usage = MapUsage(in_use, frozenset(present), started, frozenset(presumed))
 
     def _may_be_released(self, wwid: str, usage: HostUsage, after_event: bool) -> bool:
         """Return whether only a new scan of the processes is missing for the release of a namespace."""
@@ -72,9 +81,13 @@ class ReleaseTracker:
         is_new, has_lost_use = wwid not in self.usage.devices, bool(self._uses.get(wwid))
         return is_new or has_lost_use or (after_event and self.usage.in_use[wwid])
 
-    def _was_in_use(self, wwid: str) -> bool:
-        """Return whether a namespace that the last scan still found was removed without a release."""
-        return wwid not in self._mounted or not self._are_unmounted(self._mounted[wwid], self.usage.scanned_at or 0.0)
+    def _unseen_unmounts(self, wwid: str) -> list[str] | None:
+        """Return the devices of a removed namespace whose unmount the watcher has missed, or None if it was removed in use."""
+        if wwid not in self._mounted:
+            return None
+        seen_at = self.usage.scanned_at or 0.0
+        unseen = [kernel for kernel in self._mounted[wwid] if not self._are_unmounted([kernel], seen_at)]
+        return unseen if all(self._unmounts.was_missed(kernel, seen_at) for kernel in unseen) else None
 
     def _is_still_held(self, name: str, devices: Sequence[BlockDevice], usage: HostUsage, files: OpenFiles, now: float) -> bool:
         mounts = _only_mounts(name, devices, usage, files)

@@ -52,12 +52,14 @@ class MapUsage(Struct, frozen=True):
     """The result of the last scan for the users of this host's maps.
 
     `in_use` is keyed by WWID, and omits the maps whose usage is unknown. `devices` are the WWIDs of all maps that the kernel had.
-    `scanned_at` is when the scan began (monotonic seconds), or None if the host has not been scanned.
+    `scanned_at` is when the scan began (monotonic seconds), or None if the host has not been scanned. `presumed` are the removed
+    namespaces that count as unused only because the agent has missed the order of the unmount and the removal.
     """
 
     in_use: Mapping[str, bool] = {}
     devices: frozenset[str] = frozenset()
     scanned_at: float | None = None
+    presumed: frozenset[str] = frozenset()
 
     def is_newer_than(self, moment: float) -> bool:
         """Return whether the scan began after `moment`."""

@@ -76,6 +76,7 @@ class Detaches:
     """One poll's update of all subsystems. It modifies `baselines` in place.
 
     `watches` is the state for the next poll, by NQN. `detaching` are the existing subsystems that have lost paths only through a detach.
+    `presumed` are the namespaces that this poll has forgotten, although their release was not seen.
     """
 
     def __init__(self, view: PollInputs, baselines: dict[str, Baseline], before: Mapping[str, Mapping[str, Watch]]) -> None:
@@ -92,6 +93,7 @@ class Detaches:
         self._leftovers: dict[str, Collection[str]] = {}
         self.watches: dict[str, Mapping[str, Watch]] = {}
         self.detaching: set[str] = set()
+        self.presumed: set[str] = set()
         self.awaits_usage = False
 
     def update(self, subsystems: Collection[Subsystem], *, is_complete: bool) -> None:
@@ -140,6 +142,7 @@ class Detaches:
             tracked[SUBSYSTEM] = before[SUBSYSTEM]
         self.watches[nqn] = rule.watches
         self.awaits_usage |= rule.awaits_usage
+        self.presumed |= self._view.usage.presumed & (before.keys() - tracked.keys())
 
         current = {name: baseline.attachment for name, baseline in tracked.items() if baseline.attachment is not UNSET}
         absent = tracked.keys() - seen.keys()

@@ -24,10 +24,11 @@ StoreBaselines = Callable[[dict[str, Baseline]], Awaitable[None]]
 class SubsystemObserver:
     """The source of the subsystems' cells. The collector sets `scan` in each poll."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_presumed_detach: Callable[[str], None] = lambda _wwid: None) -> None:
         self.scan = NvmeScan()
         self.awaits_usage = False
         """Whether the last poll needs a new scan of the namespaces' users to tell a detach from a failure."""
+        self._on_presumed_detach = on_presumed_detach
         self._memory: Mapping[NvmeKey, PathMemory] = {}
         self._holddown: dict[str, HoldDownState] = {}
         self._watches: Mapping[str, Mapping[str, Watch]] = {}
@@ -42,6 +43,8 @@ class SubsystemObserver:
         detaches.update(subsystems, is_complete=not omitted)
         self._watches, self.awaits_usage = detaches.watches, detaches.awaits_usage
         await store(after)
+        for wwid in sorted(detaches.presumed):
+            self._on_presumed_detach(wwid)
         baselines = detaches.without_undecided(after)
         observed = observe_nvme(detaches.without_leftovers(subsystems), baselines, self._memory, view.now, view.wall, view.standby)
         self._memory = observed.memory

@@ -1,8 +1,10 @@
 """The watcher of the mount table, on a simulated host in virtual time and on the real kernel."""
 
 import asyncio
+import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -71,6 +73,29 @@ def test_a_storm_of_events_is_read_at_a_bounded_rate(rig: Rig) -> None:
         rig.watcher._due.trigger()
         rig.wait(mount_watcher.MIN_PAUSE_SECONDS / 20)
     assert 5 <= rig.readings <= 12
+
+
+@pytest.mark.parametrize("before", ["nothing", "another unmount", "a reading without the device"])
+def test_an_unmount_is_missed_only_through_the_pause(rig: Rig, before: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    device = rig.root / "sys/block/nvme0n2"
+    device.mkdir(parents=True)
+    (device / "dev").write_text("259:2")
+    (rig.root / "sys/dev/block").mkdir(parents=True)
+    (rig.root / "sys/dev/block/259:2").symlink_to(device)
+    rig.mount(DISK)
+    since = time.monotonic()
+    monkeypatch.setattr(mount_watcher, "MIN_PAUSE_SECONDS", 5.0)
+    if before == "a reading without the device":
+        shutil.rmtree(device)
+    if before != "nothing":
+        rig.mount(DISK)
+    shutil.rmtree(device, ignore_errors=True)
+    rig.mount()
+    unmounts = rig.watcher.unmounts
+    for _ in ("during the pause", "after it"):
+        assert unmounts.was_missed("nvme0n2", since) == (before == "another unmount")
+        rig.wait(5)
+    assert not unmounts.is_delayed and not unmounts.was_missed("nvme0n2", time.monotonic())
 
 
 IN_NAMESPACE = """

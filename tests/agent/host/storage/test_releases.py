@@ -43,12 +43,14 @@ class Host(polls.Host):
 
     def restart(self):
         self.unmounts = Unmounts()
+        self.presumed = []
         self.scanner = UserScanner(self.files.root, None, None, 1.0, lambda: self.now, self.unmounts)
         self.collector = HealthCollector(
             NoDaemon(),
             self.records,
             self._context,
             nvme=lambda: NvmeScan(self.subsystems, self.omitted),
+            on_presumed_detach=self.presumed.append,
             notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: self.now,
@@ -58,8 +60,8 @@ class Host(polls.Host):
         usage = self.scanner.releases.usage
         return PollContext("n1", self.model, acceptances=self.acceptances, namespace_usage=usage, needed=self.needed, boot=self.boot)
 
-    def show(self, user, *, exists=True, controllers=(ONE, TWO), ana=("optimized", "optimized")):
-        """Change the kernel's state. The watcher of the mount table sees that immediately."""
+    def show(self, user, *, exists=True, controllers=(ONE, TWO), ana=("optimized", "optimized"), is_read=True):
+        """Change the kernel's state. By default, the watcher of the mount table sees that immediately."""
         self.files.write(1 if exists else None, {1: user})
         (self.files.root / MOUNT_TABLE).write_text(f"70 1 259:1 / {user.mount} rw - ext4 /dev/nvme0n1 rw" if user.mount else "")
         if not exists:
@@ -68,6 +70,10 @@ class Host(polls.Host):
             node.touch()
         heads = [Namespace(1, WWID, 512, dict(zip((item.name for item in controllers), ana, strict=False)))] if exists else []
         self.subsystems = (Subsystem(NQN, "M", "S", "1", "numa", controllers, tuple(heads)),) if controllers else ()
+        if is_read:
+            self.read_mounts()
+
+    def read_mounts(self):
         before, self._mounts = self._mounts, device_mounts(self.files.root)
         self.unmounts.update(self.files.root, before, self._mounts, self.now)
 
@@ -113,6 +119,34 @@ async def test_a_disconnect_right_after_the_unmount_is_clean(host):
     host.show(UNUSED)
     host.show(UNUSED, exists=False, controllers=())
     assert await host.poll() is None and await host.settle() is None
+    assert not host.presumed
+
+
+@pytest.mark.parametrize("pause_has_ended", [False, True])
+@pytest.mark.parametrize("controllers", [(ONE, TWO), ()], ids=["unmapped", "disconnected"])
+async def test_a_detach_during_the_pause_of_the_watcher_is_only_an_event(host, controllers, pause_has_ended):
+    await host.attach(MOUNTED)
+    host.unmounts.is_delayed = True
+    host.show(UNUSED, exists=False, controllers=controllers, is_read=pause_has_ended)
+    host.unmounts.is_delayed = not pause_has_ended
+    assert not await host.is_lost() and not await host.is_lost()
+    assert host.presumed == [WWID]
+
+
+@pytest.mark.parametrize("is_read", [False, True])
+@pytest.mark.parametrize("objection", ["no pause", "process", "scan saw the mount", "no live controller", "needed"])
+async def test_the_pause_of_the_watcher_excuses_nothing_else(host, objection, is_read):
+    user = replace(OPEN, mount="/srv") if objection == "process" else MOUNTED
+    host.needed = frozenset([WWID] if objection == "needed" else [])
+    await host.attach(user)
+    host.unmounts.is_delayed = objection != "no pause"
+    if objection == "no live controller":
+        await host.attach(user, controllers=CONNECTING)
+    if objection == "scan saw the mount":
+        host.show(user, exists=False, is_read=False)
+        await host.scanner.scan_devices()
+    host.show(UNUSED, exists=False, is_read=is_read)
+    assert await host.is_lost() and not host.presumed
 
 
 @IN_USE
