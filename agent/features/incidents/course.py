@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from msgspec.structs import replace
 
 from agent.features.incidents.faults import NO_LINKS, Fault
+from agent.features.incidents.mixtures import is_failed_part
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
 from agent.features.incidents.observation import MAX_NAMED, Observation
 from agent.features.incidents.reasons import KnownReason, current_reason
@@ -37,6 +38,8 @@ class Course:
         self._suspected: dict[str, float] = {}
         self._cleared: dict[str, float] = {}
         """Since when a part may be the cause, and since when such a part works, in seconds from the start of the incident."""
+        self._works_since: float | None = None
+        """The same for the part that the incident calls down."""
         self.nodes = set(episode.incident.nodes)
         """The nodes on which the failure was last seen."""
 
@@ -106,6 +109,18 @@ class Course:
         """Return since when the failure can have been that of this part, or `now`."""
         start = self._episode.incident.start
         return start + self._suspected_offset(part, now - start)
+
+    def check_refuted(self, seen: Observation, now: float) -> bool:
+        """Return whether the part that the incident calls down works. A node that returns may first show its outdated report."""
+        incident = self._episode.incident
+        is_called_down = is_failed_part(incident.headline) and self._episode.narrowed_at is None
+        if not is_called_down or not seen.shows_working(incident.headline.id):
+            self._works_since = None
+            return False
+        offset = now - incident.start
+        if self._works_since is None:
+            self._works_since = offset
+        return offset - self._works_since > REPORT_SECONDS
 
     def widen(self, part: str, now: float) -> None:
         """Note that the incident gets a wider subject. A part counts as down since it was last seen working."""

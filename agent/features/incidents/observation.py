@@ -27,7 +27,7 @@ from agent.cluster.view.san.reasons import current_reasons
 from agent.features.incidents.faults import NO_LINKS, Fault, code_description, code_weight, links_of_down_paths, problem_fault
 from agent.features.incidents.guests import guest_disks
 from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level
-from agent.features.incidents.part_faults import PartFaults, not_working
+from agent.features.incidents.part_faults import PartFaults, links_of_subject, not_working
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from apply.health.nvme.luns import disk_cells
@@ -135,6 +135,12 @@ class Observation:
     def any_works(self, links: Set[tuple[str, str, str]]) -> bool:
         """Return whether one of these links has a working path."""
         return any(status.paths_up for link, status in self._san.links.items() if link in links)
+
+    def shows_working(self, subject: str) -> bool:
+        """Return whether no fault names a part, and a fresh report has a sound link through it."""
+        if any(fault.headline.id == subject and fault.headline.family == ACCESS for fault in self.faults):
+            return False
+        return any(self._san.links[link].paths_up for link in links_of_subject(self._san, subject) - self.down_links)
 
     def has_reported(self, node: str) -> bool:
         """Return whether this agent has any report of a node, however old."""

@@ -14,6 +14,8 @@ from agent.features.incidents.faults import NO_LINKS, Fault, Share, common_ports
 from agent.features.incidents.model import ACCESS, SICK, Headline, Level, fewest
 from store.codes import maps
 
+_JOINED_PREFIX = "ports:"
+
 
 class PartFaults:
     """The conversion of causes into faults.
@@ -117,6 +119,12 @@ def not_working(san: San, part_ids: frozenset[str]) -> frozenset[str]:
     return frozenset(part.id for part in parts if not any(san.links[link].paths_up for link in part.links))
 
 
+def links_of_subject(san: San, subject: str) -> frozenset[Link]:
+    """Return all links of the part, or of the joined ports, that a headline names."""
+    part_ids = subject.removeprefix(_JOINED_PREFIX).split("+") if subject.startswith(_JOINED_PREFIX) else [subject]
+    return NO_LINKS.union(*(san.by_id[part_id].links for part_id in part_ids if part_id in san.by_id))
+
+
 def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
     """Return one fault for those of several array ports. It names the ports, because their controller is not certain."""
     affected: dict[str, set[str]] = defaultdict(set)
@@ -124,7 +132,7 @@ def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
         for node, luns in fault.affected.items():
             affected[node].update(luns)
     headlines = [fault.headline for fault in faults]
-    subject, name = "ports:" + "+".join(headline.id for headline in headlines), f"array ports {', '.join(names)}"
+    subject, name = _JOINED_PREFIX + "+".join(headline.id for headline in headlines), f"array ports {', '.join(names)}"
     condition = "down" if all(headline.condition == "down" for headline in headlines) else "failing"
     weight = tuple(map(sum, zip(*(headline.weight for headline in headlines), strict=True)))
     return Fault(

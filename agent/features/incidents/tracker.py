@@ -8,6 +8,7 @@ An *episode* is one uninterrupted failure. An incident consists of the episodes 
 | open | a wider fault contains it soon after its last growth (`_spread_seconds`) | open, under the wider name |
 | open | some of its LUNs lose all paths | open, and these LUNs get an episode of their own |
 | open | a wider fault contains it later, or its nodes do not report | open, unchanged |
+| open | its part has had a working link for `REPORT_SECONDS` | recent, and its faults get other episodes |
 | open | only a remainder of the failure is left | narrowed |
 | narrowed | the whole failure returns | open, with one more failure |
 | narrowed | the remainder is planned, and its paths may not return automatically | narrowed |
@@ -22,6 +23,8 @@ The time limits keep a path that has been down for weeks from making a controlle
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence, Set
+
+from msgspec.structs import replace
 
 from agent.features.incidents.course import Course
 from agent.features.incidents.faults import Fault
@@ -89,6 +92,7 @@ class Tracker:
             self._resume(now, downtime)
         for episode in state.episodes:
             self._courses[episode].advance(0.0 if after_gap else now - state.seen_at, now)
+        self._end_refuted(seen, now)
         self._assigned.clear()
         unusable = set[str]().union(*(fault.resources for fault in seen.faults if fault.headline.level is Level.UNUSABLE))
         for fault in sorted(seen.faults, key=lambda fault: fault.headline.rank, reverse=True):
@@ -252,6 +256,14 @@ class Tracker:
             self._end(episode, at, doubt, "ended")
         else:
             self._end(episode, at, message)
+
+    def _end_refuted(self, seen: Observation, now: float) -> None:
+        """End the episodes of parts that work, such as a fabric that looked down while its only sound node was silent."""
+        for episode in list(self.state.episodes):
+            if self._courses[episode].check_refuted(seen, now):
+                incident = episode.incident
+                incident.headline = replace(incident.headline, suspects=frozenset())  # the remaining faults are no relapse of this part
+                self._end(episode, now, "A path through this part works. Any remaining failure is recorded as another incident.", "ended")
 
     def _follow_remainder(self, episode: Episode, faults: Sequence[Fault], seen: Observation, now: float) -> None:
         """Split off the remainder of a narrowed episode when its time is up. Connecting paths again is a part of a maintenance."""
