@@ -10,7 +10,8 @@ These cases have special rules:
   its link to the switch is down, the parts of the array are omitted.
 - Both ends of one link are suspects, and the host port does not report that it has no link. The message names both ends of the link. The
   ID remains that of the host port.
-- Several combinations of parts explain the down links equally well. The cause names the other combinations too.
+- Several combinations of parts explain the down links equally well. The cause has the others as `alternatives`, but its message names
+  only those that consist of one part.
 - Two causes share links, or a cause contains a part in maintenance that is down. A narrower part may be named (`overlaps.py`).
 - Some LUNs have lost their path over a link, and others have not. The cause reports that paths are failing, because the others usually
   follow within `max_polling_interval`. If all of these paths are lost, as after a boot, it reports them as missing.

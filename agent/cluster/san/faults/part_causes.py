@@ -216,9 +216,9 @@ class PartCauses:
         return tuple(lost)
 
     def _other_suspects(self, parts: Iterable[Part], alternatives: Sequence[Sequence[Part]], luns: Set[str]) -> list[str]:
-        """Return the names of whatever explains the down paths as well as the part that the cause names."""
+        """Return the names of the single things that explain the down paths as well as the part that the cause names."""
         others = [part.title for part in parts if part.kind not in BETWEEN_PARTS]
-        others += [" together with ".join(part.title for part in cover) for cover in alternatives[:2]]
+        others += [cover[0].title for cover in alternatives if len(cover) == 1][:2]
         if len(luns) == 1:  # a dead link and an unmapped LUN look alike
             others.append(f"the mapping of LUN {self._lun_name(min(luns))}")
         return others

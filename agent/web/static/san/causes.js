@@ -18,8 +18,9 @@ export function translateCause(cause, sanParts, problem) {
   if (kind === "lun") return t("san.cause.lun", { n: luns, paths, ...counts, luns: id.startsWith("lun:") ? `LUN ${problem.names[0]}` : counts.luns });
   if (!["down", "failing", "sick", "flapping"].includes(kind)) return null;
   const isDown = kind === "down" || kind === "failing";
-  const [part, ...others] = [...ids.filter((partId, index) => index === 0 || !/^(link|node-controller):/.test(partId)).map((partId) => [partId]), ...alternatives]
-    .map((together) => together.map((partId) => titleOf(partId, parts)).join(" + "));
+  const singleParts = alternatives.filter((together) => together.length === 1).flat();
+  const [part, ...others] = [...ids.filter((partId, index) => index === 0 || !/^(link|node-controller):/.test(partId)), ...singleParts]
+    .map((partId) => titleOf(partId, parts));
   if (luns === 1 && isDown) others.push(t("san.cause.mapping"));
   return [
     t(`san.cause.${kind}`, { paths, part, ...counts }),

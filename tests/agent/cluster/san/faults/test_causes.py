@@ -187,12 +187,13 @@ def test_paths_of_unknown_origin_belong_to_no_part() -> None:
     assert summary(world) == []
 
 
-def test_equally_short_answers_are_all_shown() -> None:
+def test_an_alternative_of_several_parts_is_listed_but_not_printed() -> None:
     world = scenario(2, cabling=[("h1", "a0"), ("h1", "a1"), ("h2", "b2")], controllers=False).set(FAILED, host="h1")
     world.paths += [Path("n3", "lun00", "h1", "a3")]
     first, second = find_causes(world.label("a3", fabric="A").san())
     assert [first.parts[0].title, second.parts[0].title] == ["host port h1 of n1", "host port h1 of n2"]
-    assert "The cause may also be array port a0 together with array port a1." in first.message
+    assert [[part.name for part in parts] for parts in first.alternatives] == [["a0", "a1"]]
+    assert "may also be" not in first.message
 
 
 def test_a_lun_with_a_further_fault_is_not_fully_explained() -> None:
