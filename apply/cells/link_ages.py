@@ -61,6 +61,10 @@ class LinkAges(Detail, frozen=True):
 
     It then replaces `request` and `full_request`, in which older nodes find those of `ok-to-stop` as full requests.
     """
+    earlier: Sequence[LinkAge] | UnsetType = UNSET
+    """The links that last changed before a time without polls. They give the order of failures, but never show that a link has settled."""
+    earlier_others: float | UnsetType = UNSET
+    """Set with `earlier`: the age, for that order, of the links in neither list."""
 
     def answer_to(self, asker: str, purpose: Purpose) -> int:
         """Return the latest request of a node that this report answers. A node that knows `STOP_PREFIX` lists 0 until its first answer."""

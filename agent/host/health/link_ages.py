@@ -2,15 +2,19 @@
 
 The node that has a path measures its age, so the age does not depend on which agent is asked. The same cell carries the requests for a
 new poll and their answers (see `agent.host.health.poll_requests`).
+
+The ages restart after any time without polls. The earlier changes are reported separately, and only show the order of failures.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.ports import path_ends
+from agent.host.health.link_order import Ends, LinkOrder, order_to_store
 from agent.host.health.poll_requests import PollRequests
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAge, LinkAges
 from apply.cells.multipath_map import BLOCKED, ListedPath
@@ -33,10 +37,15 @@ class _PathList(Detail, frozen=True):
 class LinkAgeTracker:
     """The times of the last changes of this node's links. All times are monotonic seconds."""
 
-    def __init__(self, max_poll_gap: float) -> None:
+    def __init__(self, max_poll_gap: float, boot: str = "") -> None:
         """Create the tracker. If two polls are more than `max_poll_gap` seconds apart, a path may have failed and returned between them."""
         self.requests = PollRequests()
         self._max_poll_gap = max_poll_gap
+        self._boot = boot
+        self._earlier = LinkOrder()
+        """The changes before `_observed_since`."""
+        self._order: LinkOrder | None = None
+        """The result of `order`, until a link changes."""
         self._polled_at = -inf
         self._cells: Sequence[Cell] = ()
         self._observed_since: float | None = None
@@ -56,9 +65,23 @@ class LinkAgeTracker:
                 has_new |= self.requests.receive(name, entry.cell.read(LinkAges), streams)
         return has_new
 
+    def resume(self, order: LinkOrder) -> None:
+        """Continue with the order that an earlier run has stored. Call this before the first poll."""
+        self._order = order
+
+    def order(self) -> LinkOrder:
+        """Return the order to store. After a change of a link this reads all cells, so publish the change first."""
+        if self._order is None:
+            changed_at = dict(self._earlier.changed) | self._changed_at
+            since = self._earlier.since if self._earlier.changed else self._observed_since or 0.0
+            self._order = order_to_store(self._boot, since, changed_at, _working_links(self._cells if changed_at else ()))
+        return self._order
+
     def record_poll(self, cells: Sequence[Cell] | None, now: float) -> None:
         """Record the cells of a poll. None means that the poll could not observe the paths."""
         if cells is None or now - self._polled_at > self._max_poll_gap:
+            self._order = self.order()
+            self._earlier = LinkOrder()
             self._observed_since, self._changed_at, self._cells, self._links = None, {}, (), set()
         self._polled_at = now
         if cells is None:
@@ -68,8 +91,14 @@ class LinkAgeTracker:
         self._links |= links
         self._cells = cells
         if self._observed_since is None:
+            if self.order().changed:
+                self._earlier = self.order().resumed(self._boot, _working_links(cells))
+            self._order = None
             self._observed_since = now
         elif links:
+            self._order = None
+            if len(links.union(self._changed_at, dict(self._earlier.changed))) > MAX_CHANGED_LINKS:
+                self._earlier = LinkOrder()
             newest_first = sorted((self._changed_at | dict.fromkeys(links, now)).items(), key=lambda item: -item[1])
             self._changed_at = dict(newest_first[:MAX_CHANGED_LINKS])
             self._observed_since = max([self._observed_since, *(at for _, at in newest_first[MAX_CHANGED_LINKS:])])
@@ -85,6 +114,9 @@ class LinkAgeTracker:
             last_change = max([since or 0.0, *self._changed_at.values()])
             others = 0.0 if since is None else now - since
             ages = LinkAges(changed, others, answered=answered, last_change=last_change, simulated=simulated, returned=returned or UNSET)
+            if self._earlier.changed:
+                earlier = [LinkAge(*link, now - at) for link, at in self._earlier.changed if link not in self._changed_at]
+                ages = replace(ages, earlier=earlier, earlier_others=now - self._earlier.since)
             plain = self.requests.added_to(ages).to_plain()
             self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
         return self._published[1]
@@ -106,6 +138,17 @@ class LinkAgeTracker:
             failed_between_polls = old is not None and cell.measures.get("path_faults", 0) > old.measures.get("path_faults", inf)
             changed |= differences or (after[""] if failed_between_polls else set())
         return set(map(path_ends, changed)) | (set(map(path_ends, usable)) - self._links)
+
+
+def _working_links(cells: Iterable[Cell]) -> set[Ends]:
+    """Return the links over which some LUN has a usable path. A controller must also give access to a namespace, if there are any."""
+    working: set[str] = set()
+    for cell in cells:
+        if cell.kind in KINDS_WITH_PATHS:
+            by_namespace = _usable_paths(cell)
+            paths = by_namespace.pop("")
+            working |= paths & set().union(*by_namespace.values()) if by_namespace else paths
+    return set(map(path_ends, working))
 
 
 def _usable_paths(cell: Cell) -> dict[str, set[str]]:

@@ -14,12 +14,14 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
+from agent.cluster.view.expiry.timers import boot_id
 from agent.host.health.agent_facts import AgentFacts, FactsCellCache
 from agent.host.health.arrival_grace import ArrivalGrace
 from agent.host.health.baseline_exchange import BaselineExchange
 from agent.host.health.boot_grace import BootGrace
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.link_ages import LinkAgeTracker
+from agent.host.health.link_order import LinkOrder, saved_link_order
 from agent.host.health.map_format import MapFormat
 from agent.host.health.path_questions import PathQuestions
 from agent.host.health.poll_context import PollContextBuilder, UsageSource
@@ -141,7 +143,8 @@ class PollLoop:
         self._uptime = uptime
         self._boot_grace = BootGrace()
         self._arrival_grace = ArrivalGrace()
-        self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS)
+        self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS, boot_id())
+        self._saved_link_order = saved_link_order(records)
         self._has_no_devices = has_no_devices
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
         self._check_interval = CheckIntervalProbe(client)
@@ -219,10 +222,12 @@ class PollLoop:
                 group.create_task(self._uevents.run(), name="kernel-events")
 
     async def _poll_forever(self) -> None:
+        self.link_ages.resume(await self._saved_link_order.load(LinkOrder))
         while True:
             self._state.poll.clear()
             before = self._daemon_state()
             await self._poll()
+            await self._saved_link_order.save(self.link_ages.order())
             self._questions.wake()
             if self._daemon_state() != before or self._has_recovered():
                 self._state.apply.set()

@@ -9,6 +9,7 @@ from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.view.san.watch import encode_restarts
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
+from agent.host.health.link_order import LinkOrder
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from store.health.cells import Cell
 
@@ -33,6 +34,16 @@ STOP_REQUEST = LinkAges([], request=43, answered={"n2": 7, "stop/n2": 8}, reques
 def stop_request_files() -> Iterator[tuple[str, bytes]]:
     """Yield the cell of a node that has asked for `ok-to-stop`, and has answered such a request."""
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), STOP_REQUEST.to_plain()))
+
+
+LINK_ORDER = LinkOrder("boot-1", 20.0, ((("fc:2", "fc:b"), 100.0),), (("fc:1", "fc:a"),))
+EARLIER_AGES = LinkAges([], last_change=500.0, earlier=[LinkAge("fc:2", "fc:b", 400.0)], earlier_others=480.0)
+
+
+def link_order_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record of a node with a down link, and its cell after a restart of the agent."""
+    yield "links.json", msgspec.json.encode(LINK_ORDER)
+    yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), EARLIER_AGES.to_plain()))
 
 
 def restart_files() -> Iterator[tuple[str, bytes]]:

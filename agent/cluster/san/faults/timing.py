@@ -12,7 +12,7 @@ TOGETHER_SECONDS = 30
 
 
 class Timing(Enum):
-    """When some links went down, compared with others. An agent forgets the times when it restarts."""
+    """When some links went down, compared with others. A node forgets the times when its host reboots."""
 
     EARLIER = auto()
     TOGETHER = auto()

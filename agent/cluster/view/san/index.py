@@ -161,11 +161,12 @@ class _NodeIndex:
 
 def _link_times(ages: LinkAges, sources: Mapping[str, str], reported_at: float) -> LinkTimes:
     """Return the ages in a form that does not depend on when they were reported."""
-    if not ages.changed or len(ages.changed) > MAX_CHANGED_LINKS:
+    links = [*ages.changed, *(ages.earlier or ())]
+    if not links or len(links) > MAX_CHANGED_LINKS:
         return LinkTimes()
-    latest = min(link.seconds for link in ages.changed)
-    changed = {ends: round(age.seconds - latest, 0) for ends, age in ages_by_ends(ages.changed, sources).items()}
-    return LinkTimes(changed, round(ages.others - latest, 0), reported_at - latest)
+    latest = min(link.seconds for link in links)
+    changed = {ends: round(age.seconds - latest, 0) for ends, age in ages_by_ends(links, sources).items()}
+    return LinkTimes(changed, round((ages.earlier_others or ages.others) - latest, 0), reported_at - latest)
 
 
 @lru_cache(maxsize=16)

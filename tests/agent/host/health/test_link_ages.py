@@ -7,8 +7,9 @@ import msgspec
 import pytest
 
 from agent.host.health.link_ages import LinkAgeTracker
+from agent.host.health.link_order import LinkOrder
 from apply.cells.link_ages import MAX_CHANGED_LINKS, LinkAges
-from scripts.golden.host.link_ages import AGES
+from scripts.golden.host.link_ages import AGES, EARLIER_AGES, LINK_ORDER
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, content_hash
 
 FIRST, SECOND = "fc:1>a", "fc:2>b"
@@ -67,6 +68,39 @@ def test_unobserved_time_restarts_all_ages() -> None:
     assert tracker.cell({}, 41, 0).read(LinkAges).others == 0
     tracker.record_poll(None, 42)
     assert tracker.cell({}, 42, 0).state == "unknown"
+
+
+def restarted(cells: list[Cell], boot: str = "boot-1") -> LinkAgeTracker:
+    tracker = LinkAgeTracker(40, boot)
+    tracker.resume(LINK_ORDER)
+    tracker.record_poll(None, 490)
+    tracker.record_poll(cells, 500)
+    return tracker
+
+
+def test_the_order_outlasts_restarts_until_the_link_returns_but_the_ages_do_not() -> None:
+    tracker = LinkAgeTracker(90, "boot-1")
+    tracker.record_poll([lun()], 20)
+    tracker.record_poll([lun(second="failed")], 100)
+    tracker.record_poll(None, 110)
+    assert tracker.order() == LINK_ORDER
+    tracker = restarted([lun(second=None)])
+    assert tracker.cell({}, 500, 0).read(LinkAges) == EARLIER_AGES
+    assert tracker.order() == LINK_ORDER
+    tracker.record_poll([lun()], 510)
+    assert tracker.order() == LinkOrder() and not tracker.cell({}, 510, 0).read(LinkAges).earlier
+
+
+@pytest.mark.parametrize(("cells", "boot"), [([lun(second=None)], "boot-2"), ([], "boot-1")], ids=["reboot", "unseen failure"])
+def test_an_order_that_may_be_wrong_is_dropped(cells: list[Cell], boot: str) -> None:
+    tracker = restarted(cells, boot)
+    assert tracker.order() == LinkOrder() and not tracker.cell({}, 500, 0).read(LinkAges).earlier
+
+
+def test_the_golden_order_is_read() -> None:
+    golden = Path(__file__).parents[3] / "data/golden/link_order-1"
+    assert msgspec.json.decode((golden / "links.json").read_bytes(), type=LinkOrder) == LINK_ORDER
+    assert msgspec.msgpack.decode((golden / "ages.cell").read_bytes(), type=Cell).read(LinkAges) == EARLIER_AGES
 
 
 def test_changes_that_do_not_fit_restart_the_other_links() -> None:
