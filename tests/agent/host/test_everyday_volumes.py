@@ -76,6 +76,19 @@ def test_a_quick_detach_is_quiet_and_an_outage_leaves_a_missing_mount(cluster, m
     assert codes() == []
 
 
+def test_a_detach_right_after_another_unmount_is_only_an_event(cluster, monkeypatch):
+    monkeypatch.setattr("agent.host.mount_watcher.MIN_PAUSE_SECONDS", 5.0)
+    [node] = cluster.nodes
+    mount(cluster.root, 2, 3)
+    cluster.wait(1.1)
+    mount(cluster.root, 2)
+    cluster.wait(1.1)
+    write_subsystem(cluster.root, 2)
+    cluster.wait(20)
+    assert node.get("/v1/status")["problems"] == []
+    assert [event["kind"] for event in node.get("/v1/events")["events"]].count("detach-presumed") == 1
+
+
 def test_an_unused_subsystem_that_is_being_disconnected_is_no_problem_and_gives_no_yes(cluster):
     [node] = cluster.nodes
     node.run("defaults", "set", "learn-window=0")
