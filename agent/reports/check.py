@@ -76,9 +76,11 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
 
     def result_json(row: Row | None, scope: Evidence) -> CheckResultJson:
         note = f"skipped because of maintenance: {', '.join(in_maintenance)}"
-        if in_maintenance and on is not None:
-            return _result_json(PluginResult(PluginStatus.OK, note, {}))
         result = check_cluster(scope, without_map) if row is None else check_lun_health(row, scope, without_map)
+        if result.status is PluginStatus.CRITICAL:  # the error may be on a node in maintenance
+            note = f"other problems {note}"
+        elif in_maintenance and on is not None:
+            return _result_json(PluginResult(PluginStatus.OK, note, {}))
         return _result_json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
     def document() -> CheckJson:

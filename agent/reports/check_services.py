@@ -51,7 +51,8 @@ def check_services(evidence: Evidence, nodes: Sequence[str], parts: Iterable[Par
     services = [_service(service, name, own[service], elsewhere[service]) for service, name in names.items()]
     skipped = {f"node:{node}" for node in nodes if node not in evidence.reporters}
     for entry in services:
-        if entry["id"] in skipped or not evidence.reporters:
+        is_harmed = entry["status"] != PluginStatus.OK.name or bool(elsewhere[entry["id"]])
+        if (entry["id"] in skipped or not evidence.reporters) and not is_harmed:
             entry["summary"] = "skipped because of maintenance"
     if _look_better(services, overall):
         services[-1] = cluster_service(overall)
@@ -73,9 +74,17 @@ def _candidates(problem: Problem) -> list[str]:
     candidates = [f"part:{part}" for part in outage.parts] if outage else []
     if len(resources) == 1:
         candidates.append(f"resource:{min(resources)}")
+    if len(subsystems := _subsystems(problem)) == 1:
+        candidates.append(f"resource:{subsystems[0]}")
     if len(problem.nodes) == 1:
         candidates.append(f"node:{problem.nodes[0]}")
     return [*candidates, CLUSTER]
+
+
+def _subsystems(problem: Problem) -> list[str]:
+    """Return the subsystems of the namespaces that a problem names. A namespace has no service of its own."""
+    wwids = {wwid for lead in problem.group.leads for wwid in lead.luns}
+    return [nqn for nqn, namespaces in problem.evidence.named_namespaces.items() if not wwids.isdisjoint(namespaces)]
 
 
 def _affected(problem: Problem, parts: Iterable[Part]) -> set[str]:
@@ -87,7 +96,7 @@ def _affected(problem: Problem, parts: Iterable[Part]) -> set[str]:
         suffering = [] if problem.ids else [part for part in parts if part.node in problem.nodes]
     return {
         *(f"part:{part.id}" for part in suffering),
-        *(f"resource:{name}" for name in problem.ids),
+        *(f"resource:{name}" for name in (*problem.ids, *_subsystems(problem))),
         *(f"node:{node}" for node in problem.nodes),
     }
 

@@ -164,7 +164,9 @@ def _add_lun_samples(
         effective = whole.rows[row.kind][row.id].nodes[scrape.node]
         detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
         kind, labels = "subsystem", {"nqn": row.id}
-        status = lun_status(row, part) if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
+        status = lun_status(row, part)
+        if not part.reporters and status is not PluginStatus.CRITICAL:  # no reporters: this node is in maintenance
+            status = PluginStatus.OK
         if row.kind == MULTIPATH_MAP:
             lun = model.luns.get(row.id)
             kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}

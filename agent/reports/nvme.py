@@ -4,13 +4,14 @@ from collections.abc import Collection, Mapping
 
 from agent.cluster.diagnosis.impact.collect import guests_json
 from agent.cluster.diagnosis.rows.nvme import lacking_namespaces
+from agent.cluster.diagnosis.rows.outside_problems import best_state_with
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
 from agent.responses.cells import NamespaceCellJson, NamespaceJson
 from agent.responses.status import SubsystemCellJson, SubsystemJson
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.host.kernel.nvme_records import controller_works
-from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
+from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up, worst
 
 
 def subsystem_json(view: ClusterView, row: Row, namespaces: Mapping[str, Row]) -> SubsystemJson:
@@ -86,7 +87,9 @@ def _namespaces(
         for node in sorted(rows[entry["wwid"]].nodes.keys() - entry["nodes"].keys()):  # it may have lost the namespace without listing it
             add(node, ListedNamespace(entry["nsid"], entry["wwid"]))
         states = {node: CellState(cell["state"]) for node, cell in entry["nodes"].items() if node not in excluded}
-        entry["state"] = roll_up(states, Expectation(frozenset(states), wanted=True)).value
+        of_paths = roll_up(states, Expectation(frozenset(states), wanted=True))
+        own_row = rows[entry["wwid"]]
+        entry["state"] = worst([of_paths, best_state_with(own_row.findings, own_row)]).value
         if nodes := sorted(node for node, wwids in lacking.items() if entry["wwid"] in wwids):
             entry["not_visible_on"] = nodes
     return sorted(namespaces.values(), key=lambda entry: (entry["nsid"], entry["wwid"]))

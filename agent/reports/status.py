@@ -66,6 +66,7 @@ async def grouped_status_body(node: Node) -> bytes:
     """Return the encoded status with each distinct cell listed once. Its size grows with the LUNs plus the nodes, not their product."""
     view = node.view
     await view.prepare_diagnosis()
+    node.problems.update_matrix()
     config, names, groups = view.config, display_names(view), CellGroups()
     luns: list[GroupedLunJson] = []
     for row in view.matrix.rows(MULTIPATH_MAP).values():
@@ -77,8 +78,8 @@ async def grouped_status_body(node: Node) -> bytes:
 def _document(node: Node, luns: list[Any]) -> StatusJson:
     view = node.view
     config = view.config
-    rows = view.matrix.rows(MULTIPATH_MAP)
     evidence = node.problems.snapshot()
+    rows = view.matrix.rows(MULTIPATH_MAP)
     diagnosis = node.problems.diagnose(evidence)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,

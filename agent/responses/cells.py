@@ -243,9 +243,13 @@ class RowJson(RowKeyJson):
 
 
 class BriefRowJson(RowKeyJson, SinceJson):
-    """A row for a table view. Each cell is a list that begins with the state, the usable paths and the expected paths."""
+    """A row for a table view. Each cell is a list that begins with the state, the usable paths and the expected paths.
+
+    `other_problems` has the codes of the warnings and errors that the cells may not show, such as a double mount.
+    """
 
     state: str
+    other_problems: NotRequired[list[str]]
     alias: NotRequired[str | None]
     vendor: NotRequired[str | None]
     product: NotRequired[str | None]

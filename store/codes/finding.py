@@ -90,6 +90,11 @@ class Finding(NamedTuple):
         return self.ids[0] if len(self.ids) == 1 else ""
 
     @property
+    def luns(self) -> tuple[str, ...]:
+        """The `ids`, or else the LUNs of the `sources`. The audit's findings about namespaces have only those."""
+        return self.ids or tuple(source.lun for source in self.sources if source.lun)
+
+    @property
     def offers_acceptance(self) -> bool:
         """Whether a step offers `pathmesh accept` and still lacks the problem's ID."""
         return isinstance(self.advice, Advice) and self.advice.offers_acceptance

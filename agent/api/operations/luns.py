@@ -14,7 +14,6 @@ from agent.cluster.diagnosis.disks import identity_of
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import impact_json
-from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.reached_luns import is_reached_by_others
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
@@ -175,7 +174,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         absent = namespace_absences(view, wwid, namespace)
-        rows = namespace_rows(row)
+        rows = evidence.luns.of_subsystems[wwid]
         shown = (lun for name, lun in rows.items() if namespace in ("", name.removesuffix(FORMER_SUFFIX)))
         subsystem, affects = subsystem_json(view, row, rows), impact_json(shown, evidence.storages_on)
         return json_response(
@@ -215,7 +214,9 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
         if reasons and effective.cell is not None:
             nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
-    namespaces = {"namespaces": subsystem_json(node.view, row, namespace_rows(row))["namespaces"]} if kind == NVME_SUBSYSTEM else {}
+    namespaces = {}
+    if kind == NVME_SUBSYSTEM:
+        namespaces["namespaces"] = subsystem_json(node.view, row, node.problems.of_resources().luns.of_subsystems[wwid])["namespaces"]
     return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes, **namespaces})
 
 

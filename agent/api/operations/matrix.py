@@ -34,6 +34,7 @@ async def get_matrix(node: Node, request: Request) -> JsonResponse[MatrixJson | 
     if request.headers.get("if-none-match") == tag:
         return Response(status_code=304, headers={"etag": tag})
     await view.matrix.refresh_in_batches()
+    node.problems.update_matrix()
     version, keys = matrix_version(node), view.matrix.row_keys()
     filters = {name: query[name] for name in _FILTERS if name in query}
     next_cursor = None

@@ -17,6 +17,7 @@ from agent.cli.screens.lun import show_lun
 from agent.cli.screens.missing_disks import no_map_lines, port_gap_lines
 from agent.cli.screens.nvme import nvme_list_lines
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.subsystem import show_subsystem
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.terminal.console import Console
@@ -119,7 +120,8 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
     selection.require_known_node(status["nodes"])
     health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
     luns: list[dict[str, Any]] = []
-    ranks, errors = {}, _worst_errors(status, selection.node)
+    ranks = {}
+    states = StateLabels(status.get("findings", ()), selection.node)
     sections: Sequence[Mapping[str, Any]] = _with_unconfigured(body, health_by_wwid) if show_all else body["wwids"]
     for section in sections:
         health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
@@ -132,21 +134,12 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
                 filtered = selection.filter_cells(health)
                 ranks[section["wwid"]] = lun_rank(filtered | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
                 facts["last_path"] = last_path_nodes(filtered)
-                facts["error"] = errors.get(section["wwid"])
+                facts["problem"] = states.problem_of(filtered | {"state": state})
             luns.append({**section, "state": state, **facts})
     if ranks:
         luns.sort(key=lambda entry: ranks[entry["wwid"]])
-    return {**body, "wwids": luns, **_subsystems(selection, status)}
-
-
-def _worst_errors(status: Mapping[str, Any], node: str | None) -> dict[str, str]:
-    """Return the code of each LUN's worst error, on one node or on any."""
-    errors: dict[str, str] = {}
-    for problem in status.get("findings", ()):
-        if problem["severity"] == "error" and (node is None or node in problem["nodes"]):
-            for wwid in problem["ids"]:
-                errors.setdefault(wwid, problem["code"])
-    return errors
+    for_screen = {"states": states} if console.output == "table" else {}
+    return {**body, "wwids": luns, **_subsystems(selection, status), **for_screen}
 
 
 def _with_unconfigured(body: "LunConfigsJson", health_by_wwid: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -159,8 +152,9 @@ def _with_unconfigured(body: "LunConfigsJson", health_by_wwid: Mapping[str, Any]
 
 def _list_state(entry: Mapping[str, Any]) -> ColouredCell:
     state = entry["state"]
-    if state == "healthy" and entry.get("error"):  # the state describes only the paths
-        return ColouredCell(f"paths up, but {entry['error']}", "failed")
+    problem: ColouredCell | None = entry.get("problem")
+    if problem is not None and (problem.role == "failed" or not entry.get("last_path")):
+        return problem
     if entry.get("last_path"):
         return ColouredCell(f"{state}, {LAST_PATH_LABEL} on {abbreviate_list(entry['last_path'], 1)}", "single")
     return ColouredCell(state, "dim" if state == "disabled" else state)
@@ -178,7 +172,7 @@ def _list_screen(console: Console, body: Mapping[str, Any]) -> list[str]:
         for row, entry in zip(rows, body["wwids"], strict=True):
             row.insert(2, "yes" if entry["configured"] else "no")
     luns = fitted_table(console, header, rows, optional=("SIZE", "WWID", "COMMENT", "ARRAY", "EXPECTED ON")) if rows else []
-    subsystems = nvme_list_lines(console, body.get("subsystems") or ())
+    subsystems = nvme_list_lines(console, body.get("subsystems") or (), body["states"])
     return [*luns, *([""] if luns and subsystems else []), *subsystems]
 
 

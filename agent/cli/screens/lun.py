@@ -7,6 +7,7 @@ from agent.cli.screens.disk_problems import fitted_path_lines, problems_of, unli
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.status import SCREEN_LINES
 from agent.cli.screens.status_luns import format_cell_state, format_paths
 from agent.cli.screens.status_problems import brief_problem_lines
@@ -57,9 +58,9 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
         console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health)))
         return
     configured = "configured" if section is not None else "not configured"
-    state = health["state"] if health is not None else "unknown"
+    state = StateLabels(health.get("findings") or ()).of(health) if health is not None else ColouredCell("unknown", "unknown")
     alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
-    console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
+    console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(*state)}, {configured}"])
     if health is not None and not console.verbose and (problems := problems_of(console, wwid, health.get("findings") or ())):
         console.lines(_problem_screen(console, options, health, problems))
         return

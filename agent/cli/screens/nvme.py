@@ -6,18 +6,19 @@ from typing import TYPE_CHECKING
 
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.sort_order import cell_rank, lun_rank
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     CELL_SEVERITY,
     LUN_SEVERITY,
     MISSING,
+    ColouredCell,
     TableCell,
     format_counts,
     format_size,
     format_value,
     printable_line,
     severity_rank,
-    state_cell,
 )
 from store.errors import abbreviate_list, list_nodes
 
@@ -31,18 +32,18 @@ NAMESPACES_SHOWN = 8
 _MAX_NAMES = 3
 
 
-def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]", node_count: int) -> Iterator[str]:
+def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]", node_count: int, states: StateLabels) -> Iterator[str]:
     """Yield the NVMe section of the status screen, worst first. A cluster without subsystems has no such section."""
     if not subsystems:
         return
     yield ""
     yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {format_counts(Counter(entry['state'] for entry in subsystems), LUN_SEVERITY)}"
     shown = _worst_first(subsystems)[: None if console.verbose else SUBSYSTEMS_SHOWN]
-    rows: list[list[TableCell]] = [[state_cell(entry["state"]), entry["nqn"], format_value(entry["product"])] for entry in shown]
+    rows: list[list[TableCell]] = [[states.of(entry), entry["nqn"], format_value(entry["product"])] for entry in shown]
     for line, subsystem in zip(console.table_lines(("",) * 3, rows, indent="  "), shown, strict=True):
         yield line
         yield from _node_lines(console, subsystem, node_count)
-        yield from namespace_lines(console, subsystem, node_count, indent="    ")
+        yield from namespace_lines(console, subsystem, node_count, states, indent="    ")
     if len(subsystems) > len(shown):
         yield f"  and {len(subsystems) - len(shown)} more: run `pathmesh status -v` to list all"
 
@@ -58,13 +59,13 @@ def _node_lines(console: Console, subsystem: "SubsystemJson", node_count: int) -
             yield f"      {printable_line(nodes)}: {console.paint(state, state)}, {printable_line(details)}"
 
 
-def namespace_lines(console: Console, subsystem: "SubsystemJson", node_count: int, *, indent: str) -> Iterator[str]:
+def namespace_lines(console: Console, subsystem: "SubsystemJson", node_count: int, states: StateLabels, *, indent: str) -> Iterator[str]:
     """Yield a row for the namespaces in the same state, worst first, or with --verbose for each of them."""
-    alike: dict[tuple[str, str, str], list[NamespaceJson]] = {}
+    alike: dict[tuple[ColouredCell, str, str], list[NamespaceJson]] = {}
     for entry in sorted(subsystem["namespaces"], key=lambda entry: severity_rank(entry["state"], LUN_SEVERITY)):
-        alike.setdefault((entry["state"], _node_summary(entry, node_count), entry["wwid"] if console.verbose else ""), []).append(entry)
+        alike.setdefault((states.of(entry), _node_summary(entry, node_count), entry["wwid"] if console.verbose else ""), []).append(entry)
     shown = list(alike.items())[: None if console.verbose else NAMESPACES_SHOWN]
-    rows: list[list[TableCell]] = [[state_cell(state), _namespace_names(group), summary] for (state, summary, _), group in shown]
+    rows: list[list[TableCell]] = [[state, _namespace_names(group), summary] for (state, summary, _), group in shown]
     yield from console.table_lines(("",) * 3, rows, indent=indent)
     if hidden := len(subsystem["namespaces"]) - sum(len(group) for _, group in shown):
         yield f"{indent}and {hidden} more: run `pathmesh status -v` to list all"
@@ -85,15 +86,15 @@ def nvme_status_records(subsystems: "Sequence[SubsystemJson]") -> Iterator[tuple
             yield "namespace", namespace["wwid"], namespace["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(namespace))
 
 
-def nvme_list_lines(console: Console, subsystems: "Sequence[SubsystemJson]") -> list[str]:
+def nvme_list_lines(console: Console, subsystems: "Sequence[SubsystemJson]", states: StateLabels) -> list[str]:
     """Return the table that `lun ls` prints below the LUNs: each subsystem, followed by its namespaces."""
     rows: list[list[TableCell]] = []
     for subsystem in _worst_first(subsystems):
         nodes = format_value(sorted(subsystem["nodes"]))
-        rows.append([subsystem["nqn"], MISSING, state_cell(subsystem["state"]), MISSING, format_value(subsystem["product"]), nodes])
+        rows.append([subsystem["nqn"], MISSING, states.of(subsystem), MISSING, format_value(subsystem["product"]), nodes])
         for namespace in subsystem["namespaces"]:
             nodes, size = format_value(sorted(namespace["nodes"])), format_size(namespace["size_bytes"])
-            rows.append([f"  {namespace['wwid']}", str(namespace["nsid"]), state_cell(namespace["state"]), size, MISSING, nodes])
+            rows.append([f"  {namespace['wwid']}", str(namespace["nsid"]), states.of(namespace), size, MISSING, nodes])
     header = ("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES")
     return fitted_table(console, header, rows, optional=("NSID", "SIZE", "NODES", "ARRAY")) if rows else []
 

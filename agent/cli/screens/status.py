@@ -7,6 +7,7 @@ from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_n
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import last_path_nodes
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.status_groups import fetch_status, once_per_group
 from agent.cli.screens.status_luns import lun_section
 from agent.cli.screens.status_problems import problem_lines
@@ -76,7 +77,8 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
     drift = wrap_lines(console, _drift_section(console, document.get("drift") or ()))
     above = [*wrap_lines(console, _header_lines(console, status, selection)), *problems, *drift, ""]
     below = list(lun_section(console, document, selection, (max_lines or SCREEN_LINES) - len(above) - len(nodes) - 1))
-    below += wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ())))
+    states = StateLabels(document.get("findings") or ())
+    below += wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ()), states))
     is_plain = max_lines is None and not console.verbose and not selection.is_active
     if is_plain and document.get("problems") and len(above) + len(nodes) + 1 + len(below) > SCREEN_LINES:
         # The header counts the nodes, and the rows of the LUNs name those with unhealthy maps.
@@ -123,6 +125,8 @@ def _header_lines(console: Console, document: Mapping[str, Any], selection: Stat
     verdict = console.paint(harm, "failed") if harm else console.paint("partly down" if state == "partial" else state, state)
     if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
         verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
+    elif state == "healthy" and (warnings := sum(problem["severity"] == "warning" for problem in document.get("problems") or ())):
+        verdict = console.paint(f"healthy, but with {amount(warnings, 'warning')}", "warning")
     if state == "degraded" and not harm and not selection.is_active:
         verdict += _last_path_warning(console, document.get("luns") or ())
     yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"

@@ -6,17 +6,18 @@ from typing import Any
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.status_groups import once_per_group, path_name
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     LUN_SEVERITY,
+    ColouredCell,
     TableCell,
     format_array,
     format_counts,
     format_size,
     printable,
     printable_line,
-    state_cell,
 )
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
@@ -39,6 +40,9 @@ def lun_section(console: Console, document: _Json, selection: StatusFilter, free
     counts = format_counts(document.get("counts") or {}, LUN_SEVERITY)
     on_one_path = sum(bool(nodes) for nodes in map(once_per_group(last_path_nodes), luns))
     warning = "; " + console.paint(f"{on_one_path} with {LAST_PATH_LABEL}", "single") if on_one_path else ""
+    states = StateLabels(document.get("findings") or ())
+    if troubled := sum(lun.get("state") == "healthy" and states.problem_of(lun) is not None for lun in luns):
+        warning += "; " + console.paint(f"{troubled} with a problem although the paths are up", "warning")
     counts = f"{len(luns)} selected{warning}; the cluster has {counts}" if selection.is_active else counts + warning
     parts = [counts] if luns or any((document.get("counts") or {}).values()) else []
     if without_map := document.get("luns_without_map"):
@@ -48,10 +52,10 @@ def lun_section(console: Console, document: _Json, selection: StatusFilter, free
     limit = min(LUNS_SHOWN, max(_MIN_LUNS_SHOWN, free_lines - len(heading) - 1))
     yield from heading
     if console.verbose:
-        yield from _full_list(console, luns, selection, labeller_of(document))
+        yield from _full_list(console, luns, selection, labeller_of(document), states)
     else:
         node_count = 0 if selection.is_active else len(document.get("nodes") or ())  # a filter hides nodes
-        yield from wrap_lines(console, _short_list(console, luns, limit, node_count))
+        yield from wrap_lines(console, _short_list(console, luns, limit, node_count, states))
 
 
 def lun_name(lun: _Json) -> str:
@@ -71,20 +75,22 @@ def _is_learning(lun: _Json) -> bool:
     return any(PATHS_NOT_LEARNED in (cell.get("reasons") or ()) for cell in (lun.get("nodes") or {}).values())
 
 
-def _short_list(console: Console, luns: Sequence[_Json], limit: int, node_count: int) -> Iterator[str]:
+def _short_list(console: Console, luns: Sequence[_Json], limit: int, node_count: int, states: StateLabels) -> Iterator[str]:
     """Yield a row for each of the worst states with its LUNs. An accepted single path never displaces a LUN that has a problem."""
     summary_of = once_per_group(lambda lun: _summary(lun, node_count))
-    alike: dict[tuple[str, str], list[_Json]] = {}
+    alike: dict[tuple[ColouredCell, str], list[_Json]] = {}
     for lun in luns:
-        alike.setdefault((lun.get("state", "unknown"), summary_of(lun)), []).append(lun)
-    chosen = sorted(alike, key=lambda key: not _has_problem(alike[key][0]))
+        # A summary omits the state that its row has, so this keeps "healthy" away from a problem.
+        described = {**lun, "state": "healthy"} if states.problem_of(lun) else lun
+        alike.setdefault((states.of(lun), summary_of(described)), []).append(lun)
+    chosen = sorted(alike, key=lambda key: not _has_problem(alike[key][0], states))
     shown = set(chosen[:limit])
     rows: list[list[TableCell]] = [
-        [state_cell(state), _names(group), summary] for (state, summary), group in alike.items() if (state, summary) in shown
+        [state, _names(group), summary] for (state, summary), group in alike.items() if (state, summary) in shown
     ]
     yield from console.table_lines(("",) * 3, rows, indent="  ")
     if hidden := [lun for key in chosen[limit:] for lun in alike[key]]:
-        unhealthy = sum(map(_has_problem, hidden))
+        unhealthy = sum(_has_problem(lun, states) for lun in hidden)
         yield f"  and {len(hidden)} more{f' ({unhealthy} with problems)' if unhealthy else ''}: run `pathmesh status -v` to list all"
 
 
@@ -97,8 +103,8 @@ def _names(luns: Sequence[_Json]) -> str:
     return abbreviate_list(names, 1)
 
 
-def _has_problem(lun: _Json) -> bool:
-    return lun.get("state") not in ("healthy", "unused")
+def _has_problem(lun: _Json, states: StateLabels) -> bool:
+    return states.of(lun).text not in ("healthy", "unused")
 
 
 def _needs_attention(cell: _Json) -> bool:
@@ -138,11 +144,11 @@ def _short_status(cell: _Json, lun_state: object) -> str:
     return ", ".join(words)
 
 
-def _full_list(console: Console, luns: Sequence[_Json], selection: StatusFilter, label: Labeller) -> Iterator[str]:
+def _full_list(console: Console, luns: Sequence[_Json], selection: StatusFilter, label: Labeller, states: StateLabels) -> Iterator[str]:
     """Yield every LUN, the nodes on which it needs attention, and their lost and failed paths."""
     rows: list[list[TableCell]] = [
         [
-            state_cell(lun.get("state", "unknown")),
+            states.of(lun),
             str(lun.get("alias") or "-"),
             str(lun.get("wwid", "")),
             format_size(lun.get("size_bytes")),
@@ -153,7 +159,7 @@ def _full_list(console: Console, luns: Sequence[_Json], selection: StatusFilter,
     for line, lun in zip(console.table_lines(("",) * 5, rows, indent="  "), luns, strict=True):
         yield line
         for name, cell in _sorted_cells(lun):
-            if _needs_attention(cell) or (name == selection.node and _has_problem(lun)):
+            if _needs_attention(cell) or (name == selection.node and _has_problem(lun, states)):
                 yield from _cell_lines(console, lun, name, cell, label)
 
 

@@ -8,6 +8,7 @@ from agent.cli.screens.disk_problems import fitted_path_lines, problems_of, unli
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.missing_disks import absence_lines
 from agent.cli.screens.nvme import controllers_of, live_controllers, namespace_lines, sorted_cells
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.status import SCREEN_LINES
 from agent.cli.screens.status_problems import brief_problem_lines
 from agent.cli.terminal.console import Console
@@ -57,7 +58,12 @@ def _problem_screen(
         facts.append([f"namespace {named['nsid']}", f"{named['wwid']}, {format_size(named['size_bytes'])}"])
         namespaces = _table(console, ("NODE", "NAMESPACE", "PATHS", "GUESTS"), _namespace_rows(named))
     else:
-        namespaces = ["", *wrap_lines(console, namespace_lines(console, subsystem, len(subsystem["nodes"]), indent=""))]
+        namespaces = [
+            "",
+            *wrap_lines(
+                console, namespace_lines(console, subsystem, len(subsystem["nodes"]), StateLabels(subsystem["findings"]), indent="")
+            ),
+        ]
     above = _head_lines(console, subsystem, facts)
     below = [*_omission_lines(subsystem), "", *brief_problem_lines(console, problems)]
     below += wrap_lines(console, console.finding_lines(unlisted_findings(subsystem["findings"], problems)))
@@ -75,8 +81,8 @@ def _problem_screen(
 
 
 def _head_lines(console: Console, subsystem: "SubsystemJson", facts: Sequence[Sequence[str]]) -> list[str]:
-    state = subsystem["state"]
-    title = f"{console.paint(printable_line(subsystem['nqn']), 'bold')}  {console.paint(state, state)}, native NVMe subsystem"
+    state = StateLabels(subsystem["findings"]).of(subsystem)
+    title = f"{console.paint(printable_line(subsystem['nqn']), 'bold')}  {console.paint(*state)}, native NVMe subsystem"
     nodes: list[list[TableCell]] = [
         [name, state_cell(cell["state"]), live_controllers(cell), format_age(cell["age_seconds"]), _problem_codes(cell)]
         for name, cell in sorted_cells(subsystem)

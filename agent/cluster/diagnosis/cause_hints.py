@@ -4,6 +4,7 @@ from store.codes.advice import RETIRE_IF_REMOVED, Advice, Role, Step
 from store.codes.maps import ALL_PATHS_FAILED, CHECK_FLAPPING_PATH, FLAPPING_ENDS, NO_PATHS, NOT_VISIBLE, PATH_FAILED, PATH_SUSPECT
 
 PLANNED_HINT = Advice.of("No action is required during the maintenance. Run `pathmesh san ls` to see the state of the ports", key="planned")
+BRING_BACK = "The quickest repair may be to bring back {parts} from maintenance, which should give a guest its disk back"
 ARRIVING_HINT = Advice.of("The devices have returned, and udev and multipathd are adding them to their maps. Wait a few minutes")
 SICK_HINT = Advice.of(
     "Check the part and its connections for errors and congestion. For the figures, run `pathmesh node maps` on each node", key="sick"

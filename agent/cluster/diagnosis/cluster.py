@@ -82,6 +82,8 @@ class Evidence:
     """Why the local node cannot reach other nodes. It too affects only the next steps, because each node observes something else."""
     contributed: Sequence[Finding] = ()
     """The findings of features that belong to no row."""
+    named_namespaces: Mapping[str, Set[str]] = field(default_factory=dict)
+    """The namespaces that the `contributed` findings are about, by the NQN of their subsystem."""
     last_findings: Sequence[Finding] = ()
     """The findings of features in the last reports of nodes that no longer report. They are shown, but do not count."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
@@ -103,7 +105,7 @@ class Evidence:
     @cached_property
     def luns(self) -> LunRows:
         """The rows of the maps and of the NVMe namespaces."""
-        return LunRows(self.rows)
+        return LunRows(self.rows, self.contributed)
 
     @cached_property
     def silent_in_outage(self) -> Set[str]:

@@ -12,6 +12,7 @@ import msgspec
 
 from agent.cluster.diagnosis.cause_hints import (
     BEHIND_FAILED_PART,
+    BRING_BACK,
     FLAPPING_HINT,
     FLAPPING_IP_HINT,
     MAPPING_HINT,
@@ -38,6 +39,20 @@ Location = tuple[str, str]
 """A node, and the ID of a LUN, an NVMe subsystem or a storage."""
 Link = tuple[str, str, str]
 """A node, a host port and an array port."""
+
+
+class NeededPart(NamedTuple):
+    """A part in maintenance, with the LUNs and namespaces of running guests that would get a path back through it."""
+
+    title: str
+    links: frozenset[Link]
+    disks: frozenset[Location]
+
+
+def bring_back(parts: Iterable[NeededPart]) -> str:
+    """Return the step that offers the return of one of these parts, or an empty text if there are none."""
+    titles = " or ".join(part.title for part in parts)
+    return BRING_BACK.format(parts=titles) if titles else ""
 
 
 class Outage(NamedTuple):
@@ -91,6 +106,8 @@ class Outage(NamedTuple):
     """Whether other LUNs work through the ports of a cause that names LUNs."""
     first_part: str = ""
     """The title of the first of the `parts`. Unlike `name`, which may be that of a link, it lasts as long as the ID."""
+    needed_parts: Sequence[NeededPart] = ()
+    """The parts in maintenance that explain this outage, and that a guest needs."""
 
     @property
     def headline(self) -> str:
@@ -127,7 +144,7 @@ class Outage(NamedTuple):
 
     def _hint(self) -> Hint:
         if self.planned:
-            return PLANNED_HINT
+            return bring_back(self.needed_parts) or PLANNED_HINT
         if not self.parts:
             return MAPPING_HINT
         if self.flapping:
@@ -164,6 +181,7 @@ class Outages:
     """By node, the LUNs whose down paths lead through ports that work."""
     behind_failed_parts: Mapping[str, Set[str]] = field(default_factory=dict)
     """By node, the LUNs whose down paths all belong to causes. It is filled only if a LUN has no path left."""
+    needed_parts: Sequence[NeededPart] = ()
 
     @property
     def all_causes(self) -> list[Outage]:

@@ -1,13 +1,13 @@
 """Filters that narrow the input of the diagnosis (`Evidence`) to some nodes, LUNs or storages, to diagnose part of the cluster."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Set
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from agent.cluster.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
-from store.codes.table import RISKS_DATA, needs_action
+from store.codes.table import FORBIDS_REASSURANCE, RISKS_DATA, needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up, worst
@@ -16,20 +16,21 @@ _KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
 
 
 def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
-    """Return the evidence that concerns these nodes."""
+    """Return the evidence that concerns these nodes. A node in maintenance has only the errors that forbid reassurance."""
     reporters = {name: freshness for name, freshness in evidence.reporters.items() if name in nodes}
+    in_maintenance = set(nodes) - reporters.keys()
     return replace(
         evidence,
         rows={
-            kind: {name: _row_on(row, reporters) for name, row in rows.items() if any(node in row.nodes for node in nodes)}
+            kind: {name: _row_on(row, reporters, in_maintenance) for name, row in rows.items() if any(node in row.nodes for node in nodes)}
             for kind, rows in evidence.rows.items()
         },
         reporters=reporters,
         notes={name: notes for name, notes in evidence.notes.items() if name in nodes},
         direct={key: disks for key, disks in evidence.direct.items() if key[1] in reporters},
         own=tuple(_findings_on(evidence.own, reporters)),
-        san_errors=[error for error in evidence.san_errors if error.node in reporters],
-        contributed=tuple(_findings_on(evidence.contributed, reporters)),
+        san_errors=[error for error in evidence.san_errors if error.node in nodes],
+        contributed=tuple(_findings_on(evidence.contributed, reporters, in_maintenance)),
         recent=tuple(_findings_on(evidence.recent, reporters)),
     )
 
@@ -39,23 +40,25 @@ def scope_to_node(evidence: Evidence, node: str) -> Evidence:
     return replace(scope_to_nodes(evidence, (node,)), problems=(), conflicts=())
 
 
-def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Iterator[Finding]:
+def _findings_on(findings: Collection[Finding], nodes: Collection[str], in_maintenance: Collection[str] = ()) -> Iterator[Finding]:
     for finding in findings:
-        if affected := tuple(node for node in finding.nodes if node in nodes):
+        also_counted = in_maintenance if finding.code in FORBIDS_REASSURANCE else ()
+        if affected := tuple(node for node in finding.nodes if node in nodes or node in also_counted):
             yield finding._replace(nodes=affected)
         elif nodes and finding.code in RISKS_DATA:
             yield finding
 
 
-def _row_on(row: Row, nodes: Collection[str]) -> Row:
+def _row_on(row: Row, nodes: Collection[str], in_maintenance: Set[str]) -> Row:
     """Restrict a row to these nodes. The result is never worse than the whole row.
 
     If the resource is absent on a node for a reason that needs action, but there is no finding, the node does not need it
     and is not counted.
     """
     cells = {node: row.nodes[node] for node in nodes if node in row.nodes}
-    findings = tuple(_findings_on(row.findings, cells))
+    findings = tuple(_findings_on(row.findings, cells, in_maintenance))
     affected = {node for finding in findings for node in finding.nodes}
+    cells |= {node: row.nodes[node] for node in sorted(affected & in_maintenance) if node in row.nodes}
     counted = {
         node: cell.state
         for node, cell in cells.items()
@@ -72,6 +75,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
     direct = {key: disks for key, disks in evidence.direct.items() if key[0] in ids.get(MULTIPATH_MAP, ())}
     nodes.update(node for _, node in direct)
     keys = {prefix + name for kind, prefix in _KEY_PREFIXES.items() for name in ids.get(kind, ())}
+    namespaces = {wwid for nqn in ids.get(NVME_SUBSYSTEM, ()) for wwid in evidence.named_namespaces.get(nqn, ())}
     return Evidence(
         rows,
         {name: freshness for name, freshness in evidence.reporters.items() if name in nodes},
@@ -83,7 +87,10 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         aliases=evidence.aliases,
         label_paths=evidence.label_paths,
         direct=direct,
-        contributed=[item for item in evidence.contributed if item.ids and item.wwid in ids.get(MULTIPATH_MAP, ())],
+        contributed=[
+            item for item in evidence.contributed if item.wwid in ids.get(MULTIPATH_MAP, ()) or namespaces.intersection(item.luns)
+        ],
+        named_namespaces=evidence.named_namespaces,
         san_errors=list(errors_of(evidence.san_errors, [name for kind in KINDS_WITH_PATHS for name in ids.get(kind, ())])),
         setups=evidence.setups,
         outages=evidence.outages,
@@ -101,7 +108,9 @@ def scope_to_disks(evidence: Evidence, wwids: Collection[str], storages: Collect
         if namespaces := [namespace for name, namespace in evidence.luns.of_subsystems[nqn].items() if name in wwids]:
             subsystems[nqn] = _subsystem_of(row, namespaces)
     rows = {**evidence.rows, NVME_SUBSYSTEM: subsystems}
-    part = scope_to_resources(replace(evidence, rows=rows), {MULTIPATH_MAP: sorted(wwids), NVME_SUBSYSTEM: subsystems, STORAGE: storages})
+    named = {nqn: {name for name in names if name in wwids} for nqn, names in evidence.named_namespaces.items()}
+    narrowed = replace(evidence, rows=rows, named_namespaces=named)
+    part = scope_to_resources(narrowed, {MULTIPATH_MAP: sorted(wwids), NVME_SUBSYSTEM: subsystems, STORAGE: storages})
     if not subsystems:
         return part
     lun_causes = [cause for cause in part.outages.lun_causes if any(wwid in wwids for wwid in cause.luns)]

@@ -5,6 +5,9 @@ of the SAN, and those of each `ProblemSource`. A feature adds problems only thro
 can also end warnings that an admin has accepted, and replace the hints of a LUN. The resulting `Evidence` keeps the rows beside their
 findings, because the cluster's state and the affected guests follow from the rows.
 
+A node in maintenance has only the errors whose codes have the trait `forbids_reassurance` (`agent/cluster/problems/stranded_guests.py`).
+Those errors also lower the state of their rows in the matrix, which cannot find them itself.
+
 The grouping into problems always runs on the whole evidence, and only when it is needed. A filter, such as `check --node` or the grace
 period of alerts, selects from the result, because grouping a part would give other IDs. `ProblemStarts` records when each finding
 appeared, and `ProblemHistory` what became of each ID. Neither is stored.

@@ -23,12 +23,14 @@ from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list, w
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
+from agent.cluster.diagnosis.rows.outside_problems import named_namespaces, outside_problems
 from agent.cluster.problems.awaited_groups import AwaitedGroups
 from agent.cluster.problems.history import ProblemHistory, Sighting
 from agent.cluster.problems.log_lines import LoggedProblem, ProblemLog
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.problems.starts import ProblemStarts
+from agent.cluster.problems.stranded_guests import StrandedGuests
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import command_aliases, display_names
 from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
@@ -46,7 +48,7 @@ from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.entry import Severity
-from store.codes.finding import Finding, decode_note, encode_note
+from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, DISK_HANGS
 from store.codes.node_lifecycle import STARTUP_CODES
 from store.codes.table import HIDES_STATE, OUTDATES_VIEW
@@ -84,6 +86,7 @@ class RowProblems(NamedTuple):
     direct: DirectUses
     setups: Setups
     contributions: Sequence[Contribution]
+    reporting_in_maintenance: Sequence[str]
 
 
 class Problems:
@@ -111,6 +114,7 @@ class Problems:
         self._has_skipped_watch = False
         self._hosts = hosts
         self._awaited_groups = AwaitedGroups()
+        self._stranded_guests = StrandedGuests(view)
 
     def storages_in_setup(self, rows: Rows) -> set[str]:
         """Return the storages whose volume group is about to be created or found. Alerts and incidents leave them out."""
@@ -199,6 +203,10 @@ class Problems:
         """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""
         return with_problem_list(self._evidence(self.rows()))
 
+    def update_matrix(self) -> None:
+        """Bring the matrix's `outside_problems` up to date. Every method that returns problems does that too."""
+        self.rows()
+
     def rows(self, *, including: str = "") -> RowProblems:
         """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often."""
         view = self.view
@@ -211,11 +219,17 @@ class Problems:
         fresh = _fresh(reporters)
         direct = single_path_uses({name: view.direct_disks(name).disks for name in fresh})
         silent = [name for name, freshness in reporters.items() if freshness is not Freshness.FRESH]
-        contributions = [source(Scope(view, fresh, rows, direct, silent)) for source in self.sources]
+        reporting_in_maintenance = sorted(excluded.intersection(view.fresh_nodes()))
+        contributions = [source(Scope(view, fresh, rows, direct, silent, reporting_in_maintenance)) for source in self.sources]
+        stranded = list(self._stranded_guests.findings(reporting_in_maintenance))
+        if including not in in_maintenance:
+            contributed = [item for contribution in contributions for item in contribution.findings]
+            view.matrix.set_outside_problems(outside_problems([*contributed, *stranded], rows))
+            rows = view.matrix.rows_by_kind()
         setups = Setups.union(contribution.accepted for contribution in contributions)
-        maps, without_row = _merge(rows[MULTIPATH_MAP], contributions)
-        accepted_rows = {kind: setups.rows(by_id) for kind, by_id in {**rows, MULTIPATH_MAP: maps}.items()}
-        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions)
+        merged, without_row = _merge(rows, contributions, stranded)
+        accepted_rows = {kind: setups.rows(by_id) for kind, by_id in merged.items()}
+        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance)
 
     def _evidence(self, found: RowProblems) -> Evidence:
         view = self.view
@@ -233,8 +247,9 @@ class Problems:
             reasons=current_reasons(view, _fresh(found.reporters)),
             connection_failures=view.connection_failures(),
             contributed=found.without_row,
+            named_namespaces=named_namespaces(found.without_row, found.rows),
             last_findings=[item for contribution in found.contributions for item in contribution.last_findings],
-            san_errors=san_errors(view, _fresh(found.reporters)),
+            san_errors=san_errors(view, _fresh(found.reporters), found.reporting_in_maintenance),
             distributions=other_distributions(view),
             excused_nodes=_excused_nodes(view),
             learning_nodes=_learning_nodes(view),
@@ -260,24 +275,27 @@ def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:
     return [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
 
 
-def _merge(rows: Mapping[str, Row], contributions: Sequence[Contribution]) -> tuple[Mapping[str, Row], list[Finding]]:
-    """Return the rows of the maps with the sources' findings and hints, and the findings that fit no row. Other rows are not copied."""
-    added: dict[str, list[Finding]] = defaultdict(list)
+def _merge(rows: Rows, contributions: Sequence[Contribution], stranded: Iterable[Finding]) -> tuple[Rows, list[Finding]]:
+    """Return the rows with the further findings and hints, and the findings that fit no row. Other rows are not copied."""
+    added: dict[tuple[str, str], list[Finding]] = defaultdict(list)
     hints: dict[str, Hint] = {}
     without_row = []
     for contribution in contributions:
         hints.update(contribution.hints)
         for problem in contribution.findings:
-            row = rows.get(problem.wwid) if problem.ids else None
+            row = rows[MULTIPATH_MAP].get(problem.wwid) if problem.ids else None
             if row is not None and row.nodes.keys() >= set(problem.nodes):
-                added[row.id].append(problem)
+                added[row.kind, row.id].append(problem)
             else:
                 without_row.append(problem)
-    changed = {}
-    for wwid in (added.keys() | hints.keys()) & rows.keys():
-        own = [problem._replace(advice=hints.get(wwid, problem.advice)) for problem in rows[wwid].findings]
-        changed[wwid] = with_rank(msgspec.structs.replace(rows[wwid], findings=(*own, *added[wwid])))
-    return {**rows, **changed} if changed else rows, without_row
+    for item in stranded:
+        kind = NVME_SUBSYSTEM if item.about is Subject.SUBSYSTEM else MULTIPATH_MAP
+        added[kind, item.wwid].append(item._replace(advice=hints.get(item.wwid, item.advice)))
+    changed: dict[str, dict[str, Row]] = defaultdict(dict)
+    for kind, name in added.keys() | {(MULTIPATH_MAP, wwid) for wwid in hints if wwid in rows[MULTIPATH_MAP]}:
+        own = [problem._replace(advice=hints.get(name, problem.advice)) for problem in rows[kind][name].findings]
+        changed[kind][name] = with_rank(msgspec.structs.replace(rows[kind][name], findings=(*own, *added[kind, name])))
+    return {kind: {**by_id, **changed[kind]} if kind in changed else by_id for kind, by_id in rows.items()}, without_row
 
 
 def other_distributions(view: ClusterView) -> dict[str, Distribution]:

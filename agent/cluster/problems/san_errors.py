@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 
+from agent.cluster.diagnosis.impact.collect import guests_json, has_guests
 from agent.cluster.diagnosis.san_errors import SanError
 from agent.cluster.san.checks.last_paths import find_last_paths
 from agent.cluster.san.faults.direct_paths import DirectPath, lost_direct_paths
@@ -16,15 +17,22 @@ from store.codes.maps import DIRECT_PATH_DOWN, LAST_PATH_IN_MAINTENANCE
 from store.errors import abbreviate_list
 
 
-def san_errors(view: ClusterView, nodes: Collection[str]) -> list[SanError]:
-    """Return the errors on these nodes. Without a direct use and without a maintenance, no snapshot of the SAN is built."""
+def san_errors(view: ClusterView, nodes: Collection[str], in_maintenance: Collection[str]) -> list[SanError]:
+    """Return the errors on these nodes, and the lost disks of the guests on those `in_maintenance`.
+
+    Without a direct use and without a part in maintenance, no snapshot of the SAN is built.
+    """
     lost: list[DirectPath] = []
-    if any(view.direct_disks(node).disks for node in nodes):
+    if any(view.direct_disks(node).disks for node in (*nodes, *in_maintenance)):
         presumed_down = {path.link for cause in view.san_causes() for path in cause.direct}
         lost = list(lost_direct_paths(view.san(), presumed_down))
-    errors = [_direct_error(finding(DIRECT_PATH_DOWN, about=Subject.LUN), node, disks_on(view, node, lost)) for node in nodes]
-    errors += _maintenance_errors(view, lost)
-    return [error for error in errors if error.ids and error.node in nodes]
+    path_down = finding(DIRECT_PATH_DOWN, about=Subject.LUN)
+    errors = [_direct_error(path_down, node, disks_on(view, node, lost)) for node in nodes]
+    errors += [error for error in _maintenance_errors(view, lost) if error.node in nodes]
+    for node in in_maintenance:
+        of_guests = [disk for disk in disks_on(view, node, lost) if has_guests(guests_json((), [disk]))]
+        errors.append(_direct_error(path_down, node, of_guests))
+    return [error for error in errors if error.ids]
 
 
 def disks_on(view: ClusterView, node: str, paths: Collection[DirectPath]) -> list[DirectDisk]:

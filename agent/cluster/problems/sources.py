@@ -12,7 +12,7 @@ from store.codes.finding import Finding
 
 
 class Scope(NamedTuple):
-    """The input of a source. `nodes` have a current report and are not in maintenance, and only their problems are wanted."""
+    """The input of a source. `nodes` have a current report and are not in maintenance, and their problems are wanted."""
 
     view: ClusterView
     nodes: Sequence[str]
@@ -20,6 +20,8 @@ class Scope(NamedTuple):
     direct: DirectUses
     silent: Sequence[str] = ()
     """The nodes outside maintenance whose report is not current."""
+    in_maintenance: Sequence[str] = ()
+    """The nodes in maintenance that have a current report. Of their problems, those that forbid reassurance are wanted too."""
 
 
 class Contribution(NamedTuple):

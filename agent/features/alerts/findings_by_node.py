@@ -4,7 +4,7 @@ The split ensures that one node's problems do not change when another node becom
 """
 
 import asyncio
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -27,7 +27,7 @@ from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
 from store.codes.table import CONDITIONS
-from store.health.cells import MULTIPATH_MAP, STORAGE
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
 _HEALTHY_STATES = (RollUp.HEALTHY, RollUp.UNUSED)
@@ -41,6 +41,7 @@ class ProblemScan(NamedTuple):
     epochs: dict[str, int | None]
     healthy: bool
     undecided: Collection[str] = ()
+    maintenance_epochs: Mapping[str, int] = {}
 
 
 class ProblemCollector:
@@ -80,7 +81,13 @@ class ProblemCollector:
         # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
         problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
         state = diagnose_current(evidence).state if evidence.outages.maintenance or in_setup else diagnosis.state
-        return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES, evidence.undecided_nodes)
+        return ProblemScan(
+            [*_with_outages(problems, evidence.outages)],
+            epochs,
+            state in _HEALTHY_STATES,
+            evidence.undecided_nodes,
+            self._maintenance_epochs(),
+        )
 
     def _rows_with_findings(self, evidence: Evidence) -> list[Row]:
         """Return the rows, and mark their cached problems as outdated if another input has changed."""
@@ -121,6 +128,17 @@ class ProblemCollector:
             for name, freshness in view.freshness_by_node().items()
             if freshness is not Freshness.LEFT and name not in in_maintenance
         }
+
+    def _maintenance_epochs(self) -> dict[str, int]:
+        """Return the boot epoch of each node in maintenance that reports the state of all its LUNs."""
+        view = self._view
+        epochs = {}
+        for name in view.maintenance().keys() & view.fresh_nodes():
+            states = {situation.fields.state for situation in view.maps(name).groups}
+            states.update(cell.state for cell in view.cells_of(name, NVME_SUBSYSTEM).values())
+            if states.isdisjoint(_UNKNOWN_STATES):
+                epochs[name] = self._engine.health.streams[name].head.epoch
+        return epochs
 
     def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertProblem]:
         view = self._view

@@ -152,7 +152,13 @@ class Alerts:
         """Start sending the alerts that are due. Return whether a change is still pending."""
         scan, now = await self._collector.collect(), time.monotonic()
         snapshot = self._tracker.update(
-            scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._view.maintenance(), undecided=scan.undecided
+            scan.problems,
+            scan.epochs,
+            now,
+            healthy=scan.healthy,
+            maintenance=self._view.maintenance(),
+            undecided=scan.undecided,
+            maintenance_epochs=scan.maintenance_epochs,
         )
         codes = {finding.code for finding in self._problems.own().persistent if finding.severity is not Severity.INFO}
         self._agent_findings = AgentFindings(sorted(codes))

@@ -308,7 +308,9 @@ def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str
         yield from ("", "Problems that occurred and cleared since the last message (see `pathmesh events` for the times):")
         yield from (f"  {finding['message']}" for finding in message["passed"])
     if message["maintenance"]:
-        yield from ("", f"Nodes in maintenance are not included: {abbreviate_list(message['maintenance'], _MAX_LISTED_NAMES)}.")
+        names_one = any(node in message["maintenance"] for problem in message["problems"] for node in problem["nodes"])
+        omitted = "Other problems of the nodes" if names_one else "Nodes"
+        yield from ("", f"{omitted} in maintenance are not included: {abbreviate_list(message['maintenance'], _MAX_LISTED_NAMES)}.")
     if parts := abbreviate_list(message["parts_in_maintenance"], _MAX_LISTED_NAMES):
         yield from ("", f"Problems that only the maintenance of {parts} explains are not included.")
     yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}.")

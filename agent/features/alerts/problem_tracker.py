@@ -110,6 +110,8 @@ class ProblemSnapshot:
     uncertain_nodes: frozenset[str]
     all_clear: bool
     maintenance: frozenset[str] = frozenset()
+    observed: frozenset[str] = frozenset()
+    """The keys of the problems that a maintenance has not hidden, and whose end their node's report would show now."""
 
     @property
     def settling(self) -> bool:
@@ -129,12 +131,12 @@ class ProblemSnapshot:
         """Return whether a reported problem must be assumed unchanged, because its node's current report is inconclusive."""
         node, _, code = key.partition(" ")
         if key not in self.hashes:
-            return key != _OVERFLOW_KEY and (node in self.uncertain_nodes or node in self.maintenance)
+            return key != _OVERFLOW_KEY and (node in self.uncertain_nodes or self.in_maintenance(key))
         return node in self.uncertain_nodes and code not in DESCRIBES_MAP
 
     def in_maintenance(self, key: str) -> bool:
-        """Return whether the key belongs to a node in maintenance."""
-        return key.partition(" ")[0] in self.maintenance
+        """Return whether the maintenance of its node hides the problem with this key."""
+        return key.partition(" ")[0] in self.maintenance and key not in self.observed
 
 
 def _bounded(marks: Fingerprints) -> Fingerprints:
@@ -150,6 +152,9 @@ class ProblemTracker:
         self._grace = grace
         self._since: dict[str, float] = {}
         self._epoch_since: dict[tuple[str, int | None], float] = {}
+        self._unhidden: set[str] = set()
+        """The keys that were seen during the current maintenance of their node."""
+        self._maintenance_epoch_since: dict[tuple[str, int], float] = {}
 
     def update(
         self,
@@ -160,11 +165,13 @@ class ProblemTracker:
         healthy: bool,
         maintenance: Collection[str] = (),
         undecided: Collection[str] = (),
+        maintenance_epochs: Mapping[str, int] = {},
     ) -> ProblemSnapshot:
         """Record the current problems and return a snapshot.
 
         `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
-        of the cluster. The `undecided` nodes may have a problem that is not confirmed yet.
+        of the cluster. The `undecided` nodes may have a problem that is not confirmed yet. `maintenance_epochs` are those of the
+        nodes in maintenance whose state is known.
         """
         by_key: dict[str, list[AlertProblem]] = {}
         for problem in problems:
@@ -180,8 +187,19 @@ class ProblemTracker:
 
         hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
         uncertain = frozenset(settling).union(undecided, (node for node, epoch in epochs.items() if epoch is None))
+        self._unhidden = {key for key in self._unhidden.union(by_key) if key.partition(" ")[0] in maintenance}
+        self._maintenance_epoch_since = {epoch: self._maintenance_epoch_since.get(epoch, now) for epoch in maintenance_epochs.items()}
+        steady = {node for (node, _), since in self._maintenance_epoch_since.items() if now - since >= self._grace}
+        observed = frozenset(key for key in self._unhidden if key.partition(" ")[0] in steady)
         return ProblemSnapshot(
-            by_key, hashes, lasted(self._grace), lasted(self._grace / 2), uncertain, healthy and not by_key, frozenset(maintenance)
+            by_key,
+            hashes,
+            lasted(self._grace),
+            lasted(self._grace / 2),
+            uncertain,
+            healthy and not by_key,
+            frozenset(maintenance),
+            observed,
         )
 
 

@@ -150,6 +150,7 @@ def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, 
     largest = max((cell.inventory.size_bytes or 0 for cell in cells.values()), default=0)
     is_writable = any(cell.situation.detail.read_only is False for cell in cells.values())
     is_at_risk = any(not RISKS_DATA.isdisjoint(effective.reasons) for effective in row.nodes.values())
+    is_at_risk |= any(item.code in RISKS_DATA for item in row.findings)
     is_generic = is_generic_wwid(row.id)
     problems = {node: item.message for item in reversed(row.findings) if item.severity is not Severity.INFO for node in item.nodes}
     for node, effective in row.nodes.items():

@@ -62,7 +62,7 @@ class GuestReport:
         guest = self._resolve(text, node)
         disks = [self._disk(guest, wwid) for wwid in sorted(guest.maps, key=self._evidence.name_of)]
         disks += [self._disk(guest, disk.wwid or disk.dev, disk) for disk in guest.direct]
-        part = self._part_of(guest)
+        part = self._part_of(guest, self._evidence_of(guest))
         return {
             **self._summary(guest),
             "disks": disks,
@@ -186,16 +186,15 @@ class GuestReport:
             "array_port": array_port or None,
         }
 
-    def _part_of(self, guest: RunningGuest) -> Evidence:
+    def _part_of(self, guest: RunningGuest, evidence: Evidence) -> Evidence:
         """Return the evidence for the guest's LUNs and storages on its node."""
-        evidence = self._evidence_of(guest)
         types = self._view.proxmox.storages  # an `nvmeof` storage repeats the problems of the other namespaces too
         storages = [name for name in evidence.storages_on.of_luns(guest.luns, guest.node) if types.get(name) != NVMEOF]
         return scope_to_nodes(scope_to_disks(evidence, guest.luns, sorted(storages)), [guest.node])
 
     def _problems(self, guest: RunningGuest, part: Evidence) -> list[HeadlineProblemJson]:
-        if guest.node in self._evidence_including:  # the status has no problem of a node in maintenance, and so no ID
-            return []
+        if guest.node in self._evidence_including:  # only the problems of the status have an ID
+            part = self._part_of(guest, self._evidence)
         return [headline_problem(self._node, self._evidence, problem) for problem in problems_in(part)]
 
     def _findings(self, guest: RunningGuest, part: Evidence) -> list[Finding]:

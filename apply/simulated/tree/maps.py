@@ -72,10 +72,12 @@ class MapLayout:
             self._add_guest(guest, name, users.volume_group)
 
     def add_namespace(self, dev: str, number: str, users: Users, *, exists: bool = True) -> None:
-        """Add the guests of a native NVMe namespace and, if it `exists`, its block device. They keep running without it."""
+        """Add the users of a native NVMe namespace and, if it `exists`, its block device. They keep running without it."""
         before = set(self._entries)
         for guest in users.guests:
             self._add_guest(guest, dev, users.volume_group)
+        if users.mount:
+            self._add_mount(number, dev, users.mount)
         self._entries |= {f"dev/{dev}": "", f"sys/block/{dev}/dev": f"{number}\n"}
         for name in () if exists else self._entries.keys() - before:
             if name.startswith(f"sys/block/{dev}/"):

@@ -33,6 +33,7 @@ from agent.host.health.poll import PollLoop
 from agent.host.loops import Host
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
+from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts, RivalMount
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.usable import WRITES, FailedFileSystem, UsableFacts
 from apply.cells.direct_disks import direct_disk_cells
@@ -59,7 +60,19 @@ from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.problems_of import alerts_of, problems_of
 from tests.agent.sequences.tasks import SimulatedTasks
-from tests.agent.sequences.truth import ARRIVING, FILE_SYSTEM_ERRORS, GUESTS, IO_FAILING, LUNS, NODES, PATHS, HostLun, PathState, Truth
+from tests.agent.sequences.truth import (
+    ARRIVING,
+    FILE_SYSTEM_ERRORS,
+    GUESTS,
+    IO_FAILING,
+    LUNS,
+    NODES,
+    PATHS,
+    WRITERS,
+    HostLun,
+    PathState,
+    Truth,
+)
 
 
 class Clock:
@@ -126,10 +139,16 @@ class SimulatedHost:
             FailedFileSystem(f"/dev/mapper/{wwid}", [f"/srv/{wwid[-1]}"], [wwid]) for wwid in LUNS if FILE_SYSTEM_ERRORS in faults[wwid]
         ]
         result = [facts_cell(UsableFacts.SUBJECT, UsableFacts({WRITES: failing} if failing else {}, stopped)), *direct_disk_cells([], 0)]
+        result.append(facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(list(self._double_mounts()))))
         for cell in cells:
             has_map = cell.kind == MULTIPATH_MAP and self._truth.luns[self._name, cell.id].map_size
             result.append(with_uses(cell, ["open"], Guests([guests[cell.id]], complete=True)) if has_map else cell)
         return result
+
+    def _double_mounts(self) -> Iterator[CurrentMount]:
+        for wwid in sorted(self._truth.mounted_twice) if self._name in WRITERS else ():
+            rivals = [RivalMount(node, node + wwid, "/srv", has_confirmed=True) for node in WRITERS if node != self._name]
+            yield CurrentMount([(wwid, "")], "/srv", token=self._name + wwid, rivals=rivals)
 
     def run(self, command: str) -> str:
         reply = execute_command(self._daemon, command, root=True)

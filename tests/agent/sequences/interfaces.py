@@ -24,7 +24,7 @@ from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import Incident
 from agent.features.incidents.observation import Observation
 from agent.features.trials.evidence import health_snapshot
-from agent.reports.check import check_document
+from agent.reports.check import check_document, services_document
 from agent.reports.metrics import metrics_text
 from agent.reports.own_node.doctor import doctor_json
 from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
@@ -33,6 +33,7 @@ from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_MAP
 from tests.agent.sequences.cluster import array_port
 from tests.agent.sequences.truth import LUNS, Level
+from tests.support.reassurance import Shown
 
 Json = dict[str, Any]
 STOPPED_PATH = 3
@@ -129,6 +130,7 @@ class Answers(NamedTuple):
     doctor: set[Entry]
     doctor_json: list[Json]
     doctor_report: Json
+    metrics: list[str]
     problem_metrics: str
     cluster_metric: int
     own_status_metrics: dict[str, int]
@@ -172,6 +174,21 @@ async def audit(agent: Any) -> Json:
     return await audit_report_json(agent.problems, agent.host, agent.identity.cluster_name, refresh=False)
 
 
+async def shown_by(agent: Any, answers: Answers) -> Shown:
+    """Return the answers that the judge of reassurances reads."""
+    return Shown(
+        node=answers.name,
+        status=answers.status_json,
+        headlines=answers.headlines,
+        matrix=await _get(get_matrix, agent),
+        check=answers.check_json,
+        own_check=answers.own_check_json,
+        services=await services_document(agent, on=None),
+        metrics=answers.metrics,
+        guests=answers.guests,
+    )
+
+
 async def ask(agent: Any, now: float) -> Answers:
     """Ask all interfaces of an agent. Its incidents learn the current state only here."""
     name = agent.identity.name
@@ -204,6 +221,7 @@ async def ask(agent: Any, now: float) -> Answers:
         doctor=entries(doctor),
         doctor_json=doctor,
         doctor_report=doctor_report,
+        metrics=scraped,
         problem_metrics="\n".join(line for line in scraped if line.startswith("pathmesh_problem")),
         cluster_metric=metrics["cluster_status"][""],
         own_status_metrics=metrics.get("lun_status", {}),

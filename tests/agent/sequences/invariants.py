@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 
 from agent.features.alerts.message import AlertMessage
 from tests.agent.sequences.interfaces import STOPPED_PATH, UNKNOWN, Answers, Entry, cell_level, entries, worst
-from tests.agent.sequences.truth import AUDIT_FAULTS, GUESTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, PathState, Truth
+from tests.agent.sequences.truth import AUDIT_FAULTS, GUESTS, LUNS, NEVER_HIDDEN, RISKS_DATA, WAITING_RETIREMENT, Level, PathState, Truth
 
 _OUTAGE = frozenset({"all-paths-failed", "no-paths", "io-hangs", "not-visible"})
 _RESTORES_PATHS = re.compile("rescan|add path|is online|mapped|Restore")
@@ -50,7 +50,9 @@ def every_yes_relies_on_working_paths(truth: Truth, answers: Answers) -> None:
             assert lun.working - {STOPPED_PATH}, f"wrong yes: ok-to-stop, but {place} has no other working path"
     for guest in answers.guests:
         for target in guest["targets"]:
-            lun = truth.luns[target["node"], GUESTS[guest["id"]][1]]
+            wwid = GUESTS[guest["id"]][1]
+            lun = truth.luns[target["node"], wwid]
+            assert target["answer"] != "yes" or wwid not in truth.mounted_twice, "wrong yes: a migration during a double mount"
             assert target["answer"] != "yes" or lun.expected <= lun.working, f"wrong yes: a migration to {target['node']}, which has {lun}"
 
 
@@ -68,7 +70,10 @@ def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
     for place in truth.counted():
         shown = worst(answers.status, *place)
         assert shown <= truth.at_most(*place, now), f"false alarm: {place} has {answers.status}"
-    assert not any(each.node in truth.maintenance for each in answers.status), f"false alarm in maintenance: {answers.status}"
+    harmed = {GUESTS[guest] for guest in truth.harmed_guests(now)}
+    for entry in (entry for entry in answers.status if entry.node in truth.maintenance):
+        is_harm = entry[:2] in harmed or entry.wwid in truth.retiring | truth.mounted_twice
+        assert is_harm and entry.code in NEVER_HIDDEN, f"false alarm in maintenance: {entry}"
 
 
 def all_interfaces_agree(truth: Truth, answers_by_node: Mapping[str, Answers]) -> None:
@@ -144,7 +149,7 @@ def a_new_alert_is_true(truth: Truth, now: float, alert: AlertMessage, before: S
     """Check an alert as it is sent. `only_recovery` means that nothing has got worse since the alert before it."""
     if alert["kind"] == "resolved":
         _no_better("a resolved alert", Level.OK, truth.cluster_at_least(now), "the cluster")
-        hidden = {each.node for each in _last(before)[0]} & truth.maintenance
+        hidden = {each.node for each in _last(before)[0] if each.code not in NEVER_HIDDEN} & truth.maintenance
         assert not hidden, f"maintenance of {hidden} was reported as resolved"
     if only_recovery:
         over = [each for each in entries(alert["findings"]) if each.code in _OUTAGE and truth.luns[each.node, each.wwid].usable]

@@ -24,7 +24,7 @@ from apply.tasks.task import Operation, Task
 from store.errors import UsageError
 from tests.agent.sequences import invariants, one_list, problem_rules
 from tests.agent.sequences.cluster import Agent, Clock, Cluster, device
-from tests.agent.sequences.interfaces import Answers, ask, audit
+from tests.agent.sequences.interfaces import Answers, ask, audit, shown_by
 from tests.agent.sequences.truth import (
     AFTER_UDEV_SECONDS,
     ARRIVING,
@@ -32,15 +32,18 @@ from tests.agent.sequences.truth import (
     BLOCKED_SECONDS,
     FIRST_SIZE_GIB,
     FLAP_SECONDS,
+    GUESTS,
     LUNS,
     NEXT_STEP_BACK,
     NODES,
     PATHS,
     SERIALS,
+    WRITERS,
     HostLun,
     PathState,
     Truth,
 )
+from tests.support.reassurance import Harm, nothing_reassures, the_last_alert_has_the_harm
 
 # Most steps hit the same LUN, because faults that follow each other in one place are the subject of this test.
 a_node = st.sampled_from((*NODES, "n2"))
@@ -178,6 +181,13 @@ class Sequences(RuleBasedStateMachine):
                 lun.accepted_faults |= lun.faults & {code}
         self._after_step(rounds=2)
 
+    @precondition(lambda self: not self.truth.stopped)
+    @rule(wwid=a_lun)
+    def double_mount_begins_or_ends(self, wwid: str) -> None:
+        if all(self.truth.luns[node, wwid].map_size for node in NODES):
+            self.truth.mounted_twice ^= {wwid}
+        self._after_step()
+
     # -- tasks --------------------------------------------------------------------------------------------------------
 
     @precondition(lambda self: not self.truth.retiring)
@@ -221,6 +231,7 @@ class Sequences(RuleBasedStateMachine):
                 self.truth.luns[node, wwid].reboot()
             self.truth.luns[node, wwid].restart_agent(self.clock.now + 1)
         if reboot:
+            self.truth.mounted_twice = set() if node in WRITERS else self.truth.mounted_twice
             self.cluster.hosts[node].boot()
         self.truth.stopped.remove(node)
         self._run(self.cluster.start(node))
@@ -285,6 +296,7 @@ class Sequences(RuleBasedStateMachine):
         self.seconds_pass()
         self._rounds(WARNING_DELAY)
         invariants.every_worsening_is_alerted(self.truth, self.clock.now, self.cluster.inbox)
+        the_last_alert_has_the_harm(self._harms(), self.cluster.inbox[-1] if self.cluster.inbox else None)
         self._rounds(RECOVERY_DELAY)
         if any(begun - 5 < at + FLAP_SECONDS <= self.clock.now + 5 for at in self._step_times):
             self.minutes_pass(long=False)  # flapping or learning may have ended during the wait, which starts the delays again
@@ -351,7 +363,12 @@ class Sequences(RuleBasedStateMachine):
         invariants.tasks_and_facts_are_listed(truth, answers)
         problem_rules.the_problems_follow_the_rules(truth, answers)
         one_list.every_interface_shows_the_list(truth, answers)
+        if harms := self._harms():
+            nothing_reassures(harms, self._run(shown_by(self.cluster.agents[name], answers)))
         return answers
+
+    def _harms(self) -> list[Harm]:
+        return [Harm(*GUESTS[guest], guest) for guest in self.truth.harmed_guests(self.clock.now)]
 
     async def _compare_ids(self) -> None:
         problem_rules.ids_are_equal_on_all_nodes({name: await agent.problems.current() for name, agent in self.cluster.agents.items()})

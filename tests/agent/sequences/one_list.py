@@ -11,7 +11,7 @@ from store.codes.finding import Finding
 from store.codes.published import advice_from_text
 from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
-from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
+from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, NEVER_HIDDEN, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
 
 _ACCEPTED_IDS = re.compile(r"(?<=`pathmesh accept )(?:[0-9a-f]{8} )+")
 _HARMLESS_IN_TRIALS = {WAITING_RETIREMENT, "alert-failed", "map-at-risk", "more-than-peers", "single-point-of-failure", "sizes-differ"}
@@ -87,7 +87,7 @@ def _own_luns(answers: Answers) -> list[str]:
 
 def _status(truth: Truth, answers: Answers) -> None:
     _same_findings("status", answers.status_json["findings"], answers.listed, answers.listed.entries)
-    _same("status", {entry.node for entry in answers.status} & truth.maintenance, set())
+    _same("status", {entry.node for entry in answers.status if entry.code not in NEVER_HIDDEN} & truth.maintenance, set())
     for problem, details in zip(answers.status_json["problems"], answers.problems, strict=True):
         _same("status ID", {key: details[key] for key in problem}, problem)
         same_hints("status ID", details["symptoms"], answers.listed)
@@ -100,9 +100,14 @@ def _luns(_: Truth, answers: Answers) -> None:
             _same("lun show", set(), expected)
             continue
         _same_findings("lun show", answers.lun_show[wwid]["findings"], answers.listed, expected)
-        state, errors = answers.lun_ls[wwid], {entry.code for entry in expected if entry.level is Level.CRITICAL}
+        state = answers.lun_ls[wwid]
+        codes = {entry.code for entry in expected if entry.level is worst(expected)}
+        are_paths_up = {cell["state"] for cell in answers.lun_show[wwid]["nodes"].values()} == {"healthy"}
+        hides_problem = (
+            (are_paths_up and state == "degraded") or state == "healthy" or (state == "unused" and worst(expected) is Level.CRITICAL)
+        )
         named = state.partition("paths up, but ")[2]
-        _holds("lun ls", named in errors if named else not (errors and state in ("healthy", "unused")), (state, expected))
+        _holds("lun ls", named in codes if named else not (codes and hides_problem), (state, expected))
 
 
 def _guests(truth: Truth, answers: Answers) -> None:
@@ -146,14 +151,18 @@ def _check(truth: Truth, answers: Answers) -> None:
         unreachable = {_silence_for(lun, entry, answers) for entry in listed.entries if entry.code.startswith("reporter-")}
         expected = {entry for entry in listed.entries if entry.wwid == lun["id"]}
         _check_level("check --lun", lun, expected | {entry for entry in unreachable if (entry.node, lun["id"]) in answers.matrix_cells})
-    own = set() if name in truth.maintenance else _seen_from(name, listed, _own_luns(answers))
+    own = listed.on(name) if name in truth.maintenance else _seen_from(name, listed, _own_luns(answers))
     _check_level("check --node", answers.own_check_json, own)
     for lun in answers.own_check_json["luns"]:
         _check_level("check --node --lun", lun, {entry for entry in own if entry.wwid == lun["id"]})
 
 
 def _metrics(truth: Truth, answers: Answers) -> None:
-    own = set() if answers.name in truth.maintenance else _seen_from(answers.name, answers.listed, _own_luns(answers))
+    own = (
+        answers.listed.on(answers.name)
+        if answers.name in truth.maintenance
+        else _seen_from(answers.name, answers.listed, _own_luns(answers))
+    )
     _same("metrics", {each for each in answers.finding_metrics if each[1]}, {(entry.code, entry.level) for entry in own})
     _same("metrics", answers.cluster_metric, answers.check)
     if answers.name not in truth.maintenance:
@@ -183,7 +192,7 @@ def _incidents(truth: Truth, answers: Answers) -> None:
     """An incident has one code for a whole failure, so each entry needs only a fault at its place, and each error an open incident."""
     recorded = {entry for entry in answers.listed.entries if entry.wwid and entry.code != WAITING_RETIREMENT}
     # Incidents record what a node reports now. Without down paths, a single failure domain describes the cabling.
-    current = {entry for entry in recorded if entry.node not in truth.stopped and entry[:2] not in answers.recovering}
+    current = {entry for entry in recorded if entry.node in truth.counted_nodes() and entry[:2] not in answers.recovering}
     for entry in (entry for entry in current if entry.code not in ("single-failure-domain", "single-point-of-failure")):
         faults = [fault for fault in answers.faults if entry.wwid in fault.affected.get(entry.node, ())]
         _holds("incidents", faults, entry)

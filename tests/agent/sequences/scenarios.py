@@ -151,6 +151,19 @@ def some_paths_of_a_dead_lun_return(steps: Sequences) -> None:
     steps.paths_are_accepted("n2", LUN)
 
 
+def guests_lose_their_disks_in_maintenance(steps: Sequences) -> None:
+    steps.maintenance_begins_or_ends("n2")
+    steps.paths_fail(["n2"], LUN, PATHS)
+    steps.audit_fault_begins_or_ends(["n2"], LUNS[1], IO_FAILING)
+    steps.agent_restarts("n2", reboot=False)
+
+
+def double_mount_then_maintenance_of_both_nodes(steps: Sequences) -> None:
+    steps.double_mount_begins_or_ends(LUN)
+    steps.maintenance_begins_or_ends("n1")
+    steps.maintenance_begins_or_ends("n2")
+
+
 # The following sequences only show that a mutation is found.
 
 
@@ -209,4 +222,6 @@ SCENARIOS: list[Scenario] = [
     some_paths_of_a_dead_lun_return,
     one_blocked_port_returns,
     paths_vanish_beside_failed_ones,
+    guests_lose_their_disks_in_maintenance,
+    double_mount_then_maintenance_of_both_nodes,
 ]

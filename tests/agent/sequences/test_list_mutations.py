@@ -52,7 +52,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("reports.problem_lookup.problem_details_json", returning(lambda body: body | {"hint": ""}), PATH, "status ID disagrees"),
     ("api.operations.luns.resource_findings", NOTHING, FACTS, "lun show disagrees with the list:"),
     ("api.operations.luns.group_findings", OTHER_HINTS, PATH, "lun show disagrees with the list about the hint"),
-    ("cli.commands.lun._worst_errors", returning(lambda _: {}), FACTS, "lun ls disagrees"),
+    ("cli.screens.state_labels._has_healthy_paths", returning(lambda _: False), FACTS, "lun ls disagrees"),
     ("reports.guests.report.GuestReport._findings", NOTHING, FACTS, "guest show disagrees with the list:"),
     ("reports.guests.report.GuestReport._state", returning(lambda _: CellState.HEALTHY), FACTS, "guest show disagrees.*healthy"),
     ("reports.own_node.doctor.diagnose_cluster", OTHER_DIAGNOSIS, PATH, "doctor disagrees"),

@@ -19,7 +19,11 @@ GUESTS = {100 * (n + 1) + number: (node, wwid) for n, node in enumerate(NODES) f
 """The node and the LUN of each guest, by its ID. It runs whenever the LUN has a map."""
 IO_FAILING, FILE_SYSTEM_ERRORS = AUDIT_FAULTS = ("io-failing", "file-system-errors")
 """The errors that the audit finds on a LUN whose paths may all be up."""
-RISKS_DATA = ("lun-shrunk", "merged-luns")
+RISKS_DATA = ("lun-shrunk", "merged-luns", "mounted-twice")
+NEVER_HIDDEN = ("all-paths-failed", "no-paths", "io-hangs", IO_FAILING, "mounted-twice")
+"""The codes of these sequences that a node's maintenance does not hide."""
+WRITERS = ("n1", "n2")
+"""The nodes of a double mount."""
 WAITING_RETIREMENT = "retire-users-remain"
 
 
@@ -179,6 +183,19 @@ class Truth:
     confirmed_serials: dict[str, set[str]] = field(default_factory=dict)
     retiring: set[str] = field(default_factory=set)
     """The LUNs for which `lun retire --dead` waits. They are no longer configured, so no node is expected to have them."""
+    mounted_twice: set[str] = field(default_factory=set)
+
+    def harmed_guests(self, now: float) -> list[int]:
+        """Return the running guests on reporting nodes that have no disk, or whose disk has two writers."""
+        harmed = []
+        for guest, (node, wwid) in GUESTS.items():
+            lun = self.luns[node, wwid]
+            if node in self.stopped or not lun.map_size or wwid in self.retiring:
+                continue
+            has_no_disk = not lun.counting(now) or IO_FAILING in lun.faults - lun.accepted_faults
+            if has_no_disk or (wwid in self.mounted_twice and node in WRITERS):
+                harmed.append(guest)
+        return harmed
 
     def serials(self, wwid: str, nodes: Iterable[str] = NODES) -> set[str]:
         return {self.luns[node, wwid].seen_serial for node in nodes}
@@ -202,6 +219,8 @@ class Truth:
             if node in self.counted_nodes():
                 codes = (lun.faults - lun.accepted_faults) | ({WAITING_RETIREMENT} if wwid in self.retiring else set())
                 found |= {(node, wwid, code) for code in codes}
+            elif node not in self.stopped and IO_FAILING in lun.faults - lun.accepted_faults:
+                found.add((node, wwid, IO_FAILING))
         return found
 
     def at_least(self, node: str, wwid: str, now: float) -> Level:
@@ -227,7 +246,7 @@ class Truth:
         lun, everywhere = self.luns[node, wwid], [self.luns[name, wwid] for name in NODES]
         if not lun.usable or self.two_disks(wwid) or any(each.seen_at_risk for each in everywhere):
             return Level.CRITICAL
-        if lun.faults - lun.accepted_faults:
+        if lun.faults - lun.accepted_faults or (wwid in self.mounted_twice and node in WRITERS):
             return Level.CRITICAL
         if lun.accepted_size and lun.accepted_size < lun.known_size:  # the node has not rescanned a LUN that is known to have shrunk
             return Level.CRITICAL

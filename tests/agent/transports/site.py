@@ -5,16 +5,19 @@ import contextlib
 import json
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 from unittest.mock import patch
 
+from agent.demo import san
 from apply.health.classify import BLOCKED_SECONDS
+from apply.simulated.tree.writer import TreeWriter
 from tests.agent.cluster.san.setups.admin import Admin, true_labels
 from tests.agent.cluster.san.setups.cluster import VirtualCluster
 from tests.agent.cluster.san.setups.hosts import Hosts
+from tests.support.reassurance import Harm, Shown, nothing_reassures, the_last_alert_has_the_harm
 
 WIRINGS = {"fc": {"setup": "pure-fc"}, "iscsi": {"iscsi": True}, "nvme": {"setup": "nvme-tcp"}}
 NODES = ("n1", "n2")
@@ -34,6 +37,17 @@ class Volumes(Hosts):
     is_used: bool = False
     standby: str = ""
     """The controller whose paths are connected, but serve no I/O."""
+    mounted_on: tuple[str, ...] = ()
+    """The nodes that have a file system on the spare volume mounted for writing."""
+
+    def harms(self):
+        """Return the running guests without a working path, and the writers of a double mount."""
+        harms = [Harm(node, self.wwids[SPARE]) for node in self.mounted_on if len(self.mounted_on) > 1]
+        for node in NODES:
+            for index, (lun, wwid) in enumerate(self.wwids.items()):
+                if lun in self.faults or "ready" not in self._link_states(node).values():
+                    harms += [Harm(node, wwid, guest.id) for guest in self._guests(node, index)]
+        return harms
 
     @contextlib.contextmanager
     def _seen_by(self, node):
@@ -50,7 +64,20 @@ class Volumes(Hosts):
         return text.replace(f"size_bytes = {3 << 39}", f"size_bytes = {self.attached.get(node, 3 << 39)}")
 
     def _write_namespaces(self, node):
-        with self._seen_by(node), patch.dict(self.sizes, {SPARE: self.sizes.get(SPARE) or self.attached.get(node, 0)}):
+        write_users = san.write_namespace_users
+
+        def write_with_mount(root, users, present):
+            mounted = {3: replace(users[3], mount="/srv", volume_group="")} if node in self.mounted_on else {}
+            subsystem = root / "sys/class/nvme-subsystem/nvme-subsys0"
+            identity = {"sys/block/nvme0n3/wwid": self.wwids[SPARE], "sys/block/nvme0n3/device": subsystem}
+            TreeWriter(root, "mounted").write(identity if mounted else {})
+            write_users(root, users | mounted, present)
+
+        with (
+            self._seen_by(node),
+            patch.object(san, "write_namespace_users", write_with_mount),
+            patch.dict(self.sizes, {SPARE: self.sizes.get(SPARE) or self.attached.get(node, 0)}),
+        ):
             super()._write_namespaces(node)
         subsystem = self.directory / node / "multipathd.sock.host/sys/class/nvme-subsystem/nvme-subsys0"
         for number, link in enumerate(self.links(node)):
@@ -61,6 +88,8 @@ class Volumes(Hosts):
         return super()._guests(node, index) if index < 2 or self.is_used else ()
 
     def _users(self, node, index):
+        if index == 2 and node in self.mounted_on:
+            return ['mount = "/srv"']
         return super()._users(node, index) if index < 2 or self._guests(node, index) else ()
 
 
@@ -87,6 +116,8 @@ class Site:
         self.cluster, self.hosts, self.run, self._inbox = cluster, hosts, cluster.run, inbox
         self.has_maps = hosts.wiring.transport != "nvme"
         self._configured, self._has_new_map = set(), False
+        self._last_alert = None
+        self.database_hangs = False
 
     def wait(self, seconds=ALERTED_SECONDS):
         """Show the SAN's state to the hosts, and let time pass."""
@@ -133,7 +164,32 @@ class Site:
     def problems(self):
         return [problem for problem in self.cluster.get("/v1/status")["problems"] if problem["severity"] != "info"]
 
+    def maintenance(self, state, *nodes):
+        for node in nodes:
+            self.run("node", "maintenance", node, state)
+
+    def restart_agent(self, node):
+        if self.database_hangs:  # an orderly stop waits for the last writes
+            return
+        self.cluster.stop(node, "agent")
+        self.cluster.start(node, "agent")
+
+    def last_alert(self):
+        lines = self._inbox.read_text().splitlines()
+        return json.loads(lines[-1]) if lines else self._last_alert
+
+    def judge(self):
+        """Check that nothing on n1 reassures about the true harm."""
+        if not (harms := self.hosts.harms()):
+            return
+        get = self.cluster.get
+        routes = ("status", "status/headlines", "matrix", "check?luns=1", "check?luns=1&node=n1", "check/services")
+        guests = [get(f"/v1/guests/{harm.guest}") for harm in harms if harm.guest]
+        nothing_reassures(harms, Shown("n1", *(get(f"/v1/{route}") for route in routes), self.run("metrics").stdout.splitlines(), guests))
+        the_last_alert_has_the_harm(harms, self.last_alert())
+
     def forget_alerts(self):
+        self._last_alert = self.last_alert()
         self._inbox.write_text("")
 
     def answers(self):

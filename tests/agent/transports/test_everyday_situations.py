@@ -18,6 +18,8 @@ FEWER_PATHS = {101: "fewer-paths", 102: "fewer-paths"}
 PATHS_DOWN = {"failover": "cannot-tell", "local_audit": 1}
 """The audit proves no failover while paths are down, whatever the reason."""
 NO_DISK = {"problems": ("error",), "alerts": 1, "ok_to_stop": "unknown", "failover": "no", "reboot": "cannot-tell", "local_audit": 1}
+IN_MAINTENANCE = {"failover": "cannot-tell", "reboot": "cannot-tell"}
+"""The audit does not examine a node in maintenance."""
 SITUATIONS = {}
 
 
@@ -62,11 +64,32 @@ def the_volume_loses_all_paths_while_in_use(site):
     site.fail(SPARE)
 
 
+@situation(**NO_DISK | IN_MAINTENANCE | {"alerts": 0}, harm={103: "no-disk"})
+def the_nodes_enter_maintenance_and_an_agent_restarts(site):
+    site.maintenance("on", "n1", "n2")
+    site.restart_agent("n1")
+    site.wait(40)
+
+
+@situation(problems=("error",), alerts=1, **IN_MAINTENANCE)
+def two_nodes_in_maintenance_mount_the_volume(site):
+    site.hosts.is_used = False
+    site.restore()
+    site.hosts.mounted_on = ("n1", "n2")
+    site.wait(40)
+
+
+@situation(problems=("error",), failover="no", reboot="cannot-tell")
+def the_double_mount_outlasts_the_maintenance(site):
+    site.maintenance("off", "n1", "n2")
+    site.wait(5)
+
+
 @situation()
 def the_volume_is_detached_in_order(site):
+    site.hosts.mounted_on = ()
+    site.wait(30)
     site.restore()
-    site.hosts.is_used = False
-    site.wait(20)
     site.task("retire", SPARE, "--yes")
     site.wait(5)
     site.hosts.attached = {}
@@ -128,7 +151,9 @@ def test_each_situation_gets_its_answers(transport, database):
     # The situations include edits and tasks, which must wait for their own writes. No other write returns.
     writes = hanging_records(lambda kind: kind not in KINDS_OF_CHANGES) if database == "hanging" else contextlib.nullcontext()
     with running_site(transport) as site, writes:
+        site.database_hangs = database == "hanging"
         for name, (play, expected, on_nvme) in SITUATIONS.items():
             site.forget_alerts()
             play(site)
+            site.judge()
             assert site.answers() == (expected if site.has_maps else expected._replace(**on_nvme)), name

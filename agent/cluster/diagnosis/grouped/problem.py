@@ -4,13 +4,13 @@ from functools import cached_property
 
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, CONNECTIONS_WORK, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
 from agent.cluster.diagnosis.connections import connection_advice
-from agent.cluster.diagnosis.grouped.affected import problem_impact
+from agent.cluster.diagnosis.grouped.affected import lost_disks, problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
 from agent.cluster.diagnosis.grouped.message import message_of_cause, message_of_dead_luns, message_without_cause
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, planned_step, without_guesses
 from agent.cluster.diagnosis.nvme_standby import standby_candidates
-from agent.cluster.diagnosis.outages import cause_finding
+from agent.cluster.diagnosis.outages import bring_back, cause_finding
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.reached_luns import without_removal
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -111,7 +111,22 @@ class Problem(ProblemExtent):
     def _advice(self, of_reason: str) -> Advice:
         if self.standby_candidates:
             return Advice.of(self._repair(of_reason), STANDBY_BY_DESIGN.with_problem_ids([self.id]))
-        return self._repair(of_reason)
+        if not self._quickest_repair:
+            return self._repair(of_reason)
+        if self.severity is Severity.INFO and self.reason_step is None:  # the usual step says that no action is required
+            return Advice.of(self._quickest_repair)
+        return Advice.of(self._repair(of_reason), self._quickest_repair)
+
+    @cached_property
+    def _quickest_repair(self) -> str:
+        """The step for a guest's lost disk, and for the part in maintenance whose return would give it a path. It is usually empty."""
+        if self.outage is not None and self.outage.needed_parts:
+            return bring_back(self.outage.needed_parts)
+        needed = self.evidence.outages.needed_parts
+        if not needed or not self.codes.isdisjoint(RISKS_DATA | OVERRULES_PATHS):
+            return ""
+        lost = {(node, wwid) for node in self.places_without_disk for wwid in lost_disks(self, node)}
+        return bring_back(part for part in needed if not lost.isdisjoint(part.disks))
 
     @cached_property
     def standby_candidates(self) -> list[str]:
@@ -140,7 +155,7 @@ class Problem(ProblemExtent):
     @property
     def is_advised_by_reason_alone(self) -> bool:
         """Whether `reason_step` is the whole next step."""
-        if self.reason_step is None or self.standby_candidates:
+        if self.reason_step is None or self.standby_candidates or self._quickest_repair:
             return False
         is_planned = self.severity is Severity.INFO and self.group.planned
         return is_planned or not (self._is_arriving or self._removal)

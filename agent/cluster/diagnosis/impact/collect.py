@@ -59,6 +59,11 @@ def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) ->
     return _merged_json([bounded_guests(guests) for guests in reports])
 
 
+def has_guests(report: GuestsJson | None) -> bool:
+    """Return whether a guest is known to be running."""
+    return report is not None and bool(report["running"] or report["omitted"])
+
+
 def _merged_json(reports: Sequence[Guests | None]) -> GuestsJson | None:
     known = [report for report in reports if report is not None]
     if not known:

@@ -1,24 +1,30 @@
 """Rows for the namespaces of NVMe subsystems, in the form of the rows of LUNs. They are not in the matrix. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from agent.cluster.diagnosis.rows.cell_findings import escalate
+from agent.cluster.diagnosis.rows.outside_problems import best_state_with
 from agent.cluster.diagnosis.rows.sizes import undersized
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, SubsystemDetail
 from apply.health.nvme.luns import disk_cells, omits_losses, supersedes
+from store.codes.finding import Finding
 from store.codes.maps import SIZES_DIFFER, TRUNCATED
+from store.codes.table import RISKS_DATA
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
 
 
 class LunRows:
-    """The rows of the maps and of the namespaces, given the rows of the matrix by kind. Use `Evidence.luns` where there is one."""
+    """The rows of the maps and of the namespaces, given the rows of the matrix by kind. Use `Evidence.luns` where there is one.
 
-    def __init__(self, rows: Mapping[str, Mapping[str, Row]]) -> None:
+    A namespace also gets those of the `contributed` findings that are about it.
+    """
+
+    def __init__(self, rows: Mapping[str, Mapping[str, Row]], contributed: Sequence[Finding] = ()) -> None:
         self._maps = rows[MULTIPATH_MAP]
         self.subsystems = rows[NVME_SUBSYSTEM]
-        self.of_subsystems = {nqn: namespace_rows(row) for nqn, row in self.subsystems.items()}
+        self.of_subsystems = {nqn: namespace_rows(row, contributed) for nqn, row in self.subsystems.items()}
         """The `namespace_rows` of each subsystem, by NQN."""
         merged: dict[str, Row] = {}
         for namespaces in self.of_subsystems.values():
@@ -35,6 +41,8 @@ class LunRows:
             if name in self._maps:
                 selected.append(self._maps[name])
                 continue
+            if name in self.by_wwid and name not in self.subsystems:
+                selected.append(self.by_wwid[name])
             for row in self.of_subsystems.get(name, {}).values():
                 if node in row.nodes and is_affected(_codes_of(row.nodes[node])):
                     selected.append(row)
@@ -48,7 +56,7 @@ class LunRows:
         return [cell for cell in cells if cell.state != CellState.MISSING and not cell.id.endswith(FORMER_SUFFIX)]
 
 
-def namespace_rows(subsystem: Row) -> dict[str, Row]:
+def namespace_rows(subsystem: Row, contributed: Sequence[Finding] = ()) -> dict[str, Row]:
     """Return a row for each of the `disk_cells` that a subsystem has on any node.
 
     A row has those findings of its subsystem that apply to it. They keep the subsystem's ID.
@@ -70,6 +78,10 @@ def namespace_rows(subsystem: Row) -> dict[str, Row]:
             if affected := tuple(node for node in item.nodes if item.code in codes.get(node, ())):
                 findings.append(item._replace(nodes=affected))
         rows[name] = Row(MULTIPATH_MAP, name, _state(on_nodes, subsystem.state), on_nodes, tuple(findings))
+    for item in contributed:
+        for name in rows.keys() & item.luns:
+            row = rows[name]
+            rows[name] = Row(row.kind, name, worst([row.state, best_state_with([item], row)]), row.nodes, (*row.findings, item))
     return rows
 
 
@@ -96,7 +108,10 @@ def _merged(other: Row, namespace: Row) -> Row:
         if effective.cell is not None and supersedes(effective.cell, cells[node].cell if node in cells else None):
             cells[node] = effective
     state = _state(cells, worst([other.state, namespace.state]))
-    return Row(MULTIPATH_MAP, namespace.id, state, cells, other.findings + namespace.findings)
+    findings = other.findings + namespace.findings
+    if any(item.code in RISKS_DATA for item in findings):
+        state = worst([state, RollUp.DEGRADED])
+    return Row(MULTIPATH_MAP, namespace.id, state, cells, findings)
 
 
 def _codes_of(effective: EffectiveCell) -> set[str]:

@@ -50,7 +50,10 @@ class RowJsonCache:
 
         def brief(row: Row) -> dict[str, Any]:
             since, alias = self._matrix.state_since(row.kind, row.id).json(), self._matrix.lun_names().aliases.get(row.id)
-            return brief_row(row, configured_fields(self._config(), row.kind, row.id), since, alias)
+            document = brief_row(row, configured_fields(self._config(), row.kind, row.id), since, alias)
+            if outside := self._matrix.outside_problems.get((row.kind, row.id)):
+                document["other_problems"] = outside.codes
+            return document
 
         return self._encode(keys, self._brief, brief)
 

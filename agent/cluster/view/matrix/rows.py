@@ -11,10 +11,13 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.cluster.diagnosis.rows.map_classes import MapRowBuilder
+from agent.cluster.diagnosis.rows.outside_problems import OutsideProblems
 from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
@@ -26,7 +29,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
-from store.health.matrix import CellState, Freshness, Row, RowInputs
+from store.health.matrix import CellState, Freshness, Row, RowInputs, worst
 
 ROW_KINDS = tuple(DIAGNOSERS)
 VIEW_BATCH_SIZE = 256
@@ -77,6 +80,7 @@ class Matrix:
         self._refresh_lock = asyncio.Lock()
         self._ordered: list[RowKey] = []
         self._excluded: frozenset[str] = frozenset()
+        self.outside_problems: Mapping[RowKey, OutsideProblems] = {}
         self._version = 0
         self._previous_rows: dict[RowKey, Row | None] | None = None
         """The previous values of the rows that changed since the last `pop_row_changes`. None while tracking is off."""
@@ -124,11 +128,23 @@ class Matrix:
         self._mark_dirty()
         return self._tracker.lun_names
 
-    def rows_including(self, node: str) -> Mapping[str, Mapping[str, Row]]:
-        """Return all rows by kind, diagnosed as if `node` were not in maintenance. This shows an admin what is left to repair."""
+    def set_outside_problems(self, problems: Mapping[RowKey, OutsideProblems]) -> None:
+        """Record the problems that the rows' own diagnosis lacks, so that no reader of the matrix calls their LUNs healthy."""
+        changed = {key for key, _ in problems.items() ^ self.outside_problems.items()}
+        if not changed:
+            return
+        self.outside_problems = problems
+        self._version += 1
+        self._dirty |= changed
+        self._versions.mark_changed((key for key in changed if key[1] in self._rows[key[0]]), self._version)
+        for key in changed:
+            self._notify_stale(key)
+
+    def rows_including(self, node: str, keys: list[RowKey] | None = None) -> Mapping[str, Mapping[str, Row]]:
+        """Return these rows, or all, by kind. They are diagnosed as if `node` were not in maintenance."""
         self._mark_dirty()
         excluded = self._excluded - {node}
-        return self._build_rows(sorted(self._tracker.keys()), excluded, self._new_map_builder(excluded))
+        return self._build_rows(sorted(self._tracker.keys()) if keys is None else keys, excluded, self._new_map_builder(excluded))
 
     def changes_since(self, version: int) -> RowChanges | None:
         """Return the rows that changed since `version`, or None if that is no longer known."""
@@ -272,6 +288,8 @@ class Matrix:
     def _store_row(self, key: RowKey, row: Row | None) -> None:
         """Replace the stored row, or remove it if `row` is None."""
         kind, name = key
+        if row is not None and key in self.outside_problems:
+            row = replace(row, state=worst([row.state, self.outside_problems[key].best_state]))
         before = self._rows[kind].get(name)
         if before == row:
             return

@@ -6,7 +6,8 @@ from functools import cache
 from typing import Protocol
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
-from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
+from agent.cluster.diagnosis.outages import NO_OUTAGES, NeededPart, Outage, Outages, Rows
+from agent.cluster.diagnosis.quickest_repair import needed_parts
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.san.checks.exposure import Exposures
@@ -126,8 +127,9 @@ def build_outages(san: San, causes: Sequence[Cause], parts: Sequence[Part], rows
         return Outages(on_working_links=on_working_links)
     blames = _Blames(san, causes, parts)
     down = {link for cause in causes for link in cause.links | cause.failing_links}
+    needed = list(needed_parts(san, causes, blames.planned_parts, rows))
     return Outages(
-        causes=[_with_refusal(_outage(san, cause, blames), rows) for cause in causes if cause.parts],
+        causes=[_with_refusal(_outage(san, cause, blames, needed), rows) for cause in causes if cause.parts],
         explained=explain_rows(
             {kind: rows[kind] for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal, has_maintenance=bool(parts)
         ),
@@ -135,6 +137,7 @@ def build_outages(san: San, causes: Sequence[Cause], parts: Sequence[Part], rows
         lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
         on_working_links=on_working_links,
         behind_failed_parts={} if all(cause.paths_left for cause in causes) else fully_explained(san, down),
+        needed_parts=needed,
     )
 
 
@@ -147,7 +150,7 @@ def _links(cause: Cause) -> frozenset[Link]:
     return cause.links | cause.failing_links | cause.sick_links
 
 
-def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
+def _outage(san: San, cause: Cause, blames: _Blames, needed: Sequence[NeededPart] = ()) -> Outage:
     links, sick = _links(cause), bool(cause.sick_links)
     subsystems = frozenset().union(*(_subsystems(san, node, luns) for node, luns in cause.affected.items()))
     harmed, paths_left, direct = cause.own or (cause.affected, cause.paths_left, cause.direct)
@@ -165,6 +168,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         planned=is_in_maintenance and (cause.paths_left > 0 or cause.is_blameless),
         is_unplugged=not unplugged_ports(san).isdisjoint((link.node, link.host_port) for link in links),
         is_in_maintenance=is_in_maintenance,
+        needed_parts=tuple(part for part in needed if is_in_maintenance and not links.isdisjoint(part.links)),
         remainder=cause.remainder,
         sick=sick,
         summary=cause.summary,

@@ -7,6 +7,7 @@ from operator import is_
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.problems.sources import Contribution, Scope
+from agent.cluster.problems.stranded_guests import strands_guest
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.audit.acceptances.covers import Acceptances
@@ -28,19 +29,23 @@ class AuditProblems:
     """The `ProblemSource` of the checks. Its result is cached while the nodes, their reports and the configuration are the same."""
 
     def __init__(self) -> None:
-        self._nodes: tuple[list[str], list[str]] = ([], [])
+        self._nodes: tuple[list[str], ...] = ()
         self._inputs: list[object] = []
         self._cached = Contribution()
 
     def __call__(self, scope: Scope) -> Contribution:
         view = scope.view
-        fresh, silent = nodes = sorted(scope.nodes), sorted(scope.silent)
+        fresh, silent, in_maintenance = nodes = sorted(scope.nodes), sorted(scope.silent), sorted(scope.in_maintenance)
         inputs = [view.config, *map(view.entries, view.node_names())]
         is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
         if not is_unchanged:
             rows = scope.rows[MULTIPATH_MAP]
             last_findings = _find_problems(view, silent, rows).findings if silent else ()
-            self._cached = _find_problems(view, fresh, rows)._replace(last_findings=last_findings)
+            found = _find_problems(view, fresh, rows)
+            findings = list(found.findings)
+            for node in in_maintenance:
+                findings += [item for item in _find_problems(view, [node], rows).findings if strands_guest(view, node, item)]
+            self._cached = found._replace(findings=findings, last_findings=last_findings)
             self._nodes, self._inputs = nodes, inputs
         return self._cached
 

@@ -21,9 +21,9 @@ function parseCell({ 0: state, 1: usable, 2: expected, 3: reasons = NONE, 4: las
  * Decode a row's cells and their aggregates. This is one pass without temporary arrays, because the first paint waits for tens of thousands
  * of cells.
  */
-function parseCells(briefs) {
+function parseCells(briefs, otherProblems = NONE) {
   // Use a Map, because a node name can equal a property of Object.prototype.
-  const result = { cells: new Map(), lastPath: false, fewest: Infinity, flags: NONE };
+  const result = { cells: new Map(), lastPath: false, fewest: Infinity, flags: otherProblems };
   for (const node in briefs) {
     const cell = parseCell(briefs[node]);
     result.cells.set(node, cell);
@@ -54,7 +54,7 @@ function parseRow(brief) {
     state: brief.state,
     since: brief.since,
     sinceBefore: brief.since_before === true,
-    ...parseCells(brief.cells),
+    ...parseCells(brief.cells, brief.other_problems),
   };
 }
 

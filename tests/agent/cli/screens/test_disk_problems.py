@@ -7,6 +7,7 @@ from agent.cli.errors import ApiError
 from agent.cli.screens.disk_problems import fitted_path_lines
 from agent.cli.screens.lun import show_lun
 from agent.cli.screens.nvme import nvme_status_lines
+from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.subsystem import show_subsystem
 from agent.cli.terminal.console import Console
 
@@ -117,7 +118,7 @@ def test_a_subsystem_shows_the_requested_namespace_and_the_controllers_that_are_
 
 
 def status_rows(console):
-    return [" ".join(row.split()) for row in nvme_status_lines(console, [subsystem()], 4)][3:]
+    return [" ".join(row.split()) for row in nvme_status_lines(console, [subsystem()], 4, StateLabels([]))][3:]
 
 
 def test_the_status_folds_only_nodes_and_namespaces_in_the_same_state():

@@ -1,0 +1,67 @@
+"""The errors that a node's maintenance does not hide, because a guest still runs on a disk that serves no I/O."""
+
+from collections.abc import Iterable, Iterator
+
+from agent.cluster.diagnosis.grouped.group import on_nodes
+from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
+from agent.cluster.diagnosis.impact.collect import cell_guests_json, has_guests
+from agent.cluster.diagnosis.impact.namespaces import LunRows
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.matrix.change_tracking import RowKey
+from apply.cells.situations import Situation, split_cell
+from store.codes.finding import Finding
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
+
+
+class StrandedGuests:
+    """The findings that the rows of the matrix omit. They are cached until the matrix changes."""
+
+    def __init__(self, view: ClusterView) -> None:
+        self._view = view
+        self._version = -1
+        self._by_node: dict[str, list[Finding]] = {}
+
+    def findings(self, nodes: Iterable[str]) -> Iterator[Finding]:
+        """Yield the errors of these nodes, which must be in maintenance and have a current report."""
+        if self._version != self._view.matrix.version:
+            self._version = self._view.matrix.version
+            self._by_node = {}
+        for node in nodes:
+            if node not in self._by_node:
+                self._by_node[node] = list(self._find(node))
+            yield from self._by_node[node]
+
+    def _find(self, node: str) -> Iterator[Finding]:
+        if not (keys := sorted(_suspects(self._view, node))):
+            return
+        rows = self._view.matrix.rows_including(node, keys)
+        luns = LunRows(rows)
+        for kind, name in keys:
+            disks = [disk for disk in luns.on_node(node, [name]) if has_guests(cell_guests_json(disk.nodes[node].cell))]
+            codes = TAKES_DISK.intersection(item.code for disk in disks for item in disk.findings if node in item.nodes)
+            for item in rows[kind][name].findings:
+                if item.code in codes and node in item.nodes:
+                    yield on_nodes(item, [node])
+
+
+def strands_guest(view: ClusterView, node: str, item: Finding) -> bool:
+    """Return whether a feature's finding means that a running guest of the node has no disk."""
+    return item.code in TAKES_DISK and any(_has_guest(view, node, wwid) for wwid in item.luns)
+
+
+def _has_guest(view: ClusterView, node: str, wwid: str) -> bool:
+    return has_guests(cell_guests_json(view.namespaces(node).get(wwid) or view.cell(node, MULTIPATH_MAP, wwid)))
+
+
+def _suspects(view: ClusterView, node: str) -> Iterator[RowKey]:
+    """Yield the rows that need a second diagnosis. An emptied node needs none for its maps, however many of them are dead."""
+    for situation, wwids in view.maps(node).groups.items():
+        if _serves_no_io(situation):
+            yield from ((MULTIPATH_MAP, wwid) for wwid in wwids if _has_guest(view, node, wwid))
+    for nqn, cell in view.cells_of(node, NVME_SUBSYSTEM).items():
+        if _serves_no_io(split_cell(cell).situation):
+            yield NVME_SUBSYSTEM, nqn
+
+
+def _serves_no_io(situation: Situation) -> bool:
+    return not TAKES_DISK.isdisjoint((*situation.fields.reasons, *situation.detail.flags))
