@@ -17,7 +17,9 @@ Periodic scans use the caches of `UserScanner`. A check before a write or a dele
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from agent.host.storage.guests.names import GuestNames
@@ -32,7 +34,8 @@ from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.unannounced_use import UnannouncedUse, unannounced_use
 from apply.volumes.unmounts import Unmounts
-from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
+from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, can_run_guests, parse_open_counts, scan_usage
+from store.disk_read import DiskRead
 from store.errors import UnavailableError
 from store.threads import WorkerThread, run_in_own_thread
 
@@ -80,7 +83,9 @@ class UserScanner:
         """The last query of the kernel's open counts. It may outlast its scan."""
         self._lock = asyncio.Lock()
         self._openers = OpenerTracker(self.open_files)
-        self._guest_tracker = GuestTracker(root, names)
+        self._guest_tracker = GuestTracker(names)
+        self._hypervisor_check = DiskRead(partial(can_run_guests, root))
+        self._has_hypervisor = True
 
     @property
     def guests(self) -> Mapping[str, Guests]:
@@ -102,6 +107,8 @@ class UserScanner:
 
     async def poll(self, *, full: bool = False) -> None:
         """Scan the devices and their open counts. A `full` scan uses no earlier result."""
+        with suppress(TimeoutError):
+            self._has_hypervisor = await self._hypervisor_check.latest()
         async with self._lock:
             if full:
                 self.devices.expire()
@@ -194,7 +201,7 @@ class UserScanner:
         return {} if output.status else parse_open_counts(output.stdout)
 
     def _store(self, usage: HostUsage) -> None:
-        self._guest_tracker.update(usage, self._openers)
+        self._guest_tracker.update(usage, self._openers, has_hypervisor=self._has_hypervisor)
         uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
         for device in usage.devices:
             uses[device.wwid] += opened.get(device.number, ())

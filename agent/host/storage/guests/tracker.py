@@ -8,26 +8,24 @@ guest has the name that `virsh` uses.
 """
 
 from collections.abc import Mapping
-from pathlib import Path
 
 from agent.host.storage.guests.names import GuestNames, named_guests
 from agent.host.storage.open_counts import OpenerTracker
 from apply.cells.guests import Guest, Guests
 from apply.volumes.inventory.model import guests_on
-from apply.volumes.usage import HostUsage, can_run_guests
+from apply.volumes.usage import HostUsage
 from store.limits import limit
 
 
 class GuestTracker:
-    """Tracker of the guests on the host whose /sys and /proc are below `root`. Without `names`, guests have only their IDs."""
+    """Tracker of the guests on one host. Without `names`, guests have only their IDs."""
 
-    def __init__(self, root: Path, names: GuestNames | None) -> None:
+    def __init__(self, names: GuestNames | None) -> None:
         self.by_wwid: Mapping[str, Guests] = {}
         """The guests on each map. A map is absent if nothing is known about its guests."""
-        self._root = root
         self._names = names
 
-    def update(self, usage: HostUsage, tracker: OpenerTracker) -> None:
+    def update(self, usage: HostUsage, tracker: OpenerTracker, *, has_hypervisor: bool) -> None:
         """Derive the guests from one scan, with which `tracker` is already updated."""
         devices = [(device.wwid, device) for device in usage.devices]
         devices += [(wwid, device) for wwid, above in usage.stacked.items() for device in above]
@@ -43,7 +41,7 @@ class GuestTracker:
             guests[wwid].update(on_device)
             if not has_no_others:
                 hidden.add(wwid)
-        incomplete = uncounted | (hidden if hidden and can_run_guests(self._root) else set())
+        incomplete = uncounted | (hidden if has_hypervisor else set())
         if self._names is not None:
             self._names.request(frozenset(guest.id for on_map in guests.values() for guest in on_map if guest.id is not None))
         self.by_wwid = {

@@ -57,6 +57,8 @@ def test_the_event_loop_uses_no_disk_and_an_outage_is_reported_without_one(watch
     wait_until_applied(node, "second")
     for path in ("/v1/doctor", "/v1/render", "/v1/audit", "/v1/dump?sections=all", "/v1/incidents"):
         node.get(path)
+    node.luns.write_text(f'{LUNS}mount = "/data"\n')
+    wait_for("the mount is seen", lambda: "mount:/data" in str(node.get("/v1/dump?sections=maps")))
     assert receiver.got == box.got == [], "the first delivery must work without the disk too"
 
     node.agent.send_signal(signal.SIGUSR2)

@@ -17,7 +17,7 @@ from apply.host.run_command import HostProgramRunner
 from apply.simulated.multipathd import SimulatedDaemon
 from apply.simulated.tree.host import HostTree
 from apply.volumes.inventory.open_files import OpenFileScanner
-from apply.volumes.usage import scan_usage
+from apply.volumes.usage import can_run_guests, scan_usage
 from store.errors import UsageError
 from store.limits import limit
 
@@ -36,7 +36,7 @@ class Host:
         self.pve = self.root / "etc/pve"
         self.tree = HostTree(self.root)
         self.names = GuestNames(self.pve, HostProgramRunner(), lambda: 0.0, lambda: None)
-        self.openers, self.tracker = OpenerTracker(OpenFileScanner(self.root)), GuestTracker(self.root, self.names)
+        self.openers, self.tracker = OpenerTracker(OpenFileScanner(self.root)), GuestTracker(self.names)
 
     def describe(self, **users_by_wwid: str) -> None:
         lun = '[[lun]]\nwwid = "{0}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = 512\n{1}\n[[lun.path]]\ndev = "sd{0}"\n'
@@ -50,7 +50,7 @@ class Host:
         counts = {f"{major}:{minor}": int(count) for major, minor, count in rows if counted}
         usage = scan_usage(self.root)
         await self.openers.update(usage, counts)
-        self.tracker.update(usage, self.openers)
+        self.tracker.update(usage, self.openers, has_hypervisor=can_run_guests(self.root))
         return self.tracker.by_wwid
 
     async def settled(self) -> Any:
