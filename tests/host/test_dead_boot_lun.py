@@ -49,7 +49,6 @@ ALERT_SETTINGS = '\n[alerts]\nwebhook = "/etc/pathmesh/webhook"\ngather_seconds 
 DROP_CACHES = "echo 3 > /proc/sys/vm/drop_caches"
 # The kernel reports an error when it has reclaimed all that it can.
 RECLAIM = f"test -e /sys/fs/cgroup/memory.reclaim; echo {MEMORY_MIB}M > /sys/fs/cgroup/memory.reclaim || true; {DROP_CACHES}"
-# The hardest situation comes first, because an outage loads the code that the next one needs.
 SITUATIONS = {"reclaimed memory": RECLAIM, "dropped caches": DROP_CACHES, "warm caches": "true"}
 
 
@@ -101,8 +100,7 @@ def alerts(peer):
 
 
 def root_cell(peer):
-    rows = {row["wwid"]: row for row in peer.get("/v1/status")["luns"]}
-    return rows[ROOT_LUN]["nodes"]["n1"]
+    return peer.lun(ROOT_LUN)["nodes"]["n1"]
 
 
 def has_root_error(document):
@@ -126,6 +124,8 @@ def check_outage(host, peer, situation):
     began = time.monotonic()
     set_root_paths(host, "offline")
     try:
+        # Without I/O, the host itself notices the loss only at multipathd's next check, up to 20 s later.
+        run_without_disk(host, f"dd if=/dev/mapper/{ROOT_LUN} of=/dev/null bs=4096 count=1 iflag=direct > /dev/null 2>&1 &")
         wait_for("the peer shows the error", lambda: has_root_error(peer.get("/v1/status")), REPORT_SECONDS, 0.5)
         shown = time.monotonic() - began
         wait_for("the alert arrives", lambda: any(map(has_root_error, alerts(peer)[earlier:])), REPORT_SECONDS, 0.5)
@@ -142,6 +142,19 @@ def check_outage(host, peer, situation):
     print(f"{situation}: shown after {shown:.1f} s, alert after {alerted:.1f} s, sound after {time.monotonic() - restored:.1f} s")
 
 
+def check_all_situations(host, peer, apply_state):
+    """Use a new agent for each outage. An earlier outage would have loaded its code, and the third would count as flapping."""
+    for situation in SITUATIONS:
+        host.start_agent()
+        wait_for("the host is settled", lambda: (host.apply() or {}).get("state") == apply_state, 90, 1)
+        # The scan of the users has more to do once it knows of the mount.
+        wait_for("the mount is seen", lambda: "mount:/" in str(host.get("/v1/dump?sections=maps")), 90, 1)
+        print(apply_state, end=", ")
+        check_outage(host, peer, situation)
+        assert host.guest.run("systemctl show --value --property NRestarts pathmesh").out == "0\n"
+        host.stop_agent()
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_loss_of_the_boot_lun_is_reported_and_survived(booting):
@@ -155,15 +168,8 @@ def test_the_loss_of_the_boot_lun_is_reported_and_survived(booting):
         peer.run("defaults", "set", "learn-window=0", "no-path-retry=queue")
         host.run("join", "-", "--monitor", "--address", "10.91.0.1", stdin=peer.run("token", "create").out, seconds=180)
         start_receiver(host, peer)
-        for mode in ("monitor", "manage"):
-            print(f"{mode} mode")
-            if mode == "manage":
-                host.stop_agent()
-                replace_in_settings(host, 'mode = "monitor"', 'mode = "manage"')
-                peer.run("lun", "add", ROOT_LUN)
-            host.start_agent()
-            if mode == "manage":
-                wait_for("the configuration is applied", lambda: host.drop_ins() and host.apply()["state"] == "in-sync", 90, 1)
-            for situation in SITUATIONS:
-                check_outage(host, peer, situation)
-            assert host.guest.run("systemctl show --value --property NRestarts pathmesh").out == "0\n"
+        check_all_situations(host, peer, "monitor")
+        replace_in_settings(host, 'mode = "monitor"', 'mode = "manage"')
+        peer.run("lun", "add", ROOT_LUN)
+        check_all_situations(host, peer, "in-sync")
+        assert host.drop_ins()
