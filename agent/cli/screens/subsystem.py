@@ -80,7 +80,7 @@ def _problem_screen(
     return [*above, *fitted_path_lines(console, down, SCREEN_LINES - len(above) - len(below)), *below]
 
 
-def _head_lines(console: Console, subsystem: "SubsystemJson", facts: Sequence[Sequence[str]]) -> list[str]:
+def _head_lines(console: Console, subsystem: "SubsystemDetailsJson", facts: Sequence[Sequence[str]]) -> list[str]:
     state = StateLabels(subsystem["findings"]).of(subsystem)
     title = f"{console.paint(printable_line(subsystem['nqn']), 'bold')}  {console.paint(*state)}, native NVMe subsystem"
     nodes: list[list[TableCell]] = [
