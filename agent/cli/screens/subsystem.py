@@ -58,12 +58,8 @@ def _problem_screen(
         facts.append([f"namespace {named['nsid']}", f"{named['wwid']}, {format_size(named['size_bytes'])}"])
         namespaces = _table(console, ("NODE", "NAMESPACE", "PATHS", "GUESTS"), _namespace_rows(named))
     else:
-        namespaces = [
-            "",
-            *wrap_lines(
-                console, namespace_lines(console, subsystem, len(subsystem["nodes"]), StateLabels(subsystem["findings"]), indent="")
-            ),
-        ]
+        states = StateLabels(subsystem["findings"])
+        namespaces = ["", *wrap_lines(console, namespace_lines(console, subsystem, len(subsystem["nodes"]), states, indent=""))]
     above = _head_lines(console, subsystem, facts)
     below = [*_omission_lines(subsystem), "", *brief_problem_lines(console, problems)]
     below += wrap_lines(console, console.finding_lines(unlisted_findings(subsystem["findings"], problems)))
