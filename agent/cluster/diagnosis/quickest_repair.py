@@ -22,7 +22,7 @@ def needed_parts(san: San, causes: Sequence[Cause], in_maintenance: Sequence[Par
             continue
         luns = LunRows(rows)
         unmapped = dead_luns(san)
-        disks: set[str] = set()
+        disks: set[tuple[str, str]] = set()
         for node, wwids in pathless.items():
             disks.update((node, wwid) for wwid in wwids.difference(unmapped.get(node, ())) if _has_guest(luns, node, wwid))
         if disks:
