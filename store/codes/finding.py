@@ -186,6 +186,8 @@ class Finding(NamedTuple):
         }
         if self.cause:
             document["cause"] = self.cause
+        if self.luns and not self.ids:
+            document["luns"] = sorted(set(self.luns))
         return document
 
     def problem_json(self) -> "ProblemJson":

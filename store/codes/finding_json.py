@@ -18,12 +18,16 @@ class NoticeJson(MessageJson):
 
 
 class FindingJson(NoticeJson):
-    """A problem of the resources `ids` on `nodes`. `cause` is the ID of the outage that explains it."""
+    """A problem of the resources `ids` on `nodes`. `cause` is the ID of the outage that explains it.
+
+    A problem of a node has no `ids`, but may name the affected LUNs and namespaces in `luns`.
+    """
 
     about: str
     ids: list[str]
     nodes: list[str]
     cause: NotRequired[str]
+    luns: NotRequired[list[str]]
 
 
 class ProblemJson(NoticeJson):

@@ -16,7 +16,7 @@ class StateLabels:
         self._worst: dict[str, _Json] = {}
         for item in sorted(findings, key=lambda item: item.get("severity") != "error"):
             if item.get("severity") in _STYLES and (node is None or node in item["nodes"]):
-                for name in item.get("ids") or ():
+                for name in item.get("ids") or item.get("luns") or ():
                     self._worst.setdefault(name, item)
 
     def problem_of(self, row: _Json) -> ColouredCell | None:

@@ -6,6 +6,8 @@ from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.status import _header_lines
 from agent.cli.terminal.console import Console
+from agent.cluster.diagnosis.grouping import group_findings
+from store.codes.finding import Source, finding
 
 FINDINGS = [
     {"code": "mounted-beside-writer", "severity": "warning", "ids": ["a", "b"], "nodes": ["n1"]},
@@ -33,3 +35,10 @@ def test_a_row_with_healthy_paths_names_its_worst_problem(row, label):
 def test_the_headline_counts_the_warnings(severity, verdict):
     status = {"cluster": "san", "cluster_state": "healthy", "problems": [{"severity": severity, "guests": []}]}
     assert next(_header_lines(Console(), status, NO_FILTER)) == f"cluster san  {verdict}"
+
+
+def test_a_problem_that_the_audit_has_found_on_a_namespace_reaches_its_row():
+    errors = finding("file-system-errors", nodes=["n1"])._replace(sources=(Source("n1", "/srv", "eui.1"),))
+    labels = StateLabels([item.json() for item in group_findings([errors], str)])
+    assert labels.problem_of({"wwid": "eui.1", "state": "healthy"})[0] == "paths up, but file-system-errors"
+    assert labels.problem_of({"wwid": "eui.2", "state": "healthy"}) is None
