@@ -11,6 +11,7 @@ The database is in WAL mode. The `begin` hook issues `BEGIN IMMEDIATE`, because 
 immediately, regardless of `busy_timeout`.
 """
 
+import contextlib
 import logging
 import os
 import sqlite3
@@ -248,6 +249,7 @@ class Database:
         """Insert edits with the driver directly. Every node does this for every edit, and SQLAlchemy would triple the CPU time."""
         rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
         with cast(sqlite3.Connection, self._durable.connection.driver_connection) as driver:
+            _touch_wal_index(self.path)
             driver.execute("BEGIN IMMEDIATE")
             driver.executemany(self._insert_edits, rows)
             failpoint("store.commit.before")
@@ -389,6 +391,16 @@ def _check_integrity(engine: Engine, path: Path) -> None:
         raise _corrupt_error(path, str(verdict))
 
 
+def _touch_wal_index(path: Path) -> None:
+    """Update the time of the -shm file before a transaction, so that a hanging disk blocks only this thread.
+
+    SQLite writes to that file through a mapping. The kernel then updates the time in a page fault, where it holds the lock of the
+    process's address space. A wait there stops all threads. The file is not opened, because closing it would drop SQLite's locks.
+    """
+    with contextlib.suppress(OSError):
+        os.utime(f"{path}-shm")
+
+
 def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
     engine = create_engine(URL.create("sqlite", database=str(path)), connect_args={"timeout": busy_ms / 1000, "check_same_thread": False})
 
@@ -409,6 +421,7 @@ def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
 
     @event.listens_for(engine, "begin")
     def begin(connection: Connection) -> None:
+        _touch_wal_index(path)
         connection.exec_driver_sql("BEGIN IMMEDIATE")
 
     return engine
