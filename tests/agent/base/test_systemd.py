@@ -42,6 +42,6 @@ from agent.base.settings.schema import LogSettings
 async def probe(_):
     print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
 main._main = probe
-main.run_daemon(types.SimpleNamespace(log=LogSettings()))
+main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleNamespace(socket="")))
 """
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60).stdout == "0 0 0\n"
