@@ -283,8 +283,17 @@ class _NodeBuilder:
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
         runner = self._runner = self._open_runner(transport, dispatcher)
-        view.connection_failures = lambda: explain_failures(state.identity.name, runner.connection_failures.by_node)
-        writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached(), lambda: refresh_names(self._node))
+        view.connection_failures = lambda: explain_failures(
+            state.identity.name, runner.connection_failures.by_node, engine.failure_detector.status
+        )
+        writer = EditWriter(
+            engine,
+            runner,
+            view,
+            lambda: self._node.host.portals.cached(),
+            lambda: refresh_names(self._node),
+            state.database.pending.hang_error,
+        )
         problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
         repairs = RepairReader(problems, writer, engine, self._records.deferred, self._skew.offsets)
         host = Host(

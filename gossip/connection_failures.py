@@ -24,11 +24,14 @@ MAX_QUIET_MS = 25_000
 SERIES_LENGTH = 3
 """One short outage can count twice, as a silence and as a stalled connection."""
 SERIES_GAP_MS = 30_000
+REJECTION_GRACE_MS = 5_000
+"""How long a rejection must last to count. A starting agent rejects all peers between binding its port and starting its engine."""
 
 
 @dataclass(slots=True)
 class _History:
     failed_attempt: ConnectionFailure | None = None
+    failed_since_ms: int = 0
     last_up_ms: int = 0
     connection: Connected | None = None
     silent_since_ms: int | None = None
@@ -49,7 +52,9 @@ class _History:
         if self.failed_attempt is not None or now_ms - self.last_up_ms > OVERDUE_MS:
             self.silent_since_ms = None
             self.silences = 0
-            return self.failed_attempt
+            is_rejected = self.failed_attempt is not None and self.failed_attempt.reason is FailureReason.HANDSHAKE_REJECTED
+            may_be_starting = is_rejected and now_ms - self.failed_since_ms < REJECTION_GRACE_MS
+            return None if may_be_starting else self.failed_attempt
         if now_ms - self.last_silence_ms > SERIES_GAP_MS:
             self.silences = 0
         if self.silent_since_ms is None and _is_silent(peer, status, now_ms):
@@ -85,6 +90,7 @@ class ConnectionFailures:
         history = self._histories.setdefault(key, _History())
         if not isinstance(report, Connected):
             history.failed_attempt = report
+            history.failed_since_ms = now_ms
             return
         history.failed_attempt = None
         history.connection = report

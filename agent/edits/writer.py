@@ -11,7 +11,8 @@ are made together, on the same state and in one transaction.
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
@@ -104,8 +105,14 @@ class EditWriter:
         view: ClusterView,
         portals: Callable[[], PortalPolicy | None] = lambda: None,
         refresh_names: Callable[[], Awaitable[object]] | None = None,
+        hang_error: Callable[[], UnavailableError | None] = lambda: None,
     ) -> None:
-        """Create the writer. `refresh_names()` waits until the nodes have read the users of their maps' names again."""
+        """Create the writer.
+
+        `refresh_names()` waits until the nodes have read the users of their maps' names again. `hang_error()` returns an error while
+        this node's disk is known to hang. Every new write then raises `UnavailableError`, also in a dry run.
+        """
+        self._hang_error = hang_error
         self._refresh_names = refresh_names
         self._portals = portals
         self._engine = engine
@@ -179,7 +186,7 @@ class EditWriter:
             self.check_digests(expected)
             return change(self._view.config.document) if callable(change) else change
 
-        async with self._lock:
+        async with self._turn():
             return await self._write(_WriteRequest(prepare, reason, dry_run, stored=stored, whole=whole, trial=trial))
 
     async def replace(
@@ -207,7 +214,7 @@ class EditWriter:
             changes: dict[str, Options | None] = {key: None for key in current if is_config_key(key) and key not in wanted}
             return changes | wanted
 
-        async with self._lock:
+        async with self._turn():
             return await self._write(_WriteRequest(prepare, reason, dry_run, stored=stored, trial=trial))
 
     async def resolve(
@@ -217,7 +224,7 @@ class EditWriter:
 
         The value is that of sibling number `take` (counted from 1), or `value` if `take` is None.
         """
-        async with self._lock:
+        async with self._turn():
             chosen = self._resolution_changes(key, dots, take, value)[key]
             if key == TRIAL_KEY and (hold := self._engine.replica.hold) is not None:
                 return await self._submit_draft(self._trial_resolution(hold, chosen, reason), reason, dry_run=dry_run)
@@ -227,7 +234,7 @@ class EditWriter:
 
     async def end_trial(self, edit: Dot | None, *, abort: bool, reason: str = "", dry_run: bool = False) -> WriteResult:
         """Continue or abort the trial that `edit` started, and abort all trials that conflict with it. None means the current trial."""
-        async with self._lock:
+        async with self._turn():
             hold = self._engine.replica.hold
             trials = [trial for trial in hold.trials if edit in (None, trial.edit)] if hold else []
             if hold is None or not trials:
@@ -251,13 +258,21 @@ class EditWriter:
         self, parts: Sequence[Changes], *, reason: str = "", dry_run: bool = False, over_conflict: bool = False
     ) -> tuple[Dot, ...]:
         """Like `record`, but make one edit of each part, and commit them in one transaction."""
-        async with self._lock:
+        async with self._turn():
             keys = [key for changes in parts for key in changes]
             self.check_level(keys)
             for key in keys:
                 if self._engine.replica.registers.in_conflict(key) and not over_conflict:
                     raise ConflictOpen(key)
             return await self._runner.submit_parts([_local_edit(changes, reason) for changes in parts], dry_run=dry_run)
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncIterator[None]:
+        """Hold the lock for one write. The disk is checked first, because an earlier write may hang with the lock held."""
+        if error := self._hang_error():
+            raise UnavailableError(f"nothing was written: {error.message}", code=error.code, hint="Make the change on another node")
+        async with self._lock:
+            yield
 
     # -- called with the lock held ------------------------------------------------------------------------------------
 

@@ -80,16 +80,26 @@ class Attempts:
         target = max(outcomes, key=relevance)
         failure = failure._replace(address=_resolved_address(resolver, target))
         if reason := outcomes[target]:
-            self._conclude(failure._replace(reason=reason))
+            self._conclude(self._with_probed_error(failure._replace(reason=reason)))
         else:
             self._examine(target, failure)
+
+    def _with_probed_error(self, failure: ConnectionFailure) -> ConnectionFailure:
+        """Keep a probe's error until the next probe is due. ICMP errors are rate-limited, so many rejected attempts just time out."""
+        last = self._failure
+        if last is None or (last.reason, last.address) != (failure.reason, failure.address) or self._is_probe_due():
+            return failure
+        return failure._replace(error=last.error)
+
+    def _is_probe_due(self) -> bool:
+        return self._loop.time() - self._probed_at >= PROBE_INTERVAL_SECONDS
 
     def _examine(self, target: TcpEndpoint, failure: ConnectionFailure) -> None:
         """Start a probe if one is due. Until its result, only an earlier failure of TCP at the same address still applies."""
         if (last := self._failure) is not None:
             still_applies = last.reason in _TCP_REASONS and last.address == failure.address
             self._set(last._replace(lookup_error=failure.lookup_error) if still_applies else None)
-        if self._report is not None and self._loop.time() - self._probed_at >= PROBE_INTERVAL_SECONDS:
+        if self._report is not None and self._is_probe_due():
             self._probed_at = self._loop.time()
             self._probe = self._loop.create_task(self._run_probe(target, failure))
 

@@ -101,3 +101,12 @@ def test_each_change_is_logged_once(caplog):
     node.after(5, receives=True)
     lines = [(record.message, record.fields.get("reason")) for record in caplog.records]
     assert lines == [("connection failed", "refused"), ("connection failed", "no-answer"), ("connection restored", None)]
+
+
+def test_the_brief_rejection_by_a_starting_agent_is_no_failure():
+    node = Observer()
+    node.peer.up = False
+    node.after(60)
+    node.record(FailureReason.HANDSHAKE_REJECTED)
+    assert node.after(4) is None
+    assert node.after(1) is FailureReason.HANDSHAKE_REJECTED

@@ -3,9 +3,10 @@
 Each text names the observing node, because alerts carry it elsewhere. A message states only the observation, and a step the causes.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
+from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.failures import ConnectionFailure, FailureReason
 from store.codes.advice import Advice
@@ -15,16 +16,19 @@ from store.shell import shell_command
 _JUMBO_MTU = 9000
 _STANDARD_MTU = 1500
 _CHECK_NAME = "Run `{lookup}` on {own}, and repair the name server or add the name to /etc/hosts"
+_CHECK_REFUSAL = (
+    "check that no other host has this address, that its `gossip.listen` covers the address, and that no firewall rejects TCP port {port}"
+)
 _WORDING = {
     FailureReason.UNRESOLVED: ("{own} cannot resolve {host}, the host name of {peer} ({lookup_error})", _CHECK_NAME),
     FailureReason.NO_ANSWER: (
         "{own} gets no answer from {peer} at {place}",
-        "Check that the host {peer} is running and has this address. If so, check the route, and whether a firewall drops TCP port {port}",
+        "Check that the host {peer} is running and has this address. "
+        "If so, check the route, and whether a firewall drops or rejects TCP port {port}",
     ),
     FailureReason.REFUSED: (
         "{own}'s connection to {peer} at {place} was refused",
-        "Start the agent on {peer}. If it is running, check that its `gossip.listen` covers this address, "
-        "and that no firewall rejects TCP port {port}",
+        "Start the agent on {peer}. If it is running, " + _CHECK_REFUSAL,
     ),
     FailureReason.HANDSHAKE_TIMEOUT: (
         "{own} connects to {place}, the address of {peer}, but the handshake times out",
@@ -61,12 +65,14 @@ class ExplainedFailure(NamedTuple):
     step: str
 
 
-def explain_failures(own: str, failures: Mapping[str, ConnectionFailure]) -> dict[str, ExplainedFailure]:
+def explain_failures(
+    own: str, failures: Mapping[str, ConnectionFailure], status_of: Callable[[str], PeerStatus]
+) -> dict[str, ExplainedFailure]:
     """Return the texts for the failed connections of the node `own`, sorted by the peer's name."""
-    return {peer: _explain(own, peer, failures[peer]) for peer in sorted(failures)}
+    return {peer: _explain(own, peer, failures[peer], status_of(peer)) for peer in sorted(failures)}
 
 
-def _explain(own: str, peer: str, failure: ConnectionFailure) -> ExplainedFailure:
+def _explain(own: str, peer: str, failure: ConnectionFailure, status: PeerStatus) -> ExplainedFailure:
     endpoint = parse_endpoint(failure.endpoint)
     details = ", ".join(filter(None, (failure.address, failure.error)))
     is_ipv4 = endpoint.is_numeric and not endpoint.is_ipv6
@@ -84,6 +90,10 @@ def _explain(own: str, peer: str, failure: ConnectionFailure) -> ExplainedFailur
         "standard_size": _STANDARD_MTU - header_bytes,
     }
     message, step = _WORDING[failure.reason]
+    if failure.reason is FailureReason.REFUSED and status is PeerStatus.ONLINE:
+        step = "The agent on {peer} is online, so " + _CHECK_REFUSAL
+    if failure.reason is FailureReason.NO_ANSWER and failure.error:
+        message = "{own} cannot reach {peer} at {place}"  # the error may be a firewall's answer
     if failure.lookup_error and failure.reason is not FailureReason.UNRESOLVED:
         message += ". This is the last address that worked, because the name did not resolve ({lookup_error})"
         step += f". {_CHECK_NAME}"

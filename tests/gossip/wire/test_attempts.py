@@ -183,3 +183,23 @@ async def test_a_restart_or_a_short_connection_is_no_stall(probe_errors, seconds
         fail_quickly(outcomes)
     outcomes.succeeded(Resolver(TARGET), TARGET)
     assert reports == [Connected(str(TARGET), follows_stall=has_stalled)]
+
+
+async def test_a_probes_error_outlasts_timeouts_until_the_next_probe_is_due(monkeypatch):
+    async def no_route(_):
+        return errno.EHOSTUNREACH
+
+    def fail(reason):
+        outcomes.failed(TARGET, reason)
+        outcomes.end_round(Resolver(TARGET))
+
+    monkeypatch.setattr(attempts, "connect_error", no_route)
+    reports = []
+    outcomes = Attempts(reports.append)
+    fail(None)
+    await until(lambda: reports)
+    fail(FailureReason.NO_ANSWER)
+    assert reports[-1].error == "No route to host"
+    monkeypatch.setattr(attempts, "PROBE_INTERVAL_SECONDS", 0)
+    fail(FailureReason.NO_ANSWER)
+    assert not reports[-1].error

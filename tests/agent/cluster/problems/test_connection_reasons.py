@@ -3,6 +3,7 @@
 import pytest
 
 from agent.cluster.diagnosis.connections import connection_advice, explain_failures
+from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
 from store.codes.advice import Advice
 from store.codes.finding import finding
@@ -13,8 +14,8 @@ from tests.agent.cluster.problems.site import running_site
 ENDPOINT = "tcp://192.0.2.2:7946"
 
 
-def explained(reason, endpoint=ENDPOINT, **details):
-    return explain_failures("n1", {"n2": ConnectionFailure(reason, endpoint, **details)})["n2"]
+def explained(reason, endpoint=ENDPOINT, status=PeerStatus.OFFLINE, **details):
+    return explain_failures("n1", {"n2": ConnectionFailure(reason, endpoint, **details)}, lambda _: status)["n2"]
 
 
 def test_each_reason_has_its_own_step_and_only_a_fitting_cause():
@@ -33,6 +34,17 @@ def test_a_failure_at_a_remembered_address_also_shows_the_failed_lookup():
     failure = explained(FailureReason.REFUSED, "tcp://n2.example:7946", address="192.0.2.2", lookup_error="no answer in time")
     assert "192.0.2.2" in failure.message and "no answer in time" in failure.message
     assert "getent ahosts n2.example" in commands_in(failure.step)
+
+
+def test_a_refusal_by_an_online_peer_suggests_a_duplicate_address_and_no_start():
+    step = explained(FailureReason.REFUSED, status=PeerStatus.ONLINE).step
+    assert "no other host has this address" in step and "Start" not in step
+    assert "Start" in explained(FailureReason.REFUSED).step
+
+
+def test_a_missing_route_may_be_a_firewalls_answer():
+    _, message, step = explained(FailureReason.NO_ANSWER, error="No route to host")
+    assert "No route to host" in message and "no answer" not in message and "rejects" in step
 
 
 def test_a_reason_replaces_no_special_advice():
