@@ -206,7 +206,7 @@ class Mesh:
                 self._state.clone_seen_ms = now_ms
                 peer.end_session()
                 self._forget(peer.key)
-                self._state.alarm(CLONE, f"two processes are running as node {peer.name}, and the newer process is ignored")
+                self._state.alarm(CLONE, f"two processes were seen running as node {peer.name}, and the newer one was ignored")
                 self.resend_hello(peer, now_ms)
                 return False
             case SessionVerdict.UNKNOWN:

@@ -159,7 +159,8 @@ STORAGE_FAILED = ALARM_CODES.error(
     "storage-failed",
     "the change was discarded because the database could not be written",
     "die Änderung wurde verworfen, weil sich die Datenbank nicht schreiben ließ",
-    "Check the free space, the health of the disk and the owner of the state directory",
+    "Check the free space, the mount options, the health of the disk and the owner of the state directory. "
+    "Do not restart the agent until it can write there",
 )
 OUTCOME_UNKNOWN = ALARM_CODES.error(
     "outcome-unknown",
@@ -175,9 +176,10 @@ EQUIVOCATION = ALARM_CODES.error(
 )
 CLONE = ALARM_CODES.error(
     "clone",
-    "two agents use the same node identity, and the newer one is ignored",
-    "zwei Agenten nutzen dieselbe Knotenidentität, und der neuere wird ignoriert",
-    "Stop the copy. To keep it, let it join again under another name",
+    "two agents used the same node identity, and the newer one was ignored",
+    "zwei Agenten nutzten dieselbe Knotenidentität, und der neuere wurde ignoriert",
+    "If the copy is still running, stop its agent, or let it join again under another name. To find it, run `pathmesh doctor` on each "
+    "host that was cloned or restored from that node. This problem is shown for an hour, even if the copy has stopped",
 )
 EDITS_REFUSED = ALARM_CODES.warning(
     "edits-refused",

@@ -94,7 +94,8 @@ DATABASE_READ_ONLY = STARTUP_CODES.error(
     "database-read-only",
     "the database cannot be written",
     "die Datenbank lässt sich nicht schreiben",
-    "Check the file's owner and the mount options",
+    "Check the mount options and the file's owner. If `journalctl -k` on that host shows disk errors, repair the file system. "
+    "The agent cannot start until it can write, so do not restart a running agent before that",
 )
 DATABASE_REFUSED = STARTUP_CODES.error(
     "database-refused",
@@ -112,7 +113,7 @@ DISK_FULL = STARTUP_CODES.error(
     "disk-full",
     "the disk is full",
     "die Platte ist voll",
-    "Free some disk space. Reads and gossip continue to work",
+    "Free some disk space. The agent cannot start on a full disk, so do not restart a running agent, which keeps reporting",
 )
 STATE_DIR = STARTUP_CODES.error(
     "state-dir",

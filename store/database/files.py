@@ -1,14 +1,16 @@
-"""Operations on the database's files that bypass SQLite: locking the directory, preallocating the WAL, direct reads and quarantine."""
+"""Operations on the database's files that bypass SQLite: locking the directory, preallocating the WAL, disk checks and quarantine."""
 
+import errno
 import fcntl
 import os
 import re
 import shutil
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from store.codes.node_lifecycle import ALREADY_RUNNING, DATABASE_FAILED, STATE_DIR
+from store.codes.node_lifecycle import ALREADY_RUNNING, DATABASE_FAILED, DATABASE_READ_ONLY, DISK_FULL, STATE_DIR
 from store.errors import UnavailableError
 
 MAX_QUARANTINED = 3
@@ -16,6 +18,8 @@ MAX_QUARANTINED = 3
 _FILE_SUFFIXES = ("", "-wal", "-shm")
 _QUARANTINE_SUFFIX = re.compile(r"\.damaged-(\d+)")
 _READ_BYTES = 1024 * 1024
+_TEST_WRITE_BYTES = 64 * 1024
+"""Enough for the files that a start creates, of which SQLite's -shm file takes 32 KiB."""
 
 
 def database_exists(database: Path) -> bool:
@@ -48,6 +52,22 @@ def require_readable(database: Path) -> None:
 def _read_error(path: Path, error: OSError) -> UnavailableError:
     hint = "Keep the file, which may be intact. Check its disk, and look for I/O errors with `journalctl -k` on this host"
     return UnavailableError(f"{path}: cannot be read: {error.strerror}", code=DATABASE_FAILED, hint=hint)
+
+
+def unwritable_disk_error(database: Path) -> UnavailableError | None:
+    """Return the error if the database's file system is full or read-only. This call blocks, and leaves no file behind.
+
+    Only a write can tell: SQLite may report both as "disk I/O error", and ext4 can refuse writes after an error but stay mounted `rw`.
+    """
+    try:
+        with tempfile.TemporaryFile(dir=database.parent) as file:
+            file.write(bytes(_TEST_WRITE_BYTES))
+    except OSError as error:
+        if error.errno == errno.EROFS:
+            return UnavailableError(f"{database}: the file system is read-only", code=DATABASE_READ_ONLY)
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return UnavailableError(f"{database}: the disk is full", code=DISK_FULL)
+    return None
 
 
 def quarantine_database(database: Path, reason: str) -> Path:

@@ -42,7 +42,7 @@ from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, Stat
 
 from store.codes.node_lifecycle import DATABASE_CORRUPT, DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DATABASE_REFUSED, DISK_FULL
 from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
-from store.database.files import lock_directory, preallocate, quarantine_database
+from store.database.files import lock_directory, preallocate, quarantine_database, unwritable_disk_error
 from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
 from store.database.pending_calls import PendingCalls
 from store.database.reader import DatabaseReader
@@ -228,9 +228,10 @@ class Database:
         try:
             return function(*arguments)
         except DatabaseError as error:
-            raise self._without_unconfirmed_damage(_map_error(self.path, error)) from None
+            mapped = _map_error(self.path, error)
         except sqlite3.Error as error:
-            raise self._without_unconfirmed_damage(_map_driver_error(self.path, error)) from None
+            mapped = _map_driver_error(self.path, error)
+        raise self._without_unconfirmed_damage(_with_disk_cause(self.path, mapped))
 
     def _load(self) -> StoredState:
         with self._durable.begin():
@@ -353,7 +354,7 @@ def _open(cls: type[Database], state_dir: Path, worker: WorkerThread, busy_ms: i
         unsynced.dispose()
         lock.close()
         if isinstance(error, DatabaseError):
-            raise _map_error(path, error) from None
+            raise _with_disk_cause(path, _map_error(path, error)) from None
         raise
 
 
@@ -446,7 +447,7 @@ def _map_error(path: Path, error: StatementError) -> UnavailableError:
             )
         if "readonly" in text or "read-only" in text or not os.access(path.parent, os.W_OK):
             return UnavailableError(f"{path}: {text}", code=DATABASE_READ_ONLY)
-        if "full" in text or _is_disk_full(path.parent):  # no space for the -shm file is reported as "disk I/O error"
+        if "full" in text:
             return UnavailableError(f"{path}: the disk is full", code=DISK_FULL)
         return UnavailableError(f"{path}: {text}", code=DATABASE_FAILED)
     return _corrupt_error(path, text)
@@ -457,8 +458,8 @@ def _corrupt_error(path: Path, problem: str) -> UnavailableError:
     return UnavailableError(f"{path}: {problem}", code=DATABASE_CORRUPT)
 
 
-def _is_disk_full(directory: Path) -> bool:
-    try:
-        return os.statvfs(directory).f_bavail == 0
-    except OSError:
-        return False
+def _with_disk_cause(path: Path, error: UnavailableError) -> UnavailableError:
+    """Replace a vague error if the disk is full or read-only. This writes to the disk, so call it only in the worker thread."""
+    if error.code not in (DATABASE_FAILED, DATABASE_READ_ONLY):
+        return error
+    return unwritable_disk_error(path) or error

@@ -1,6 +1,8 @@
 """Complete agents whose state directory hangs: watching and alerting go on, but edits and changes of the host wait."""
 
+import errno
 import json
+import sqlite3
 from unittest.mock import patch
 
 import pytest
@@ -76,6 +78,8 @@ def test_each_file_of_the_state_directory_is_watched_also_on_a_host_without_maps
             assert not site.problems()
             late = site.run("--timeout", "45", "defaults", "set", "no-path-retry=21", on="n2", check=False)
             assert late.returncode == 3 and "may still take effect" in late.stderr
+            refused = site.run("--timeout", "1", "defaults", "set", "no-path-retry=22", on="n2", check=False)
+            assert refused.returncode == 1 and "nothing was written" in refused.stderr and "another node" in refused.stderr
             with patch("agent.cluster.problems.collector._needs_no_multipath", return_value=True):
                 assert nodes_with(site, "disk-hangs") == ["n2"]
             assert "history" in site.cluster.get("/v1/dump?sections=history", on="n2")["unavailable"]
@@ -89,6 +93,23 @@ def test_a_full_disk_hides_no_failure_and_the_peers_show_it():
         assert [alert["severity"] for alert in alerts(site)] == ["error"]
         site.wait(45)
         assert nodes_with(site, "disk-full") == ["n1", "n2"]
+
+
+def test_a_read_only_disk_is_one_problem_with_its_cause():
+    def fail(*_):
+        raise sqlite3.OperationalError("disk I/O error")
+
+    with (
+        running_site("fc") as site,
+        patch.multiple(Database, _change_records=fail, _commit_edits=fail),
+        patch("tempfile.TemporaryFile", side_effect=OSError(errno.EROFS, "")),
+    ):
+        assert "read-only" in site.run("defaults", "set", "no-path-retry=20", check=False).stderr
+        assert nodes_with(site, "storage-failed") == ["n1"]
+        site.fail("CT0")
+        site.wait(45)
+        assert nodes_with(site, "database-read-only") == ["n1", "n2"]
+        assert not nodes_with(site, "storage-failed")
 
 
 def test_changes_of_the_host_and_admissions_wait_for_their_records():

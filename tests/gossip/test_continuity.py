@@ -178,6 +178,7 @@ def test_the_newer_of_two_clones_is_ignored(world: Make) -> None:
     w = world(3, seed=1).settled()
     twin = clone(w, "n2")
     w.until(lambda: w.nodes["n1"].codes()["clone"] and w.nodes["n3"].codes()["clone"], 20_000)
+    assert any("were seen running as node n2" in alarm.message for alarm in w.nodes["n1"].alarms), "the alarm outlasts the copy"
     theirs = write(w, "twin", "wwid/1", "twin")
     assert theirs.actor != w.scribe.actor("n2")
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 20_000)

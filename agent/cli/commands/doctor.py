@@ -58,8 +58,10 @@ def _offline_findings(console: Console, error: AgentUnreachable) -> "list[Doctor
     from agent.reports.own_node.offline_doctor import check_offline
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
+    from store.codes.node_lifecycle import DATABASE_READ_ONLY, DISK_FULL
 
-    unreachable = finding(AGENT_UNREACHABLE, f"{error.message}, so only this node's files were checked", error.hint)
-    return [
-        {**problem.json(), "listed": False} for problem in (unreachable, *check_offline(Path(console.config) if console.config else None))
-    ]
+    problems = check_offline(Path(console.config) if console.config else None)
+    is_unwritable = any(problem.code in (DISK_FULL, DATABASE_READ_ONLY) for problem in problems)
+    hint = "Make the state directory's disk writable first, then run `systemctl start pathmesh`" if is_unwritable else error.hint
+    unreachable = finding(AGENT_UNREACHABLE, f"{error.message}, so only this node's files were checked", hint)
+    return [{**problem.json(), "listed": False} for problem in (unreachable, *problems)]

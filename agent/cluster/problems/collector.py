@@ -45,12 +45,12 @@ from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
-from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND
+from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, DISK_HANGS
-from store.codes.node_lifecycle import STARTUP_CODES
+from store.codes.node_lifecycle import DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL, STARTUP_CODES
 from store.codes.table import HIDES_STATE, OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
@@ -59,6 +59,7 @@ from store.limits import limit
 
 _ABOUT_THE_AGENT = frozenset({ALERT_FAILED, DISK_HANGS, *STARTUP_CODES.entries})
 """The codes of the notes that do not concern multipath. Those of the startup include the errors of the database."""
+_PREVENTS_WRITES = frozenset({DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL})
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 _HISTORY_SECONDS = 2.0
@@ -180,9 +181,10 @@ class Problems:
         """Return all problems. The node named by `including` counts even if it is in maintenance."""
         found, config, own = self.rows(including=including), self.view.config, self.own()
         weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
+        notes = {name: [*_notes(self.view, name), *_lag_notes(self.view, name)] for name in _fresh(found.reporters)}
         whole = replace(
             self._evidence(found),
-            notes={name: [*_notes(self.view, name), *_lag_notes(self.view, name)] for name in _fresh(found.reporters)},
+            notes=notes,
             problems=(
                 *config.problems,
                 *overdue_trials(config, time.time()),
@@ -193,7 +195,7 @@ class Problems:
             ),
             conflicts=config.conflicts,
             own=own.persistent,
-            recent=own.recent,
+            recent=_without_explained(own.recent, notes.get(self.view.own_name, ())),
             contributed=(*weaknesses, *found.without_row),
         )
         # The IDs are always those of the status, which omits a node in maintenance. No other ID could be shown or accepted.
@@ -321,6 +323,13 @@ def _notes(view: ClusterView, name: str) -> list[str]:
     if _needs_no_multipath(view, name):
         return [note for note in notes if decode_note(note).code in _ABOUT_THE_AGENT]
     return [*notes, *_feature_level_notes(view, name)]
+
+
+def _without_explained(alarms: Sequence[Finding], own_notes: Iterable[str]) -> Sequence[Finding]:
+    """Leave out the alarm of a failed write while a listed note of this node gives its cause."""
+    if any(decode_note(note).code in _PREVENTS_WRITES for note in own_notes):
+        return [alarm for alarm in alarms if alarm.code != STORAGE_FAILED]
+    return alarms
 
 
 def _lag_notes(view: ClusterView, name: str) -> list[str]:

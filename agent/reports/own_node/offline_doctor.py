@@ -1,4 +1,4 @@
-"""Read-only checks for a node whose agent is not running: settings, keys, file modes, lock, database and watermark file."""
+"""Checks for a node whose agent is not running: settings, keys, file modes, lock, disk, database and watermark. They change no file."""
 
 import contextlib
 import fcntl
@@ -30,7 +30,7 @@ from store.codes.node_lifecycle import (
     STATE_DIR,
     STATE_MODE,
 )
-from store.database.files import require_readable
+from store.database.files import require_readable, unwritable_disk_error
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
 from store.replica.checkpoint import decode_checkpoint
@@ -84,6 +84,9 @@ def _check_state_dir(settings: Settings) -> Iterator[Finding]:
     if _is_locked(directory / "lock"):
         yield finding(ALREADY_RUNNING, f"{directory} is locked by a running process")
         return
+    if disk_error := unwritable_disk_error(directory / DATABASE_FILE_NAME):
+        yield finding(Code(disk_error.code), disk_error.message)
+        return  # SQLite may need to create files even to read, so it would only add a vaguer error
     yield from _check_database(settings, watermark)
 
 

@@ -1,10 +1,13 @@
 """`pathmesh doctor`, with and without a running agent."""
 
+import errno
 import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
+import pytest
 from click.testing import Result
 
 from agent.cli.root import root
@@ -44,3 +47,12 @@ def test_without_an_agent_the_files_are_checked(tmp_path: Path) -> None:
     first, *rest = result.stdout.splitlines()
     assert first.startswith("error: agent-unreachable: ") and "only this node's files were checked" in first
     assert any("key-missing" in line for line in rest) and any("not-a-member" in line for line in rest)
+
+
+@pytest.mark.parametrize(("number", "code"), [(errno.ENOSPC, "disk-full"), (errno.EROFS, "database-read-only")])
+def test_the_disk_that_keeps_the_agent_from_starting_is_reported(tmp_path: Path, number: int, code: str) -> None:
+    config = tmp_path / "pathmesh.toml"
+    config.write_text(f'[node]\nstate_dir = "{tmp_path}"\nkeys_dir = "{tmp_path}/keys"\n[api]\nsocket = "{tmp_path}/api.sock"\n')
+    with patch("tempfile.TemporaryFile", side_effect=OSError(number, "")):
+        result = runner().invoke(root, ["--config", str(config), "doctor"], prog_name="pathmesh")
+    assert f"error: {code}: " in result.stdout and "Start the agent" not in result.stdout
