@@ -37,6 +37,8 @@ IDLE_COMPARE_SECONDS = 10.0
 """How often to check for things that come without a notification, such as a compaction or the end of flapping."""
 ALARM_REPEAT_SECONDS = 60.0
 """An alarm that repeats within this time produces no new event."""
+STEADY_STATUS_MS = 15_000
+"""A better status of a flapping node is logged after it has lasted this long."""
 MAX_KEYS_PER_EVENT = 16
 
 _MATRIX_KINDS = ("path-lost", "path-failed", "path-back", "paths-expected", "lun", "apply", "cell", "cells", "flapping", "settled")
@@ -84,6 +86,8 @@ class EventProducer:
         """The current winner of each key that is in conflict."""
         self._members = self._read_members()
         self._logged_status: dict[str, str] = {}
+        self._status_since: dict[str, tuple[str, int]] = {}
+        """Each member's current status, and when it began."""
         self._flapping: set[str] = set()
         self._last_counters = self._read_counters()
         self._recent_alarms: dict[tuple[str, str], float] = {}
@@ -151,7 +155,6 @@ class EventProducer:
             is_pending = self._causes.pending or self.is_listener_behind()
             if not await self._debouncer.wait(SETTLE_SECONDS if is_pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
-                self._log_flapping(tuple(self._flapping))
                 await self._compare()
                 continue
             await self._view.prepare_config()
@@ -161,6 +164,7 @@ class EventProducer:
             await self._burst_pause.wait()
 
     async def _compare(self) -> None:
+        self._log_peer_status(tuple(self._flapping))
         await self._view.prepare_diagnosis()
         self._log_matrix_changes()
         for listener in self.after_comparison:
@@ -250,15 +254,19 @@ class EventProducer:
                 self._matrix.record_restart(name)
 
     def _log_peer_status(self, names: Iterable[str]) -> None:
-        """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""
+        """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged, or steady."""
         now = boottime_ms()
         drafts = []
         for name in sorted(names):
             if name not in self._members:
                 self._logged_status.pop(name, None)
+                self._status_since.pop(name, None)
                 continue
             before, after = self._logged_status.get(name, "offline"), self._member_status(name, now)
-            if name in self._flapping and _no_worse(after, before):
+            if name not in self._status_since or self._status_since[name][0] != after:
+                self._status_since[name] = (after, now)
+            is_steady = now - self._status_since[name][1] >= STEADY_STATUS_MS
+            if name in self._flapping and _no_worse(after, before) and not is_steady:
                 continue
             self._logged_status[name] = after
             if before != after:

@@ -130,7 +130,8 @@ class Problems:
         self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, now)
         summary: list[object] = [(item.code, item.severity, item.ids, item.nodes) for item in diagnosis.findings]
         summary += [whole.reporters, *self.view.maintenance(), *((cause.id, cause.planned) for cause in whole.outages.all_causes)]
-        if summary != self._in_history and now >= self._history_due:
+        was_recovering = any(problem.recovering for problem in self._for_log)  # a relapse need not change the summary
+        if (summary != self._in_history or was_recovering) and now >= self._history_due:
             self.record_history(listed, whole.reporters)
             self._in_history, self._history_due = summary, now + _HISTORY_SECONDS
             self._for_log = list(_problems_to_log(listed, diagnosis))
@@ -270,7 +271,7 @@ def _problems_to_log(listed: ProblemList, diagnosis: ClusterDiagnosis) -> Iterat
     for rank, problem in enumerate(listed.problems):
         if problem.severity is not Severity.INFO or problem.outage is not None or problem.code in diagnosed:
             message = problem.message if rank < limit("past_problems") else ""  # the history has built only these
-            yield LoggedProblem(problem.id, problem.severity, problem.code, message)
+            yield LoggedProblem(problem.id, problem.severity, problem.code, message, recovering=bool(message) and problem.is_recovering)
 
 
 def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:

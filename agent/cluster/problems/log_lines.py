@@ -9,11 +9,13 @@ listed or hidden   missing, and other problems continue it   problem replaced   
 listed or hidden   missing, and its nodes report             problem ended            none
 listed or hidden   missing, and the history has dropped it   problem unlisted         none
 
+While paths return, the remainder of a problem may be listed under another ID for one poll. That is no new problem, and gets no line.
+
 A token bucket limits the lines. While it is empty, the logged state falls behind, and the next update reports the difference.
 """
 
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import structlog
@@ -33,12 +35,13 @@ log = structlog.get_logger("problems")
 
 
 class LoggedProblem(NamedTuple):
-    """The facts about a problem that the log shows."""
+    """The facts about a problem that the log shows. `recovering` means that its paths have just returned."""
 
     id: str
     severity: Severity
     code: str
     message: str
+    recovering: bool = False
 
 
 class _Line(NamedTuple):
@@ -62,7 +65,9 @@ class ProblemLog:
         allowed = int(limit("problem_log_lines") - max(0.0, self._full_at - now) / SECONDS_PER_LINE)
         if allowed < 1:
             return
-        lines = sorted([*self._update_listed(listed), *self._update_missing(listed)], key=lambda line: -line.level)
+        remainders = self._remainders(listed)
+        listed = [problem for problem in listed if problem.id not in remainders]
+        lines = sorted([*self._update_listed(listed), *self._update_missing(listed, remainders)], key=lambda line: -line.level)
         count = min(len(lines), allowed, MAX_LINES_AT_ONCE)
         for line in lines[:count]:
             log.log(line.level, line.event, **line.fields)
@@ -72,6 +77,15 @@ class ProblemLog:
         for line in rest:
             log.debug(line.event, **line.fields)
         self._full_at = max(self._full_at, now) + count * SECONDS_PER_LINE
+
+    def _remainders(self, listed: Sequence[LoggedProblem]) -> set[str]:
+        """Return the IDs of the new, recovering problems that continue a logged problem of at least their severity."""
+        levels = {problem.id: _LEVELS[problem.severity] for problem in listed if problem.recovering and problem.id not in self._logged}
+        remainders: set[str] = set()
+        for earlier in self._logged.values() if levels else ():
+            if (fate := self._fate_of(earlier.id)) is not None:
+                remainders.update(name for name in fate.successors if name in levels and levels[name] <= _LEVELS[earlier.severity])
+        return remainders
 
     def _update_listed(self, listed: Sequence[LoggedProblem]) -> Iterator[_Line]:
         for problem in listed:
@@ -85,14 +99,17 @@ class ProblemLog:
             self._logged[problem.id] = problem
             self._hidden.discard(problem.id)
 
-    def _update_missing(self, listed: Sequence[LoggedProblem]) -> Iterator[_Line]:
+    def _update_missing(self, listed: Sequence[LoggedProblem], remainders: Collection[str]) -> Iterator[_Line]:
         for name in sorted(self._logged.keys() - {problem.id for problem in listed}):
             problem = self._logged[name]
             fate = self._fate_of(name)
             if fate is None:
                 yield _absent("problem unlisted", problem)
             elif fate.successors:
-                yield _absent("problem replaced", problem, by=list(fate.successors[:_MAX_SUMMARY_IDS]))
+                successors = [successor for successor in fate.successors if successor not in remainders]
+                if not successors:
+                    continue
+                yield _absent("problem replaced", problem, by=successors[:_MAX_SUMMARY_IDS])
             elif fate.unknown_on:
                 if name not in self._hidden:
                     yield _absent("problem hidden", problem, unknown_on=list(fate.unknown_on))

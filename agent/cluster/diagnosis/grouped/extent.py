@@ -15,7 +15,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
-from store.codes.maps import COMMON_CAUSE
+from store.codes.maps import COMMON_CAUSE, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS
 from store.health.matrix import EffectiveCell
 
@@ -126,6 +126,11 @@ class ProblemExtent:
             return [item._replace(message=with_section(item.message, item.key, item.option)) for item in findings]
         grouped = group_findings(findings, evidence.name_of, evidence.aliases, evidence.node_count)
         return with_path_labels(grouped, evidence.label_paths)
+
+    @cached_property
+    def is_recovering(self) -> bool:
+        """Whether paths of all affected LUNs have just returned, and the next poll has yet to confirm that."""
+        return {RECOVERING in cell.reasons for cell in self.cells(self.about_paths)} == {True}
 
     def cells(self, findings: Iterable[Finding]) -> Iterator[EffectiveCell]:
         """Yield the cells that these findings are about. Rows with the same layout contribute one cell for each node."""

@@ -80,10 +80,9 @@ def _dead_namespaces_sentence(problem: ProblemExtent) -> str:
 
 def _paths_sentence(problem: ProblemExtent) -> str:
     """Return the number of paths that are left. A recovering cell has its former problems, but its current paths."""
-    affected = list(problem.cells(problem.about_paths))
-    cells = [cell for cell in affected if RECOVERING not in cell.reasons]
-    if affected and not cells:
+    if problem.is_recovering:
         return "Paths have just returned, and the next poll has yet to confirm that."
+    cells = [cell for cell in problem.cells(problem.about_paths) if RECOVERING not in cell.reasons]
     if not cells or problem.code in NO_ACCESS:
         return ""
     counts = {(paths["usable"], max(paths["expected"] or 0, paths["visible"])) for paths in map(path_counts, cells)}

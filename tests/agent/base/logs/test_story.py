@@ -70,6 +70,21 @@ def test_faults_a_silent_peer_and_a_conflict_are_each_logged_once():
         assert names(restored).count("problem ended") >= 2, restored  # a partial recovery may be a problem of its own
 
 
+def test_a_change_during_the_pause_is_logged_soon_and_returning_paths_are_no_new_error():
+    with logging_cluster(nodes=1, luns=2) as (cluster, hosts, lines_after):
+        problems = cluster._nodes["n1"].problems
+        problems._watch_due = cluster._loop.time() + 5  # as after a costly diagnosis
+        hosts.fail("n1-hba0")
+        hosts.fail("n1-hba1")
+        assert [line["log_level"] for line in lines_after(8)] == ["error"]
+        lines_after(10)
+        hosts.restore()
+        problems._watch_due = 0.0
+        assert lines_after(0.5) == []
+        assert "just returned" in cluster.get("/v1/status")["problems"][0]["message"]
+        assert names(lines_after(30)) == ["problem ended"]
+
+
 @pytest.mark.nightly
 def test_a_fabric_failure_under_a_thousand_luns_takes_a_few_lines():
     with logging_cluster(nodes=1, luns=1000) as (_, hosts, lines_after):

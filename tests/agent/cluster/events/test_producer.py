@@ -431,6 +431,27 @@ async def test_a_flapping_node_is_logged_only_when_it_gets_worse_and_when_it_set
     assert [(e["kind"], e.get("after")) for e in recorder.of("node", "node-flapping")] == [("node-flapping", None), ("node", "online")]
 
 
+async def test_a_lasting_return_of_a_flapping_node_and_its_next_loss_are_logged(
+    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = memory_cluster("n1", "n2")["n1"]
+    recorder = EventRecorder(node)
+    monkeypatch.setattr(node.engine.failure_detector, "flapping", lambda name, now: name == "n2")
+
+    async def logged(status: str, seconds: int, *, changed: bool = True) -> list[str]:
+        monkeypatch.setattr(event_sources, "boottime_ms", lambda: 1000 * seconds)
+        monkeypatch.setattr(recorder.producer, "_member_status", lambda name, now: status)
+        if changed:
+            recorder.producer.on_change(Publish(freshness=frozenset({"n2"})))
+        await recorder.producer._compare()
+        return [event["after"] for event in recorder.of("node") if event["node"] == "n2"]
+
+    await logged("offline", 0)
+    assert await logged("online", 1) + await logged("offline", 10) + await logged("online", 20) == []
+    assert await logged("online", 35, changed=False) == ["online"]
+    assert await logged("offline", 36) == ["offline"]
+
+
 async def test_a_compaction_and_a_snapshot_are_logged(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     recorder = EventRecorder(node)

@@ -66,3 +66,22 @@ def test_an_error_during_a_flood_gets_the_next_line():
     listed.append(problem("worst", Severity.ERROR))
     assert update(log, listed) == []
     assert update(log, listed, 2 * SECONDS_PER_LINE)[0]["id"] == "worst"
+
+
+@pytest.mark.parametrize("recovers", [True, False])
+def test_the_remainder_of_a_recovering_problem_is_logged_only_if_it_stays(recovers):
+    fates = {"a": ENDED._replace(successors=["b"])}
+    log = ProblemLog(fates.get)
+    update(log, [problem("a")])
+    assert update(log, [problem("b")._replace(recovering=True)]) == []
+    if recovers:
+        fates["a"] = ENDED
+    events = [line["event"] for line in update(log, [] if recovers else [problem("b")])]
+    assert events == (["problem ended"] if recovers else ["problem began", "problem replaced"])
+
+
+@pytest.mark.parametrize("before", [[], [problem("a")]])
+def test_a_short_error_that_is_first_seen_while_it_recovers_is_logged(before):
+    log = ProblemLog(lambda _: ENDED._replace(successors=["b"]))
+    update(log, before)
+    assert update(log, [problem("b", Severity.ERROR)._replace(recovering=True)])[0]["event"] == "problem began"
