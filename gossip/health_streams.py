@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from gossip.report_receipts import NO_REPORT, ReportReceipts
 from gossip.wire.codec import batch_by_size
 from gossip.wire.messages import Beat, Digest, StreamVersion
 from store.health.streams import Head, HealthDelta, HealthStream, MergeResult, OwnStream, StoredEntry, new_stream, pack_entries
@@ -98,6 +99,7 @@ class HealthStreams:
         self.streams: dict[str, HealthStream] = {**streams, own.stream.node: own.stream}
         self.awaits_first_report = False
         """Whether this node has yet to observe its host. Its empty stream is withheld, because it would replace the last report."""
+        self.receipts = ReportReceipts()
         self._verify = verify
         self._counters = counters
         self._assemblies: dict[str, _Assembly] = {}
@@ -142,6 +144,25 @@ class HealthStreams:
     def refused(self) -> dict[str, StreamPosition]:
         """The latest position of each stream that was refused as too large. Peers need not send it again."""
         return {name: head.content for name, head in self._refused.items()}
+
+    def record_positions(self, digest: Digest, sender: str, now_ms: int) -> None:
+        """Record in `receipts` how far the digest's sender has got in its own stream and in this node's stream."""
+        if (announced := digest.health.get(sender)) is not None:
+            self.receipts.record_announcement(sender, (announced.epoch, announced.seq), now_ms)
+        if self.awaits_first_report:
+            return
+        own = self.own.stream
+        version = digest.health.get(own.node)
+        first, last = digest.span
+        if version is not None and version.actor_tag == own.head.actor[:4]:
+            self.receipts.record_receipt(sender, (version.epoch, version.seq), own.head.content, now_ms)
+        elif first <= own.node and (not last or own.node <= last):
+            self.receipts.record_receipt(sender, NO_REPORT, own.head.content, now_ms)
+
+    def has_outdated_report(self, node: str, now_ms: int) -> bool:
+        """Return whether a node is known to have a newer report than the one that has arrived here."""
+        stream = self.streams.get(node)
+        return stream is not None and self.receipts.is_outdated(node, stream.head.content, now_ms)
 
     def missing_at_peer(self, digest: Digest, asker: str, now_ms: int) -> tuple[list[str], dict[str, Beat]]:
         """Return the nodes whose content the digest's sender needs (stalest first) and the newer heartbeats, except refused streams."""

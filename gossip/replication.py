@@ -247,6 +247,7 @@ class Replication:
     def _on_digest(self, peer: Peer, digest: Digest, now_ms: int) -> None:
         """Process a digest immediately. The reply is rate-limited, and only the peer's latest digest is answered."""
         self.anti_entropy.record_digest(peer, digest)
+        self._state.health.record_positions(digest, peer.name, now_ms)
         clock = digest.clock if digest.full else {}
         if digest.full or digest.clock_hash == self._state.clocks.hash:
             if self.author.update_vouching(peer.key, digest.hears, clock, now_ms):

@@ -33,6 +33,7 @@ from agent.responses.service import DeliveryJson
 from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from gossip.engine import Engine
 from gossip.events import Publish
+from gossip.runner import boottime_ms
 from store.codes.entry import Severity
 from store.codes.finding import encode_note
 from store.codes.host import ALERT_FAILED
@@ -151,11 +152,14 @@ class Alerts:
     async def _check(self, group: asyncio.TaskGroup) -> bool:
         """Start sending the alerts that are due. Return whether a change is still pending."""
         scan, now = await self._collector.collect(), time.monotonic()
+        health = self._engine.health
+        now_ms = boottime_ms()
+        awaits_report = any(health.has_outdated_report(name, now_ms) for name in scan.epochs)
         snapshot = self._tracker.update(
             scan.problems,
             scan.epochs,
             now,
-            healthy=scan.healthy,
+            healthy=scan.healthy and not awaits_report,
             maintenance=self._view.maintenance(),
             undecided=scan.undecided,
             maintenance_epochs=scan.maintenance_epochs,
@@ -163,10 +167,13 @@ class Alerts:
         codes = {finding.code for finding in self._problems.own().persistent if finding.severity is not Severity.INFO}
         self._agent_findings = AgentFindings(sorted(codes))
         reachable = {name for name, freshness in self._view.freshness_by_node().items() if freshness in _REACHABLE}
+        uninformed = {name for name in reachable - {self._identity.name} if health.receipts.lacks_own_report(name, now_ms)}
         may_send = self._may_send(now)
         for channel in self._channels:
             reports = self._peer_reports(channel)
-            if may_send and not channel.sending.locked() and (due := channel.schedule.due(snapshot, reports, reachable, now)) is not None:
+            if not may_send or channel.sending.locked():
+                continue
+            if (due := channel.schedule.due(snapshot, reports, reachable, now, uninformed=uninformed)) is not None:
                 group.create_task(self._send(channel, due))
         self._publish()
         await self._save()

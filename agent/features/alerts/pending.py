@@ -145,6 +145,7 @@ class PendingChanges:
         """Whether something is known to be better than in the last alert, and nothing may be worse."""
         self.only_spread = False
         """Whether the only change is that an outage, which was new when it was reported, has reached more paths."""
+        self._worse: Sequence[AlertProblem] = ()
         self._began: dict[ProblemId, float] = {}
         """When each current problem began."""
         self._reported: dict[ProblemId, AlertProblem] = {}
@@ -160,6 +161,10 @@ class PendingChanges:
     def error_reported(self) -> bool:
         """Whether the last alert is known to have listed an error."""
         return any(map(is_error, self._reported.values()))
+
+    def has_new_error_on(self, node: str) -> bool:
+        """Return whether this node has an error that no alert has reported."""
+        return has_new_error((problem for problem in self._worse if problem.node == node), self._reported)
 
     def mark_sent(self, problems: Iterable[AlertProblem] = (), passed: Iterable[AlertProblem] = ()) -> None:
         """Reset the state after an alert. If another node sent the alert, its problems are unknown and the arguments are empty."""
@@ -183,6 +188,7 @@ class PendingChanges:
         undecided = frozen - reported_keys if snapshot.settling else set()  # after a restart they may yet return to what was reported
         current = {problem_id: problem for problem_id, problem in self.current.items() if problem_id[0] not in undecided}
         worse = worsened(current, self._reported)
+        self._worse = worse
         better = improved(current, {problem_id: problem for problem_id, problem in self._reported.items() if problem_id[0] not in frozen})
         flapping = {problem.location for problem in self.current.values() if problem.finding.code == FLAPPING}
         self._track_transient(worse if remember else (), snapshot, flapping)

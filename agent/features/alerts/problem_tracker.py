@@ -151,6 +151,8 @@ class ProblemTracker:
     def __init__(self, grace: float) -> None:
         self._grace = grace
         self._since: dict[str, float] = {}
+        self._silence_seen: dict[str, float] = {}
+        """When each node's silence was last listed as a problem, by key."""
         self._epoch_since: dict[tuple[str, int | None], float] = {}
         self._unhidden: set[str] = set()
         """The keys that were seen during the current maintenance of their node."""
@@ -176,14 +178,15 @@ class ProblemTracker:
         by_key: dict[str, list[AlertProblem]] = {}
         for problem in problems:
             by_key.setdefault(problem.key, []).append(problem)
-        self._since = {key: self._since.get(key, now) for key in by_key}
+        self._track_silence(by_key, epochs, now)
+        self._since = {key: self._since.get(key, now) for key in (*by_key, *self._silence_seen)}
         self._epoch_since = {epoch: self._epoch_since.get(epoch, now) for epoch in epochs.items()}
         settling = {node for (node, _), since in self._epoch_since.items() if now - since < self._grace}
         if settling:
             settling.add("")  # cluster-wide findings about the configuration depend on the nodes' reports
 
         def lasted(seconds: float) -> frozenset[str]:
-            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _skips_grace(by_key[key][0], settling))
+            return frozenset(key for key, group in by_key.items() if now - self._since[key] >= seconds or _skips_grace(group[0], settling))
 
         hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
         uncertain = frozenset(settling).union(undecided, (node for node, epoch in epochs.items() if epoch is None))
@@ -201,6 +204,20 @@ class ProblemTracker:
             frozenset(maintenance),
             observed,
         )
+
+    def _track_silence(self, keys: Collection[str], epochs: Mapping[str, int | None], now: float) -> None:
+        """Remember a node's silence across short gaps without a report.
+
+        A node whose connection keeps breaking is `suspect` every few seconds. That is no problem, but must not restart the grace period.
+        """
+        before = self._silence_seen
+        self._silence_seen = {}
+        for node, epoch in epochs.items():
+            key = f"{node} {UNREACHABLE_KEY}"
+            if key in keys:
+                self._silence_seen[key] = now
+            elif epoch is None and key in before and now - before[key] < self._grace:
+                self._silence_seen[key] = before[key]
 
 
 def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:

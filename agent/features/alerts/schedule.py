@@ -3,6 +3,9 @@
 Every node that has the destination in its settings runs a `Schedule`. The nodes gossip their delivery reports, and each derives the
 same sender from them, so the election needs no messages of its own. A failed delivery passes the role to the next node.
 
+A sender cannot alert about a report that it does not receive. A node that knows this bypasses the sender, but only for its own new
+errors. Mere silence of the sender is no reason: it may be rate-limited, or be an older version that would then resolve the error.
+
 This module does no I/O. `now` is in seconds of a monotonic clock.
 """
 
@@ -33,6 +36,11 @@ CONFIRM_SECONDS = 2.0
 """How long a new problem waits for the other nodes' reports, so that a fault on all nodes is not blamed on the first to report it."""
 ERROR_GAP_SECONDS = 10.0
 """The minimum time between two alerts with errors, so that a spreading outage does not send one alert per LUN."""
+BYPASS_SECONDS = 5.0
+"""How long a node with a new error waits for a sender that lacks its report, because a sender that has just returned catches up."""
+BYPASS_STEP_SECONDS = 2.0
+MAX_BYPASS_STEPS = 10
+"""The node waits one step longer for each node that has its report and precedes it by name, so that one alert covers them all."""
 MIN_RECOVERY_SECONDS = 5.0
 """A partial recovery is reported after it has made no progress for the grace time, and at least for this long."""
 FLAPPING_SECONDS = 600.0
@@ -85,6 +93,8 @@ class Schedule:
         self._remind = remind
         self._sent_at = -inf
         self._healed_at = -inf
+        self._unheard_since = inf
+        """Since when this node has had a new error that does not reach the sender."""
         self._latest_failure = 0
         """The highest failure number seen so far. It was first seen at `_failed_at`."""
         self._failed_at = -inf
@@ -127,9 +137,18 @@ class Schedule:
             self._durations.forget_ended()
 
     def due(
-        self, snapshot: ProblemSnapshot, peer_reports: Mapping[str, DeliveryReport], reachable: Collection[str], now: float
+        self,
+        snapshot: ProblemSnapshot,
+        peer_reports: Mapping[str, DeliveryReport],
+        reachable: Collection[str],
+        now: float,
+        *,
+        uninformed: Collection[str] = (),
     ) -> DueAlert | None:
-        """Return the alert that this node must send now, if any. `peer_reports` are those of the other nodes with this destination."""
+        """Return the alert that this node must send now, if any. `peer_reports` are those of the other nodes with this destination.
+
+        `uninformed` are the nodes that are known to lack this node's health report.
+        """
         reports = {**peer_reports, self._name: self.report}
         candidates = {name: report for name, report in reports.items() if name in reachable} or {self._name: self.report}
         chosen, healing = elect_sender(candidates), now - self._healed_at < PARTITION_HEAL_SECONDS
@@ -138,12 +157,19 @@ class Schedule:
         if not self.waiting:
             self._durations.forget_ended()
         self._merge_failures(reports.values(), now)
-        if chosen != self._name or healing or (self.failing and now - self._failed_at < self._retry_seconds):
+        is_unheard = chosen in uninformed and self._pending.has_new_error_on(self._name)
+        self._unheard_since = min(self._unheard_since, now) if is_unheard else inf
+        is_sender = chosen == self._name or now - self._unheard_since >= self._bypass_delay(candidates, uninformed)
+        if not is_sender or healing or (self.failing and now - self._failed_at < self._retry_seconds):
             return None
         if self._pending.only_spread and now - self._sent_at < SPREAD_SECONDS:
             self._extend_last_alert(snapshot)
             return None
         return self._build_alert(snapshot, now)
+
+    def _bypass_delay(self, candidates: Collection[str], uninformed: Collection[str]) -> float:
+        preceding = sum(name < self._name and name not in uninformed for name in candidates)
+        return BYPASS_SECONDS + BYPASS_STEP_SECONDS * min(preceding, MAX_BYPASS_STEPS)
 
     def _extend_last_alert(self, snapshot: ProblemSnapshot) -> None:
         """Count the current problems as reported by the last alert. The peers learn of this as of any other alert."""

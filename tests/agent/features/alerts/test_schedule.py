@@ -42,6 +42,10 @@ class World:
         self.nodes = {name: (ProblemTracker(30), Schedule(name, 120, 86_400)) for name in NAMES}
         self.sides: list[tuple[str, ...]] = [NAMES]
         self.broken: set[str] = set()
+        self.uninformed: set[str] = set()
+        """The nodes that are known to lack the other nodes' reports."""
+        self.stalled: set[str] = set()
+        """The nodes that are reachable, but send nothing."""
         self.healthy = True
         self.maintenance: set[str] = set()
         self.last: AlertMessage = {}
@@ -69,7 +73,8 @@ class World:
         situation = tracker.update(seen, incarnations, self.now, healthy=self.healthy, maintenance=self.maintenance)
         for report in reports.values():
             schedule.merge_sent(report.sent, self.now - report.sent.at, self.now)
-        if (due := schedule.due(situation, reports, reports, self.now)) is None:
+        due = schedule.due(situation, reports, reports, self.now, uninformed=self.uninformed - {name})
+        if due is None or name in self.stalled:
             return ""
         if name in self.broken:
             schedule.record_failure(self.now)
@@ -404,3 +409,37 @@ def test_the_last_message_about_a_double_mount_says_to_check_the_file_system(oth
     for text in (world.last["text"], short_body(world.last)):
         assert "Check the file system" in text and "No action" not in text
     assert "resolved" not in world.last["subject"]
+
+
+# -- reports that do not reach the sender ------------------------------------------------------------------------------
+
+
+def test_a_slow_sender_that_has_the_report_is_not_bypassed(world: World) -> None:
+    world.stalled = {"n1"}
+    for _ in range(3):
+        world.uninformed = {"n2"}
+        assert world.run(60, down()) == []
+        world.uninformed = {"n1"}  # as directly after its restart
+        assert world.run(3, down()) == []
+
+
+def test_only_an_own_error_bypasses_an_uninformed_sender(world: World) -> None:
+    world.stalled = world.uninformed = {"n1"}
+    assert world.run(60, lun("b")) == []
+    assert world.run(300, down()) == [(7, "n3", "problem")]
+    assert world.run(300) == []
+
+
+def test_nodes_that_hear_each_other_bypass_the_sender_with_one_alert(world: World) -> None:
+    world.stalled = world.uninformed = {"n1"}
+    assert world.run(300, down(), down(node="n2")) == [(5, "n2", "problem")]
+
+
+@pytest.mark.parametrize(("epoch_between", "gap", "alertable"), [(None, 2, True), (1, 2, False), (None, 40, False)])
+def test_only_a_report_or_a_long_gap_restarts_the_grace_time_of_silence(epoch_between: int | None, gap: int, alertable: bool) -> None:
+    tracker = ProblemTracker(30)
+    silence = [AlertProblem(finding(REPORTER_OFFLINE, nodes=["n3"]))]
+    for now in (0, 29):
+        tracker.update(silence, {"n3": None}, now, healthy=False)
+    assert not tracker.update([], {"n3": epoch_between}, 29 + gap, healthy=False).alertable
+    assert bool(tracker.update(silence, {"n3": None}, 30 + gap, healthy=False).alertable) == alertable
