@@ -20,6 +20,7 @@ from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
 from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.events import TASK_KINDS, TaskEvents
+from agent.host import loops
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.tasks.entry import Operation, Task, creation_changes
 from gossip.events import Publish
@@ -595,7 +596,7 @@ async def test_failures_that_change_no_reason_count_as_flapping(memory_cluster: 
 
 
 def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
-    source = Path(event_sources.__file__).read_text() + Path(direct_use_events.__file__).read_text()
+    source = "".join(Path(module.__file__).read_text() for module in (event_sources, direct_use_events, loops))
     logged = set(re.findall(r'(?:append|_log_drafts)\(\s*"([a-z-]+)"', source)) | set(
         re.findall(r'"(late-edit)" if late else "(?:edit)"', source)
     )
