@@ -14,6 +14,7 @@ from scripts.manual.pages import LOCAL, ROOT
 
 DEMO_COMMAND = "pathmesh demo --dir demo"
 DEMO_COMMAND_IN_A_CLONE = "./scripts/demo --san --dir demo"
+NVME_DEMO_COMMAND = "./scripts/demo --san nvme-tcp --dir demo"
 DEMO_READY = "Ctrl-C"
 _HOST_FUNCTIONS = Path(__file__).with_name("demo_hosts.sh")
 
@@ -39,7 +40,7 @@ class Terminals:
 
     def run(self, node: str, command: str) -> tuple[int, str]:
         """Run a command in the shell or on a node of the demo, and return its exit status and output."""
-        if command in (DEMO_COMMAND, DEMO_COMMAND_IN_A_CLONE):
+        if command in (DEMO_COMMAND, DEMO_COMMAND_IN_A_CLONE, NVME_DEMO_COMMAND):
             return self._start_demo(command)
         if node != LOCAL:
             assert self._plays_hosts, f"a reader of this page has no prompt {node}#"

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator
 
-from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
+from agent.cli.explanations.details import CODE_DETAILS
 from scripts.reference.effects import effects_section
 from scripts.reference.markdown import escape_cell
+from store.codes.entry import CodeGroup
 from store.codes.table import CONDITION_GROUPS, REJECTION_GROUPS, VALIDATION_GROUPS
 
 _HEAD = """\
@@ -62,10 +63,15 @@ def _groups() -> Iterator[str]:
         for code, entry in group.entries.items():
             yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
         yield ""
-        if details := [f"- `{code}`: {CHECK_CONDITIONS[code]}" for code in group.entries if code in CHECK_CONDITIONS]:
-            yield from ("The audit applies these rules:\n", *details, "")
+        yield from _details(group)
     yield effects_section()
     for group in (*REJECTION_GROUPS, *VALIDATION_GROUPS):
         yield f"## {group.title}\n\n| code | meaning |\n|--|--|"
         yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in group.entries.items())
         yield ""
+        yield from _details(group)
+
+
+def _details(group: CodeGroup) -> Iterator[str]:
+    if details := [f"- `{code}`: {CODE_DETAILS[code]}" for code in group.entries if code in CODE_DETAILS]:
+        yield from ("The exact conditions are:\n", *details, "")

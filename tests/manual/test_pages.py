@@ -14,10 +14,11 @@ from scripts.manual.pages import LOCAL, ROOT, Excerpt, commands_in_sentences, pa
 from scripts.manual.real_hosts import ON_REAL_HOSTS
 from scripts.manual.runner import run_page
 from scripts.manual.site import Site
-from scripts.manual.terminal import DEMO_COMMAND_IN_A_CLONE, Terminals
+from scripts.manual.terminal import DEMO_COMMAND_IN_A_CLONE, NVME_DEMO_COMMAND, Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
 README = Excerpt("README.md")
+NVME = Excerpt("docs/how-to/nvme.md")
 ON_THE_SAN_DEMO = (
     Excerpt("docs/how-to/san.md"),
     Excerpt("docs/how-to/problems.md"),
@@ -115,7 +116,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]
 
 
 def test_every_command_is_run_once() -> None:
-    simulated = [README, TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
+    simulated = [README, TOUR, NVME, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
 
     def places(excerpts):
         return sorted((excerpt.page, step.line) for excerpt in excerpts for step in excerpt.steps() if not step.skip)
@@ -204,6 +205,16 @@ def test_the_pages_on_the_demo_work() -> None:
         run_commands_in_sentences(terminals)
         for page in SPOILING_THE_DEMO:
             run_page(page, terminals.run)
+        assert terminals.interrupt_demo() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+def test_the_nvme_page_works_on_its_demo() -> None:
+    with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
+        assert terminals.run(LOCAL, NVME_DEMO_COMMAND)[0] == 0
+        terminals.play_hosts()
+        run_page(NVME, terminals.run)
         assert terminals.interrupt_demo() == 0
 
 

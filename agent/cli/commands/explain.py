@@ -6,7 +6,7 @@ from difflib import get_close_matches
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
+from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from agent.cli.screens.layout import wrap_lines
@@ -74,7 +74,7 @@ def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[st
     yield from _field(console, "Steps:", steps if steps.endswith((".", "?")) else f"{steps}.")
     if names := sorted(placeholders(body["hint"])):
         yield from _field(console, "", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.")
-    yield from _field(console, "Details:", CHECK_CONDITIONS.get(body["code"], ""))
+    yield from _field(console, "Details:", CODE_DETAILS.get(body["code"], ""))
     if page := installed_page(body["page"]):
         yield "Manual:".ljust(_LABEL_WIDTH) + page
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
+from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import CODES_BY_PAGE, MANUAL_ROOTS, troubleshooting_page
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from store.codes.entry import Severity
@@ -29,6 +30,12 @@ def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any)
 def test_a_check_of_the_audit_is_explained_with_its_conditions(run: Any) -> None:
     assert CHECK_CONDITIONS.keys() <= CONDITIONS.keys()
     assert f"Details: {CHECK_CONDITIONS['mtu-differs']}" in " ".join(run("explain", "mtu-differs").stdout.split())
+
+
+def test_other_codes_have_details_too(run: Any) -> None:
+    assert CODE_DETAILS.keys() <= CODE_TABLE.keys()
+    assert CHECK_CONDITIONS.items() <= CODE_DETAILS.items(), "no entry replaces one of the audit"
+    assert f"Details: {CODE_DETAILS['not-mergeable']}" in " ".join(run("explain", "not-mergeable").stdout.split())
 
 
 def test_json_and_tsv_have_the_same_fields(run: Any) -> None:
