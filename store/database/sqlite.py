@@ -53,7 +53,7 @@ from store.failpoints import failpoint
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from store.shell import shell_command
-from store.threads import WorkerThread
+from store.threads import WorkerThread, run_in_thread
 
 logger = logging.getLogger(__name__)
 
@@ -210,7 +210,8 @@ class Database:
         try:
             return await self._reader.rows(query)
         except sqlite3.Error as error:
-            raise self._without_unconfirmed_damage(_map_driver_error(self.path, error)) from None
+            mapped = await run_in_thread(_map_driver_error, self.path, error)  # it examines the file system
+            raise self._without_unconfirmed_damage(mapped) from None
 
     def _without_unconfirmed_damage(self, error: UnavailableError) -> UnavailableError:
         if error.code != DATABASE_CORRUPT or not self.is_in_service:
