@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.kernel.disks import whole_disk
+from apply.host.kernel.disks import name_of, whole_disk
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.host.kernel.mounts import Mount, parse_mounts, unescaped
 from apply.host.kernel.nvme import NativeSubsystems
@@ -24,6 +24,7 @@ from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
 from apply.volumes.inventory.ext4 import Ext4Mounts
+from apply.volumes.inventory.loop_devices import backing_numbers
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
 from apply.volumes.inventory.processes import Processes
 
@@ -128,6 +129,19 @@ class Inventory:
     def below_loop(self, loop: str) -> list[str]:
         """Return the kernel name of the block device that a loop device uses, if it does not use a file."""
         return [name] if (name := kernel_name(self.loop_file(loop), self.root)) else []
+
+    def loop_origin(self, loop: str) -> tuple[str, int] | None:
+        """Return the kernel name of the device in /dev that a loop device uses, and the offset on it in bytes.
+
+        Unlike `below_loop`, it asks the kernel, because a name in a container's /dev can mean another device here.
+        """
+        path = self.loop_file(loop)
+        if not path.startswith("/dev/"):  # the query for a file can hang
+            return None
+        number = backing_numbers(self._files, {loop: path}).get(loop)
+        kernel = name_of(self.root / "sys", number) if number else ""
+        offset = self._files.text(f"sys/block/{loop}/loop/offset")
+        return (kernel, int(offset)) if kernel and offset.isdecimal() else None
 
     def loop_file(self, loop: str) -> str:
         """Return the path of the file or the device that a loop device uses."""

@@ -15,10 +15,11 @@ from apply.cells.audit.current_mounts import CurrentMount
 from apply.health.identify_paths import identify_path
 from apply.health.unconfigured_luns import is_local
 from apply.host.kernel.attachment import attachment_of
-from apply.host.kernel.disks import inode, whole_disk
+from apply.host.kernel.disks import SECTOR_BYTES, inode, whole_disk
 from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import source_of
 from apply.host.path_facts import Bus
+from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings, native_wwid
 from apply.volumes.inventory.device_cache import DeviceCache
@@ -28,6 +29,7 @@ from store.errors import UsageError
 
 _FABRICS = frozenset({Bus.FC, Bus.ISCSI, Bus.NVME_FABRIC})
 _MAPPED_PARTITION = re.compile(r"part([0-9]+)-")
+_LOOP = re.compile(r"(?P<device>loop[0-9]+)(?:p(?P<partition>[0-9]+))?")
 _UNKNOWN_TARGET = "an unknown place"
 
 
@@ -156,6 +158,9 @@ def _require_complete(inventory: Inventory) -> None:
 def _volumes(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]:
     """Return the shared LUNs below a device, each with the device's place on it. `uuid` is that of its content."""
     inventory = backings.inventory
+    if loop := _LOOP.fullmatch(kernel):
+        suffix = f"/part{loop['partition']}" if loop["partition"] else ""
+        return {(lun, place + suffix) for lun, place in _loop_volumes(backings, loop["device"], uuid)}
     if (disk := whole_disk(kernel)) != kernel:
         return {(lun, f"{place}/part{kernel.removeprefix(disk).lstrip('p')}") for lun, place in _volumes(backings, disk, uuid)}
     device, below = inventory.device(kernel), inventory.below(kernel)
@@ -169,6 +174,21 @@ def _volumes(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]
     if device.uuid.startswith("CRYPT-") or not kernel.startswith("dm-"):  # LUKS and RAID cover their members, under any name
         return lower
     return {(lun, f"{place}/{sanitize(device.uuid or device.name)}") for lun, place in lower}
+
+
+def _loop_volumes(backings: Backings, loop: str, uuid: str) -> set[tuple[str, str]]:
+    """Return the `_volumes` of a loop device. At the start of a partition that udev knows, they are those of that partition."""
+    inventory = backings.inventory
+    if (origin := inventory.loop_origin(loop)) is None:
+        return set()
+    kernel, offset = origin
+    if not offset:
+        return _volumes(backings, kernel, uuid)
+    for device in (*inventory.with_partitions(kernel)[1:], *inventory.holders(inventory.device(kernel))):
+        start = udev_properties(device.number, inventory.root).get("ID_PART_ENTRY_OFFSET", "")
+        if start.isdecimal() and int(start) * SECTOR_BYTES == offset:
+            return _volumes(backings, device.kernel, uuid)
+    return {(lun, f"{place}/offset{offset}") for lun, place in _volumes(backings, kernel, uuid)}
 
 
 def _whole_lun(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]:

@@ -74,6 +74,31 @@ def test_a_mount_is_named_by_its_place_on_a_shared_lun_and_not_by_its_uuid(host,
     assert [(mount.volumes, mount.target) for mount in current_mounts(host.root, "boot")] == ([([volume], POD)] if volume else [])
 
 
+@pytest.mark.parametrize(
+    ("mounted", "path", "below", "offset", "place"),
+    [
+        ("loop0", "/dev/dm-0", "dm-0", 0, ""),
+        ("loop0", "/dev/dm-1", "dm-1", 0, "/part1"),
+        ("loop0", "/dev/dm-2", "dm-2", 0, VOLUME),
+        ("loop0p2", "/dev/dm-2", "dm-2", 0, f"{VOLUME}/part2"),
+        ("loop0", "/dev/dm-0", "dm-0", 1048576, "/part1"),
+        ("loop0", "/dev/dm-0", "dm-0", 2048, "/offset2048"),
+        ("loop0", "/dev/dm-1", "dm-1", 1048576, "/part1/offset1048576"),
+        ("loop0", "/dev/sda", "dm-5", 0, None),  # a container's name for a local disk
+        ("loop0", "/dev/shm/disk.img", "", 0, None),
+        ("loop0", "/nfs/disk.img", "", 0, None),
+    ],
+)
+def test_a_loop_device_has_the_place_of_the_volume_below_it(host, mounted, path, below, offset, place):
+    host.write("sys/block/loop0/loop", backing_file=path, offset=str(offset))
+    host.change({f"dev/{mounted}": "", "sys/dev/block/9:9": Path("sys/block", below)})
+    host.change({"run/udev/data/b253:1": "E:ID_PART_ENTRY_OFFSET=2048"})
+    host.mount({"/srv": mounted})
+    with patch("apply.volumes.inventory.loop_devices._ask", return_value="9:9" if below else "") as query:
+        assert [mount.volumes for mount in current_mounts(host.root, "boot")] == ([] if place is None else [[(WWID, place)]])
+    assert query.called == path.startswith("/dev/")
+
+
 def test_outside_a_fabric_the_uuid_must_be_equal_too(host):
     host.change({"sys/block/dm-5/slaves/sdy": ""})
     host.mount({"/srv": "dm-5"})
