@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence
 from agent.cluster.diagnosis.nagios import diagnose_current
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, usable_paths
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.collector import stale_view_reason
 from agent.cluster.view.cluster_view import ClusterView
@@ -18,7 +18,8 @@ from apply.health.classify import PathClass
 from store.codes.entry import Severity
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
-from store.health.matrix import CellState, EffectiveCell, Freshness
+from store.health.matrix import CellState, EffectiveCell, Freshness, Row
+from store.shell import shell_command
 
 _MAX_LISTED = 3
 
@@ -47,7 +48,7 @@ async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
     if whole.reporters.get(name) is not Freshness.FRESH:
         return [_obstacle("not-reporting", f"{name} is offline, or has no current report")]
     evidence = scope_to_node(whole, name)
-    obstacles = [*_problems(view, evidence, name), *_unsettled(evidence, name)]
+    obstacles = [*_problems(view, evidence, name), *_unsettled(evidence, name), *_last_paths(view, whole, name)]
     if not _has_applied(view, name):
         obstacles.append(_obstacle("not-applied", f"{name} has not applied the current configuration"))
     return obstacles
@@ -57,7 +58,7 @@ def _problems(view: ClusterView, evidence: Evidence, name: str) -> Iterator[Obst
     """Yield the warnings and errors that would name the node without its maintenance."""
     for item in diagnose_current(evidence).findings:
         if item.severity is not Severity.INFO and name in item.nodes:
-            yield _obstacle(item.code, item.message, item.hint)
+            yield _obstacle(item.code, item.message, item.instructions())
     if name != view.own_name and (cell := view.cell(name, *AGENT_CELL)) is not None:
         for code in cell.read(AgentFindings).codes:
             yield _obstacle(code, f"the agent of {name} reports {code}", f"Run `pathmesh doctor` on {name}")
@@ -83,6 +84,31 @@ def _is_unsettled(effective: EffectiveCell) -> bool:
         return False
     detail = split_cell(effective.cell).situation.detail
     return bool(detail.blocked_paths or detail.path_ids(PathClass.SUSPECT))
+
+
+def _last_paths(view: ClusterView, whole: Evidence, name: str) -> Iterator[ObstacleJson]:
+    """Yield the unconfigured LUNs that have returned with one path. No warning shows them, because a detach ends their expected paths."""
+    configured = view.config.model.enabled_wwids
+    ids = []
+    for kind in KINDS_WITH_PATHS:
+        ids += sorted(row.id for row in whole.rows[kind].values() if row.id not in configured and _lacks_second_path(row, name))
+    if not ids:
+        return
+    luns = abbreviate_list([*map(whole.name_of, ids)], _MAX_LISTED)
+    accept = shell_command("pathmesh", "lun", "accept", ids[0], "--node", name)
+    hint = f"Restore the other paths. If {name} has one path by design, run `{accept}`"
+    yield _obstacle("one-path-only", f"only one path on {name}, but more on another node: {luns}", hint)
+
+
+def _lacks_second_path(row: Row, name: str) -> bool:
+    """Return whether a node has one path where another has more, and no admin has accepted or specified that."""
+    own = row.nodes.get(name)
+    if own is None or own.state is not CellState.HEALTHY:
+        return False
+    counts = path_counts(own)
+    if counts["usable"] != 1 or counts["expected_source"] not in ("learned", "peers", "none"):
+        return False
+    return any((usable_paths(other) or 0) > 1 for other in row.nodes.values())
 
 
 def _has_applied(view: ClusterView, name: str) -> bool:

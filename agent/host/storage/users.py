@@ -127,6 +127,8 @@ class UserScanner:
         """Read the devices that have had events, and find the guests that run now."""
         async with self._lock:
             usage, own_pids = await self._read_with_counts(0.0, fresh=True)
+            if not usage.namespaces:  # otherwise their counts have just needed a scan of the processes
+                self.open_files.expire()  # no open count reveals a new guest on a path device
             await self._openers.update_guests(usage, self._counts, own_pids)
             self._store(usage)
 

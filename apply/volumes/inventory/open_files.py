@@ -37,6 +37,10 @@ class OpenFileScanner:
         self._last = OpenFiles()
         self._due = -math.inf
 
+    def expire(self) -> None:
+        """End the pause, so that the next caller gets a new scan."""
+        self._due = -math.inf
+
     def read(self, *, fresh: bool) -> OpenFiles:
         """Return the result of a new scan if `fresh` is set or the pause has ended, and otherwise the last one. This call blocks."""
         if not fresh and self._monotonic() < self._due:

@@ -8,10 +8,12 @@ import pytest
 
 from agent.host.health.poll import PollLoop
 from apply.reconcile.journal_store import JOURNAL_KIND
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.transports.site import running_site
 from tests.support.hanging_disk import hanging_records
 
 pytestmark = pytest.mark.slow
+WWID = "3600c0ff0001e0000aa00000001000000"
 
 
 def run_gate(site, *words, on="n1"):
@@ -94,3 +96,76 @@ def test_a_controller_that_is_reconnecting_is_awaited_and_wrong_requests_are_not
         site.wait(1)
         assert awaited(site) == ["unsettled"]
         assert run_gate(site, "n2", "off", "--reason", "--wait").returncode == 0
+
+
+def present(node, paths, *users):
+    """Give a host this many paths to the one LUN."""
+    lines = ["[[lun]]", f'wwid = "{WWID}"', "size_bytes = 67108864", 'vendor = "ACME"', 'product = "X"', "open = false", *users]
+    for port in range(paths):
+        lines += ["[[lun.path]]", f'dev = "sd{"ab"[port]}"', f'target_wwpn = "0x2{port}7000c0ff3a0000"']
+        lines.append(f'host_wwpn = "0x2100000e1e000{node.name[1]}0{port}"')
+    node.luns.write_text("\n".join(lines if paths else ()) + "\n")
+
+
+@pytest.fixture
+def monitored():
+    """Two nodes in monitor mode, which have learned two paths to an unconfigured LUN. n2 is in maintenance."""
+    with virtual_nodes(2, {"multipath": {"mode": "monitor"}}) as cluster:
+        for node in cluster.nodes:
+            present(node, 2)
+            (node.etc / "wwids").write_text(f"/{WWID}/\n")
+        with cluster.running():
+            cluster.run("defaults", "set", "learn-window=0")
+            cluster.wait(25)
+            cluster.run("node", "maintenance", "n2", "on")
+            yield cluster
+
+
+def hints_after(cluster, seconds):
+    """Return the hint of each obstacle by its code, and leave the maintenance on."""
+    cluster.wait(seconds)
+    result = cluster.nodes[0].run("node", "maintenance", "n2", "off", "--wait=8", "--dry-run", "--json", check=False)
+    return {item["code"]: item["hint"] for item in json.loads(result.stdout)["waiting_for"]} if result.returncode else {}
+
+
+def test_a_detached_lun_is_no_obstacle_until_it_returns_with_one_path(monitored):
+    n1, n2 = monitored.nodes
+    present(n2, 0)
+    assert not hints_after(monitored, 15)
+    present(n2, 1)
+    [(code, hint)] = hints_after(monitored, 15).items()
+    assert code == "one-path-only"
+    present(n1, 1)
+    assert not hints_after(monitored, 15)
+    present(n1, 2)
+    assert code in hints_after(monitored, 15)
+    n1.run(*hint.split("`")[1].split()[1:])
+    assert not hints_after(monitored, 15)
+
+
+def test_an_unconfigured_lun_keeps_its_expected_paths_across_a_reboot(monitored):
+    n2 = monitored.nodes[1]
+    n2.stop()
+    present(n2, 0)
+    with patch("agent.host.health.poll_context.boot_id", return_value="next"):
+        n2.start_agent()
+        assert not hints_after(monitored, 15), "nothing on the host needs the LUN"
+        present(n2, 1)
+        assert "path-lost" in hints_after(monitored, 15)
+        present(n2, 2)
+        assert not hints_after(monitored, 40)
+        n2.run("lun", "add", WWID, "nodes=n1,n2")
+        present(n2, 0)
+        assert hints_after(monitored, 15)
+
+
+def test_a_path_failure_reveals_a_new_guest_on_the_path_device(monitored):
+    n1, n2 = monitored.nodes
+    with patch("apply.volumes.inventory.open_files.MIN_PAUSE_SECONDS", 600.0):
+        monitored.wait(130)
+        present(n2, 2, 'direct = "sdb"', 'guest = [{ id = 102, disk = "raw" }]')
+        n2.luns.write_text(n2.luns.read_text() + 'state = "faulty"\n')
+        monitored.wait_for("the guest's error", lambda: "VM 102" in n1.run("check", check=False).stdout, 120)
+    hints = hints_after(monitored, 0)
+    assert "direct-path-down" in hints
+    assert not any("NODE" in hint for hint in hints.values())
