@@ -18,7 +18,7 @@ HARMLESS = {
     **dict.fromkeys(
         ("dmesg", "getent", "grep", "journalctl", "lsblk", "lsvdisk", "lvs", "ping", "printf", "pvs", "ss", "ssh", "ulimit"), ""
     ),
-    **dict.fromkeys(("vgs", "chmod", "chown", "dracut", "modprobe", "mount", "mpathconf", "update-initramfs"), ""),
+    **dict.fromkeys(("vgs", "cat", "chmod", "chown", "dracut", "modprobe", "mount", "mpathconf", "update-initramfs"), ""),
     **dict.fromkeys(("apt", "uv", "pipx"), "install|pip install|inject"),
     "systemctl": "cat|daemon-reload|disable|edit|enable|restart|start|status|stop|unmask|X pathmesh",
     "systemd-analyze": "verify",
@@ -46,7 +46,7 @@ HARMLESS = {
     "umount": "--all-targets",
     "vgchange": "--activate n",
     "virsh": "edit|shutdown",
-    "dmsetup": "info|remove($| --retry| -- )|resume|suspend",
+    "dmsetup": "info|remove($| --retry| -- )|resume|suspend|table",
     "multipath": "-[adftw]|-ll|1$|WWID$",
     "multipathd": "add|del map|reconfigure|reload|resize|restorequeueing|setprkey|show|switch",
     "fuser": "-v|X$|FILE$",
