@@ -8,9 +8,10 @@ import ctypes
 import os
 import platform
 import resource
-from pathlib import Path
 
 import structlog
+
+from apply.host.kernel.system import own_program_ranges
 
 _TOUCHED_PAGES = 0xE000 if platform.machine().startswith(("ppc", "sparc", "alpha")) else 0x7
 """MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT. Without the last flag, each thread's whole stack would become resident."""
@@ -38,17 +39,5 @@ def lock_memory() -> None:
         ctypes.CDLL("libudev.so.1")  # the listener for kernel events would load it too late for the next step
     # An outage runs code that has never run before, such as the first TLS handshake.
     with contextlib.suppress(OSError):
-        for start, end in _program_ranges():
+        for start, end in own_program_ranges():
             libc.mlock(ctypes.c_void_p(start), ctypes.c_size_t(end - start))
-
-
-def _program_ranges() -> list[tuple[int, int]]:
-    """Return the readable mappings of the interpreter and its libraries. Files without code, such as the locales, can be very large."""
-    lines = [line.split() for line in Path("/proc/self/maps").read_bytes().splitlines()]
-    programs = {(device, inode) for _, mode, _, device, inode, *_ in lines if b"x" in mode and inode != b"0"}
-    ranges = []
-    for addresses, mode, _, device, inode, *_ in lines:
-        if (device, inode) in programs and b"r" in mode:
-            start, end = addresses.split(b"-")
-            ranges.append((int(start, 16), int(end, 16)))
-    return ranges

@@ -59,3 +59,15 @@ def booted_at(root: Path) -> int:
     """Return the time of the boot in Unix seconds, or 0 if it is unknown."""
     match = re.search(r"^btime ([0-9]+)$", read_or_empty(root / "proc/stat"), re.MULTILINE)
     return int(match[1]) if match else 0
+
+
+def own_program_ranges() -> list[tuple[int, int]]:
+    """Return the readable mappings of the interpreter and its libraries. Files without code, such as the locales, can be very large."""
+    lines = [line.split() for line in Path("/proc/self/maps").read_bytes().splitlines()]
+    programs = {(device, inode) for _, mode, _, device, inode, *_ in lines if b"x" in mode and inode != b"0"}
+    ranges = []
+    for addresses, mode, _, device, inode, *_ in lines:
+        if (device, inode) in programs and b"r" in mode:
+            start, end = addresses.split(b"-")
+            ranges.append((int(start, 16), int(end, 16)))
+    return ranges
