@@ -79,7 +79,7 @@ class BootReader:
         try:
             settings = await read_iscsi_settings(self._root, self._programs)
         except UnavailableError as error:
-            daemons = await run_in_thread(list, self._daemons(Units(self._root), sessions, None))
+            daemons = await run_in_thread(lambda: list(self._daemons(Units(self._root), sessions, None)))
             return BootFacts(daemons, iscsi_unknown=sanitize(f"open-iscsi's files cannot be read ({error.message})"))
         hypervisors = await self._hypervisor_users() if sessions else _HypervisorUsers()
         return await run_in_thread(self._facts, sessions, settings, hypervisors)
