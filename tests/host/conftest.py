@@ -33,7 +33,7 @@ LONGEST_FIRST = (
 )
 """The files whose tests take minutes, in the order in which they start. At the end of a run, they would leave the other cores idle.
 
-pytest-xdist gives the first two tests to the same worker. Both boot two guests, so they should not run at the same time.
+pytest-xdist gives the first two tests to the same worker. They are the heaviest, so they should not run at the same time.
 """
 LogOn = Callable[..., AbstractContextManager[list[Node]]]
 

@@ -8,12 +8,13 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
 
+import pytest
+
 from scripts.cluster.nodes import wait_for
-from scripts.hostlab.image import image
+from scripts.hostlab.image import RELEASES, image
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin, each, wait_cells, wait_in_sync, wait_online
 from scripts.hostlab.san import SharedArray, log_in, lun
-from tests.host.releases import on_both_releases
 
 POOL, OLD, DEAD, NEW, SUCCESSOR = map(lun, range(1, 6))
 ALIASES = {POOL: "pool", OLD: "old", DEAD: "dead"}
@@ -291,7 +292,8 @@ def check_that_no_alarm_remains(nodes: list[Node]) -> None:
         assert_no_map(node, POOL)
 
 
-@on_both_releases(nightly="bookworm")
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
 def test_luns_are_found_grown_and_retired(guests: Callable[..., AbstractContextManager[list[Node]]], release: str) -> None:
     with guests("n1", "n2", systemd=True) as nodes:
         array = SharedArray(nodes[0].guest)
