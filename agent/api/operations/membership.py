@@ -111,7 +111,8 @@ async def put_maintenance(node: Node, request: Request) -> JsonResponse[Maintena
     maintenance = node.view.maintenance().get(name)
     entry = maintenance and node.members.maintenance_json(name, maintenance)
     answer: MaintenanceChangeJson = {"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run}
-    if body.on and name in node.view.fresh_nodes():
+    has_report = name in node.view.fresh_nodes() and bool(node.view.entries(name))
+    if body.on and has_report:
         answer["guests"] = guests_on(node.view, name)
     return json_response(answer)
 
