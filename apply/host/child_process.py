@@ -14,9 +14,12 @@ from store.threads import run_in_own_thread
 _KILL_CHECK_SECONDS = 0.2
 _CHUNK_BYTES = 65536
 
-if sys.version_info < (3, 11, 5):
-    # These versions, such as that of Debian 12, hold the GIL from vfork(2) until the exec has ended. After fork(2), they release it.
-    subprocess._USE_VFORK = False  # type: ignore[misc]
+
+def avoid_blocking_starts() -> None:
+    """Keep a hanging start from stopping this process's other threads. This can make every start slower, so only the agent calls it."""
+    if sys.version_info < (3, 11, 5):
+        # These versions, such as that of Debian 12, hold the GIL from vfork(2) until the exec has ended. After fork(2), they release it.
+        subprocess._USE_VFORK = False  # type: ignore[misc]
 
 
 class ChildProcess:

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from apply.host import run_command
-from apply.host.child_process import ChildProcess
+from apply.host.child_process import ChildProcess, avoid_blocking_starts
 from apply.host.run_command import HostProgramRunner
 from store.errors import UnavailableError
 
@@ -20,6 +20,8 @@ pytestmark = pytest.mark.anyio
 @pytest.fixture
 def program(tmp_path, monkeypatch):
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.01)
+    monkeypatch.setattr("subprocess._USE_VFORK", True, raising=False)  # so that the next line ends with the test
+    avoid_blocking_starts()
     file = tmp_path / "tool"
     file.write_text('#!/bin/sh\ncat > "$0.input"\nsleep "${1:-0}"\n')
     file.chmod(0o755)

@@ -96,8 +96,6 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
         stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
         stack.enter_context(patch.object(HostProgramRunner, "_run", _run_program_inline))
         stack.enter_context(patch("apply.host.confinement.runner.needs_launcher", return_value=False))
-        # The agent avoids vfork on old Pythons, in case a start hangs. Forking a large test process is slow.
-        stack.enter_context(patch.object(subprocess, "_USE_VFORK", True, create=True))
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
         yield stack.enter_context(asyncio.Runner(loop_factory=lambda: _Loop(_active[0]))).get_loop()
