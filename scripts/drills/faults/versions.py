@@ -38,9 +38,9 @@ def _install_released(directory: Path) -> tuple[str, ...]:
 
 
 def _old_settings(node: Node) -> None:
-    """Remove the settings table that the released version does not support."""
+    """Remove the settings that the released version does not support."""
     file = node.directory / "pathmesh.toml"
-    file.write_text(re.sub(r"\[proxmox\]\n.*\n", "", file.read_text()))
+    file.write_text(re.sub(r"\[proxmox\]\n.*\n|chap_file = .*\n", "", file.read_text()))
 
 
 @drill(
