@@ -49,6 +49,8 @@ NOT_RUN_FROM_SENTENCES = {
     "pathmesh node revoked --confirm": "needs revoked changes; tests/cluster/test_revocation_and_recovery.py runs it",
     "pathmesh task cancel ID": "needs an open task",
     "pathmesh storage activate": "needs LVM; docs/how-to/iscsi-and-lvm.md runs it",
+    "pathmesh accept ID --reason TEXT": "needs a problem; docs/how-to/accept.md runs it",
+    "pathmesh join": "only names the command",
     "pathmesh lun add": "only names the command",
     "pathmesh lun show": "only names the command",
     "pathmesh san ok-to-stop": "only names the command",
