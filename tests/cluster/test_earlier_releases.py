@@ -72,7 +72,7 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(rele
         san.fail("CT0.FC0", "vm-02")
         san.write()
         wait_for("both faults are alerted on both nodes", lambda: alerts() and len(alerts()[-1]["luns"]) == 6, 90)
-        assert "problems" not in n1.get("/v1/doctor"), "this is not the old agent"
+        assert "events_dropped" not in n1.get("/v1/dump")["counters"], "this is not the old agent"
         assert_commands_work(n1, tmp_path / "new-client.html")
         n1.run("audit", "accept", min(stable_audit(n1)[1])[0], "--reason", "known")
         sent, audit = alerts(), stable_audit(n1)
