@@ -78,6 +78,9 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
     By default, the command shows the most recent events. With --follow, it shows new events as they occur. With --follow and --json, it
     prints one event per line. Times and filters are those of `pathmesh incidents`.
 
+    If more than --limit events follow a time, the table shows the latest ones. After a cursor, and in JSON and TSV, the earliest ones are
+    shown, so that you can read the log page by page.
+
     If a port or another part of the SAN fails, one event stands for the events of its LUNs. With --verbose, these are shown too.
 
     \b
@@ -99,12 +102,24 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
     query = {"since": None if cursor is None else str(cursor), "limit": str(limit), **filters}
     with _explaining_older_agent(filters):
         body: EventsJson = console.get(EVENTS_ROUTE, query)
-    if filters and since is not None and console.output == "table":
+    shows_latest = "from" in filters and console.output == "table"
+    omission = ""
+    if shows_latest:
+        omission = _keep_latest(console, body, filters, limit)
+    elif filters and since is not None and console.output == "table":
         _fill_page(console, body, filters, limit)
     if body.get("gap") and cursor is None:
         console.info(_RANGE_GAP)
     elif body.get("gap"):
         _warn_of_gap(console, foreign=cursor is not None and cursor > body["newest"])
+    _print_page(console, body)
+    if omission:
+        console.info(omission)
+    if filters and not shows_latest and len(body["events"]) >= limit and body["next"] < body["newest"]:
+        console.info(f"more events follow: repeat the command with --since {body['next']}")
+
+
+def _print_page(console: Console, body: "EventsJson") -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -116,8 +131,6 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
             console.info(f"events of LUNs that an outage explains are not shown ({folded}): run `pathmesh events -v` to list them")
         if not body["events"]:
             console.info("no events")
-    if filters and len(body["events"]) >= limit and body["next"] < body["newest"]:
-        console.info(f"more events follow: repeat the command with --since {body['next']}")
 
 
 @contextmanager
@@ -137,16 +150,36 @@ def _explaining_older_agent(filters: Mapping[str, str | None]) -> Iterator[None]
 def _fill_page(console: Console, body: "EventsJson", filters: Mapping[str, str | None], limit: int) -> None:
     """Extend the page until it shows `limit` events. Otherwise, the folded events of one outage would fill it."""
     missing = limit - sum(not _is_folded(console, event) for event in body["events"])
-    is_full = len(body["events"]) == limit
-    while missing and is_full:
-        page: EventsJson = console.get(EVENTS_ROUTE, {"since": str(body["next"]), "limit": str(_MAX_PAGE), **filters})
-        body["next"], is_full = page["next"], len(page["events"]) == _MAX_PAGE
-        for event in page["events"]:
-            body["events"].append(event)
-            missing -= not _is_folded(console, event)
-            if not missing:
-                body["next"] = event["cursor"]
-                return
+    if not missing or len(body["events"]) < limit:
+        return
+    for event in _events_after(console, body["next"], filters):
+        body["events"].append(event)
+        missing -= not _is_folded(console, event)
+        if not missing:
+            body["next"] = event["cursor"]
+            return
+    body["next"] = body["newest"]
+
+
+def _keep_latest(console: Console, body: "EventsJson", filters: Mapping[str, str | None], limit: int) -> str:
+    """Replace the first page of a range of time with its last `limit` shown events. Return a note if that omits any."""
+    if len(body["events"]) == limit:
+        body["events"].extend(_events_after(console, body["next"], filters))
+    shown = [index for index, event in enumerate(body["events"]) if not _is_folded(console, event)]
+    if len(shown) <= limit:
+        return ""
+    start = body["events"][0]["cursor"] - 1
+    del body["events"][: shown[-limit]]
+    return f"earlier events are not shown ({len(shown) - limit}): to read from the beginning, repeat the command with --since {start}"
+
+
+def _events_after(console: Console, cursor: int, filters: Mapping[str, str | None]) -> "Iterator[EventJson]":
+    while True:
+        page: EventsJson = console.get(EVENTS_ROUTE, {"since": str(cursor), "limit": str(_MAX_PAGE), **filters})
+        yield from page["events"]
+        if len(page["events"]) < _MAX_PAGE:
+            return
+        cursor = page["next"]
 
 
 def _cursor(text: str | None) -> int | None:

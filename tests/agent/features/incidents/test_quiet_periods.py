@@ -88,7 +88,9 @@ def test_folded_events_do_not_use_up_the_limit(night):
     for _ in range(2):
         night.fail("CT0.FC0")
         night.restore()
-    first = night.cluster.run("events", "--since=1h", "--part=CT0", "--limit=3")
+    latest = night.cluster.run("events", "--since=1h", "--part=CT0", "--limit=3")
+    first = night.cluster.run("events", "--since", latest.stderr.split()[-1], "--part=CT0", "--limit=3")
     rest = night.cluster.run("events", "--since", first.stderr.split()[-1], "--part=CT0", "--limit=9")
     whole = night.cluster.run("events", "--since=1h", "--part=CT0", "--limit=1000")
     assert len(first.stdout.splitlines()) == 3 and first.stdout + rest.stdout == whole.stdout and "more events" not in rest.stderr
+    assert latest.stdout.splitlines() == whole.stdout.splitlines()[-3:] and "earlier events" not in whole.stderr
