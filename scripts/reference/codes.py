@@ -3,12 +3,14 @@
 from collections.abc import Iterator
 
 from agent.cli.explanations.details import CODE_DETAILS
+from agent.cli.explanations.terms import CELL_STATES
 from scripts.reference.effects import effects_section
 from scripts.reference.markdown import escape_cell
 from store.codes.entry import CodeGroup
 from store.codes.table import CONDITION_GROUPS, REJECTION_GROUPS, VALIDATION_GROUPS
 
-_HEAD = """\
+_STATE_ROWS = "\n".join(f"| `{state}` | {meaning} |" for state, meaning in CELL_STATES.items())
+_HEAD = f"""\
 # States and problem codes
 
 This page lists every state and problem code that a node reports, and what to do about it. To see the current problems, run
@@ -31,14 +33,7 @@ A LUN has one of these states on each node, from least to most severe:
 
 | state | meaning |
 |--|--|
-| `absent` | The LUN is not present on this node, and is not expected. |
-| `healthy` | All expected paths are usable. |
-| `unexpected` | A map exists, but the LUN is not configured, or is not configured for this node. Monitor mode shows the real state. |
-| `pending` | The node is still applying the configuration, or the paths are still settling. |
-| `unknown` | The node or its multipathd cannot be queried. The last known state is also shown. |
-| `degraded` | The LUN works, but has a problem. The problem code shows the cause. |
-| `missing` | The LUN is expected on this node, but has no map. |
-| `failed` | No path is usable, or the paths do not all lead to the same disk. |
+{_STATE_ROWS}
 
 The state of a LUN across all nodes is one of `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (unavailable on some
 nodes) or `failed`. `unknown` never hides a worse state and never counts as healthy. An improvement is shown after two consecutive polls.

@@ -1,6 +1,7 @@
-"""The `pathmesh explain` command, which describes a problem code. It needs no agent."""
+"""The `pathmesh explain` command, which describes a problem code, a state or an option. It needs no agent."""
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 
 import click
@@ -8,6 +9,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
+from agent.cli.explanations.terms import TERM_FIELDS, meanings_of, term_names
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
@@ -16,6 +18,7 @@ from store.codes.distributions import adapt_hint
 from store.codes.entry import Code
 from store.codes.hints import placeholders
 from store.codes.table import CODE_TABLE, CONDITIONS
+from store.shell import shell_command
 
 MAX_SUGGESTIONS = 5
 _LABEL_WIDTH = 12
@@ -24,21 +27,30 @@ _SEE_MESSAGE = "See the message and the step that were shown with this code. The
 
 
 @click.command(cls=Command)
-@click.argument("code")
+@click.argument("code", metavar="CODE|STATE|OPTION")
 @click.pass_context
 def explain(ctx: click.Context, code: str) -> None:
-    """Explain a problem code, its usual causes and what to do.
+    """Explain a problem code, a state or an option.
 
     Codes appear in the output of `status` and `doctor`, in alerts and in API errors. This command does not need a running agent.
 
-    The output includes the manual's troubleshooting page for the code.
+    For a code, the output has the usual causes, what to do, and the manual's troubleshooting page. For the ID of a problem, use
+    `pathmesh status ID`.
 
     \b
-    Example:
+    Examples:
       pathmesh explain path-failed
+      pathmesh explain degraded
+      pathmesh explain no-path-retry
     """
     console = ctx.ensure_object(Console)
     name = Code(code.strip().removesuffix(":").lower().replace("_", "-"))
+    if re.fullmatch(r"[0-9a-f]{8}", name):
+        raise CliUsageError(f"{name} is an ID and not a code: run `{shell_command('pathmesh', 'status', name)}`", ctx)
+    meanings = meanings_of(name)
+    if meanings and name not in CODE_TABLE:
+        _show_meanings(console, meanings)
+        return
     if name not in CODE_TABLE:
         suggestions = ", ".join(map(repr, _similar_codes(name)))
         raise CliUsageError(f"no such code {code!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
@@ -56,13 +68,32 @@ def explain(ctx: click.Context, code: str) -> None:
     elif console.output == "tsv":
         console.records(list(body), [body])
     else:
-        console.lines(_explanation_lines(console, body))
+        console.lines([*_meaning_lines(console, meanings), *_explanation_lines(console, body)])
+
+
+def _show_meanings(console: Console, meanings: Sequence[Mapping[str, str]]) -> None:
+    if console.output == "json":
+        console.json({"meanings": meanings})
+    elif console.output == "tsv":
+        console.records(TERM_FIELDS, meanings)
+    else:
+        console.lines(list(_meaning_lines(console, meanings))[:-1])
+
+
+def _meaning_lines(console: Console, meanings: Sequence[Mapping[str, str]]) -> Iterator[str]:
+    """Yield the lines of each meaning, each followed by an empty line."""
+    for meaning in meanings:
+        yield from _field(console, f"{meaning['kind'].capitalize()}:", f"{meaning['name']} (of {meaning['applies_to']})")
+        yield from _field(console, "Meaning:", meaning["description"])
+        yield from _field(console, "Values:", meaning["values"])
+        yield from _field(console, "Default:", meaning["default"])
+        yield ""
 
 
 def _similar_codes(word: str) -> list[str]:
-    """Return the codes that contain `word`, followed by those that are spelled similarly."""
+    """Return the codes that contain `word`, followed by the codes, states and options that are spelled similarly."""
     containing = [code for code in CODE_TABLE if word and word in code]
-    return list(dict.fromkeys([*containing, *get_close_matches(word, list(CODE_TABLE))]))[:MAX_SUGGESTIONS]
+    return list(dict.fromkeys([*containing, *get_close_matches(word, [*CODE_TABLE, *term_names()])]))[:MAX_SUGGESTIONS]
 
 
 def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
 from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import CODES_BY_PAGE, MANUAL_ROOTS, troubleshooting_page
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
+from agent.cli.screens.filters import LUN_STATES, NODE_STATES
 from store.codes.entry import Severity
 from store.codes.maps import PATH_FAILED
 from store.codes.table import CODE_TABLE, CONDITIONS
@@ -107,3 +108,19 @@ def test_only_installed_pages_are_shown(run: Any, monkeypatch: pytest.MonkeyPatc
     assert f"{MANUAL_ROOTS[0]}/docs/how-to" in run("explain", code).stdout
     monkeypatch.setattr("agent.cli.explanations.manual_pages.MANUAL_ROOTS", ())
     assert "Manual:" not in run("explain", "path-failed").stdout
+
+
+def test_every_state_is_explained_even_if_a_code_has_its_name(run: Any) -> None:
+    for state in {*LUN_STATES, *NODE_STATES}:
+        assert run("explain", state).stdout.split()[:2] == ["State:", state]
+    assert json.loads(run("explain", "failed", "--json").stdout)["code"] == "failed"
+
+
+def test_an_option_is_explained_with_its_values_or_its_refusal(run: Any) -> None:
+    meaning = json.loads(run("explain", "no_path_retry", "--json").stdout)["meanings"][0]
+    assert meaning["default"] == "fail" and "queue" in meaning["values"]
+    assert "not accepted" in run("explain", "polling-interval").stdout
+
+
+def test_an_id_is_sent_to_status(run: Any) -> None:
+    assert "`pathmesh status 3f2a91c0`" in run("explain", "3f2a91c0").stderr
