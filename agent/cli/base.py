@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 import click
 
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
-from agent.cli.param_types import Seconds, with_bare_values
+from agent.cli.param_types import Duration, with_bare_values
 from agent.cli.process import EXIT_INTERRUPTED, run_command
 from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
@@ -20,6 +20,9 @@ from store.text_decoding import clean_argument, decode_comment, escape_undecoded
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 _HELP_ALL = "pathmesh.help_all"
 """The key in `Context.meta` that makes the root command's help list all commands."""
+_WORDS = "pathmesh.words"
+"""The key in `Context.meta` for the arguments of the command that was parsed last."""
+_LONG_VERBS = {"list": "ls", "remove": "rm"}
 _OLD_NAMES = {"fallen": "revoked", "anew": "force-new"}
 """Released command names and their replacements. The old names keep working, but are not listed."""
 
@@ -43,7 +46,7 @@ def global_options(*, environment: bool) -> list[click.Option]:
             kwargs.pop("envvar", None)
         return click.Option(names, expose_value=False, callback=store, help=help, default=None, **kwargs)
 
-    positive = Seconds(min=0, min_open=True)
+    positive = Duration(fractions=True)
     return [
         option(["--socket"], "socket", "Connect to the agent at this socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
         option(["--config"], "config", "Use this settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
@@ -56,7 +59,7 @@ def global_options(*, environment: bool) -> list[click.Option]:
         ),
         option(["--json"], "output", "Short for --output json.", const="json", is_flag=True),
         option(["--no-color"], "color", "Disable colours. You can also set NO_COLOR.", const=False, is_flag=True),
-        option(["--timeout"], "timeout", "How long to wait for the agent.", type=positive, metavar="SECONDS"),
+        option(["--timeout"], "timeout", "How long to wait for the agent, for example 10s.", type=positive, metavar="D"),
         option(["-q", "--quiet"], "quiet", "Print only results and errors.", is_flag=True),
         option(["-v", "--verbose"], "verbose", "Show more details.", is_flag=True),
     ]
@@ -71,6 +74,7 @@ class Command(click.Command):
         self.global_params = [option for option in global_options(environment=False) if not own_names & set(option.opts)]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta[_WORDS] = list(args)
         rest = super().parse_args(ctx, list(with_bare_values(args, self.params)))
         if ctx.resilient_parsing:
             from agent.cli.completion import attach_completion
@@ -164,6 +168,8 @@ class CommandGroup(Command, click.Group):
         return command
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
+        if self.name == "guest" and args[0].isdecimal():  # a name could be a mistyped command, but an ID cannot
+            args = ["show", *args]
         args = [self._usual_spelling(ctx, args), *args[1:]]
         name = args[0].replace("_", "-")
         if name == "help" and not ctx.resilient_parsing:
@@ -176,9 +182,9 @@ class CommandGroup(Command, click.Group):
         return super().resolve_command(ctx, args)
 
     def _usual_spelling(self, ctx: click.Context, args: Sequence[str]) -> str:
-        """Return the command for a verb that other programs use. Only commands that change nothing are run on such a guess."""
-        if args[0] == "list" and "ls" in self.list_commands(ctx):
-            return "ls"
+        """Return the command for a verb that other programs use. A command that changes something needs its own verb, short or long."""
+        if args[0] in _LONG_VERBS and _LONG_VERBS[args[0]] in self.list_commands(ctx):
+            return _LONG_VERBS[args[0]]
         if args[0] == "status" and self.name in ("lun", "guest"):
             return "show" if len(args) > 1 and not args[1].startswith("-") else "ls"
         return args[0]
@@ -275,7 +281,7 @@ class RootGroup(CommandGroup):
             click.echo(error.format_message(), err=True)
             return EXIT_USAGE
         except click.UsageError as error:
-            hint = "" if error.ctx is None else f"\n  step: Run `{error.ctx.command_path} --help` for usage"
+            hint = "" if error.ctx is None else f"\n  step: {_usage_step(error.ctx)}"
             click.echo(kwargs["obj"].pastable(f"pathmesh: {printable_line(_usage_message(error))}") + hint, err=True)
             return EXIT_USAGE
         except click.ClickException as error:
@@ -291,6 +297,15 @@ def show_full_help(ctx: click.Context, param: click.Parameter, value: bool) -> N
         ctx.meta[_HELP_ALL] = True
         click.echo(ctx.get_help())
         ctx.exit()
+
+
+def _usage_step(ctx: click.Context) -> str:
+    """Return the step after a usage error: the command that the user probably meant, or else the help."""
+    from agent.cli.corrections import correction
+
+    if step := correction(ctx, ctx.meta.get(_WORDS, ())):
+        return ctx.ensure_object(Console).pastable(printable_line(step))
+    return f"Run `{ctx.command_path} --help` for usage"
 
 
 def _usage_message(error: click.UsageError) -> str:
@@ -310,7 +325,7 @@ def _usage_message(error: click.UsageError) -> str:
     return message[:1].lower() + message[1:].removesuffix(".")
 
 
-_REWORDED_SUFFIXES = {"is not a valid integer range.": "is not a whole number", "is not a valid float range.": "is not a number"}
+_REWORDED_SUFFIXES = {"is not a valid integer range.": "is not a whole number"}
 """Replacements for the endings of click's messages that mention its internal type names."""
 
 

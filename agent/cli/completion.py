@@ -174,7 +174,7 @@ _SOURCES: Mapping[str, CandidateSource] = {
         ("node", "nodes", "canaries", "ignore_node", "node name", "member name", "storage create-vg ignored", "lun retire ignored"), _nodes
     ),
     **dict.fromkeys(("storage", "storages", "storage_id", "storage_ids"), _storages),
-    **dict.fromkeys(("options", "lun add more"), _assignments),
+    **dict.fromkeys(("options", "lun more"), _assignments),
     **dict.fromkeys(("lun unset options", "defaults unset options", "storage set unwanted"), lambda ctx, _: _section(ctx)["options"]),
     **dict.fromkeys(("part", "parts", "san after"), _parts),
     "ports": partial(_parts, kinds=("host-port", "array-port")),
@@ -182,7 +182,7 @@ _SOURCES: Mapping[str, CandidateSource] = {
     "guest": _guests,
     "incident_id": _field_source("/v1/incidents", "id"),
     "edit": _changes,
-    "status name": lambda ctx, begun: [*_nodes(ctx, begun), *_luns(ctx, begun)],
+    **dict.fromkeys(("status name", "matrix name"), lambda ctx, begun: [*_nodes(ctx, begun), *_luns(ctx, begun)]),
     "lun add wwid": lambda ctx, _: [entry["wwid"] for entry in _get(ctx, "/v1/luns/scan")["luns"] if not entry.get("retired")],
     "storage add type": _storage_types,
     "storage add storage_id": lambda ctx, _: (),

@@ -1,26 +1,65 @@
 """Types of command-line parameters that several commands use."""
 
 import math
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 import click
 
 if TYPE_CHECKING:
-    IntParamType = click.ParamType[int]
+    _NumberType = click.ParamType[float]
 else:
-    IntParamType = click.ParamType  # generic only since click 8.4
+    _NumberType = click.ParamType  # generic only since click 8.4
+
+FOREVER = "forever"
+_WITH_UNITS = re.compile(r"(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
+_UNIT_SECONDS = (604800, 86400, 3600, 60, 1)
 
 
-class Seconds(click.FloatRange):
-    """A duration within a range. It rejects NaN, which passes every range check, and infinity, which no timer accepts."""
+def parse_seconds(text: str) -> float | None:
+    """Return the seconds in `90` or `1h30m`, or None. NaN passes every range check and no timer accepts infinity, so both give None."""
+    match = _WITH_UNITS.fullmatch(text)
+    try:
+        if text and match:
+            seconds = sum(float(count or 0) * unit for count, unit in zip(match.groups(), _UNIT_SECONDS, strict=True))
+        else:
+            seconds = float(text)
+    except ValueError:
+        return None
+    return seconds if math.isfinite(seconds) else None
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        seconds = super().convert(value, param, ctx)
-        if not math.isfinite(seconds):
-            self.fail(f"{value!r} is not a number of seconds", param, ctx)
-        return seconds
+
+class Duration(_NumberType):
+    """A duration: seconds, or numbers with the units w, d, h, m, s, largest first.
+
+    Without `bounds`, it must be positive. It is an `int` unless `fractions` are allowed. If `endless`, `forever` gives infinity.
+    """
+
+    name = "duration"
+
+    def __init__(self, bounds: tuple[float, float] | None = None, *, fractions: bool = False, endless: bool = False) -> None:
+        self.bounds = bounds
+        self.fractions = fractions
+        self.endless = endless
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        text = str(value).strip()
+        if self.endless and text == FOREVER:
+            return math.inf
+        seconds = parse_seconds(text)
+        if seconds is None or (self.bounds is None and seconds <= 0):
+            self.fail(f"{text!r} is not a valid duration (examples: 90s, 15m, 1h30m, 7d)", param, ctx)
+        if self.bounds is not None:
+            shortest, longest = self.bounds
+            if not shortest <= seconds <= longest:
+                self.fail(f"{text!r} is not between {shortest:g} and {longest:g} seconds", param, ctx)
+        if self.fractions:
+            return seconds
+        if seconds != int(seconds):
+            self.fail(f"{text!r} is not a whole number of seconds", param, ctx)
+        return int(seconds)
 
 
 class FlagWithValue(click.Option):
@@ -49,3 +88,10 @@ def with_bare_values(args: Iterable[str], params: Iterable[click.Parameter]) -> 
             yield from words
         elif option is not None and not option.is_flag:
             yield from islice(words, option.nargs)
+
+
+def single_value(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
+    """Reject a repeated or empty option. click would use only the last value, and the user would assume that both were checked."""
+    if len(values) > 1 or not all(value.strip() for value in values):
+        raise click.BadParameter("specify exactly one name")
+    return values[0] if values else None

@@ -19,7 +19,6 @@ import click
 from agent.cli.base import CliUsageError, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, AgentClient
 from agent.cli.errors import ApiError
-from agent.cli.param_types import IntParamType
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, printable_line, short_digest
 from agent.cluster.diagnosis.impact.text import running_guest_lines
@@ -46,9 +45,6 @@ DIGEST_CHARS = 64
 _DIGEST = re.compile(r"[0-9a-f]{8,64}")
 """A digest or a prefix of one. Eight digits are enough to rule out an accidental match with another state."""
 _DIGEST_HELP = "Proceed only if the configuration version is still D. Use the full hash or the short form from `status`."
-
-_DURATION = re.compile(r"(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
-_UNIT_SECONDS = (604800, 86400, 3600, 60, 1)
 
 
 class WriteOptions(NamedTuple):
@@ -82,25 +78,6 @@ class WriteOptions(NamedTuple):
     def send_text(self, client: AgentClient, method: str, path: str, if_match: str, text: str | bytes | None = None) -> Any:
         """Send a write with a text body or without a body, and return the parsed response."""
         return client.request(method, path, query=self.query, body=text, if_match=if_match).json()
-
-
-class Duration(IntParamType):
-    """A duration: seconds, or numbers with the units w, d, h, m, s, largest first."""
-
-    name = "duration"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        if isinstance(value, int):
-            return value
-        text = str(value).strip()
-        if text.isascii() and text.isdigit():
-            seconds = int(text)
-        else:
-            match = _DURATION.fullmatch(text)
-            seconds = sum(int(n or 0) * unit for n, unit in zip(match.groups(), _UNIT_SECONDS, strict=True)) if match else 0
-        if seconds <= 0:
-            self.fail(f"{text!r} is not a valid duration (examples: 90s, 15m, 1h30m, 7d)", param, ctx)
-        return seconds
 
 
 def write_options(command: _Callback, digest_help: str = _DIGEST_HELP) -> _Callback:

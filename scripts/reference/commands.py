@@ -19,6 +19,14 @@ Most commands connect to the agent on this node through its local socket. `audit
 `settings check` and `simulate-host` work without a running agent. So do `doctor` and `backup`. Some recovery commands require a stopped
 agent.
 
+## Spelling
+
+- A duration is a number of seconds, or has the units `w`, `d`, `h`, `m` and `s`: `90`, `2m`, `1h30m`.
+- `--wait` and `--wait=2m` work wherever `--wait` exists. Where the help shows `--wait[=D]`, the `=` is required.
+- `list` and `remove` work wherever `ls` and `rm` do.
+- `status`, `matrix` and the lists of LUNs, nodes, guests, storages, tasks and parts accept `--node` and `--lun`. An unknown name is an
+  error. Exports, dumps, `audit` and `san ok-to-stop` have no such filters.
+
 ## Output
 
 Results are written to standard output, and messages to standard error. Tables are coloured only on a terminal.

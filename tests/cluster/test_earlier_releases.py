@@ -12,6 +12,7 @@ from scripts.cluster.nodes import Cluster, together, wait_for
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
 from scripts.revisions import extract_revision
+from tests.support.list_filters import assert_filters_work
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
@@ -33,6 +34,13 @@ def assert_commands_work(node, page):
         assert done.stdout or command == "storage ls", command
     assert "vm-02" in page.read_text()
     page.unlink()
+
+
+def assert_new_spellings_work(node):
+    assert_filters_work(node)
+    assert "earlier events are not shown" in node.run("events", "--since=1h", "--limit=2").stderr
+    assert json.loads(node.run("san", "ok-to-stop", "CT0", "CT1", "--wait=1s", "--settle=1m", "--json", check=False).stdout)["timed_out"]
+    node.run("config", "rollout", "--wait=2m", "--timeout=10s")
 
 
 def stable_audit(node):
@@ -74,6 +82,8 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(rele
         wait_for("both faults are alerted on both nodes", lambda: alerts() and len(alerts()[-1]["luns"]) == 6, 90)
         assert "events_dropped" not in n1.get("/v1/dump")["counters"], "this is not the old agent"
         assert_commands_work(n1, tmp_path / "new-client.html")
+        if release == "2a28081c":
+            assert_new_spellings_work(n1)
         n1.run("audit", "accept", min(stable_audit(n1)[1])[0], "--reason", "known")
         sent, audit = alerts(), stable_audit(n1)
 

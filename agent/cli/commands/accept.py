@@ -11,9 +11,10 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.commands.lun_accept import confirm_and_write, preview_write
 from agent.cli.errors import ApiError
+from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from agent.cli.writes import Duration, WriteOptions, checked_client, write_options
+from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.errors import UsageError, format_author
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from agent import __version__
 from agent.cli.base import Command, exit_with
 from agent.cli.client import AgentClient
 from agent.cli.errors import ApiError, SocketDenied
-from agent.cli.param_types import Seconds
+from agent.cli.param_types import Duration, single_value
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError
@@ -53,13 +53,6 @@ def exit_on_usage_error(ctx: click.Context, error: click.UsageError, words: Sequ
     _print_and_exit(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)
 
 
-def _single_value(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
-    """Reject a repeated or empty option. click would use only the last value, and the user would assume that both were checked."""
-    if len(values) > 1 or not all(value.strip() for value in values):
-        raise click.BadParameter("specify exactly one name")
-    return values[0] if values else None
-
-
 def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
     """Print the version and exit with UNKNOWN, so that a service definition with a stray -V does not report OK."""
     if value and not ctx.resilient_parsing:
@@ -68,9 +61,9 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
 
 
 @click.command(cls=_PluginCommand)
-@click.option("--lun", metavar="LUN", multiple=True, callback=_single_value, help="Check only this LUN or NVMe subsystem.")
-@click.option("--node", metavar="NODE", multiple=True, callback=_single_value, help="Check only this node.")
-@click.option("--storage", metavar="ID", multiple=True, callback=_single_value, help="Check only this storage and its LUNs.")
+@click.option("--lun", metavar="LUN", multiple=True, callback=single_value, help="Check only this LUN or NVMe subsystem.")
+@click.option("--node", metavar="NODE", multiple=True, callback=single_value, help="Check only this node.")
+@click.option("--storage", metavar="ID", multiple=True, callback=single_value, help="Check only this storage and its LUNs.")
 @click.option("--checkmk", is_flag=True, help="Print Checkmk local checks: one line per LUN and one summary line.")
 @click.option(
     "--by-cause",
@@ -80,9 +73,9 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
 @click.option(
     "-t",
     "--timeout",
-    type=Seconds(min=0, min_open=True),
-    metavar="SECONDS",
-    help=f"Report UNKNOWN if the agent does not respond within this time (default: {CHECK_TIMEOUT_SECONDS:g}).",
+    type=Duration(fractions=True),
+    metavar="D",
+    help=f"Report UNKNOWN if the agent does not respond within this time (default: {CHECK_TIMEOUT_SECONDS:g}s).",
 )
 @click.option(
     "-V", "--version", is_flag=True, is_eager=True, expose_value=False, callback=_show_version, help="Show the version and exit with 3."

@@ -113,6 +113,8 @@ def apply(console: Console, source: str, write: WriteOptions) -> None:
 
     A file without any section is rejected. To empty the configuration, specify /dev/null as FILE.
 
+    The nodes apply the change to their hosts automatically. `pathmesh apply` shows whether this node has done so.
+
     \b
     Examples:
       pathmesh config apply san.cfg --dry-run

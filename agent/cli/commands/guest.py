@@ -13,6 +13,7 @@ from agent.cli.commands.incidents.text import print_incidents
 from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status_problems import brief_problem_lines
+from agent.cli.selection import lun_option, node_option, select
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import MISSING, ColouredCell, FormattedValue, TableCell, format_value, printable_line, state_cell
 from agent.cluster.diagnosis.impact.text import guest_label
@@ -36,18 +37,23 @@ def guest() -> None:
 
 
 @guest.command("ls")
+@node_option("Show only the guests on node N.")
+@lun_option("Show only the guests that use this LUN.")
 @click.pass_obj
-def list_guests(console: Console) -> None:
+def list_guests(console: Console, node: str | None, lun: str | None) -> None:
     """List the running guests that use a LUN.
 
     HEALTHY ON lists the other nodes on which all LUNs of the guest are known to be healthy.
     """
     body: GuestListJson = _get(console, GUESTS_ROUTE)
+    selection = select(console, node, lun)
+    body["guests"] = [entry for entry in body["guests"] if selection.includes([entry["node"]], entry["luns"])]
     if console.output == "json":
         console.json(body)
         return
     header = ("ID", "NAME", "TYPE", "NODE", "STATE", "LUNS", "HEALTHY ON")
-    console.table(header, [_guest_row(entry) for entry in body["guests"]], empty="no running guest was found on a LUN")
+    empty = "no running guest matches the filter" if selection.is_active else "no running guest was found on a LUN"
+    console.table(header, [_guest_row(entry) for entry in body["guests"]], empty=empty)
     for gap in body["gaps"]:
         console.warn(f"the list may be incomplete: {gap['message']}")
 

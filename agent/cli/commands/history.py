@@ -10,7 +10,7 @@ from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.commands.trials import end_trial, finish_change, open_trials, print_open_trial, trial_options
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.param_types import Seconds
+from agent.cli.param_types import Duration
 from agent.cli.rollout import ROLLOUT_ROUTE, ROLLOUT_WAIT_SECONDS, report_unfinished, show_rollout, wait_for_rollout
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
@@ -94,11 +94,11 @@ def revert(console: Console, edit: str, write: WriteOptions) -> None:
 @click.argument("edit", metavar="[CHANGE]", required=False)
 @click.option(
     "--wait",
-    type=Seconds(0.1, 86_400),
+    type=Duration((0.1, 86_400), fractions=True),
     is_flag=False,
     flag_value=ROLLOUT_WAIT_SECONDS,
-    metavar="[SECONDS]",
-    help=f"Wait until all nodes have applied the change or one has failed, for at most SECONDS (default: {ROLLOUT_WAIT_SECONDS:g}).",
+    metavar="[D]",
+    help=f"Wait until all nodes have applied the change or one has failed, for at most D (default: {ROLLOUT_WAIT_SECONDS:g}s).",
 )
 @click.option("--watch", is_flag=True, help="Wait as with --wait, and show the progress.")
 @click.option("--continue", "proceed", is_flag=True, help="End the trial, and let all nodes apply its change.")
@@ -120,7 +120,7 @@ def rollout(
     \b
     Examples:
       pathmesh config rollout
-      pathmesh config rollout 9f3a21c0:17 --wait 120
+      pathmesh config rollout 9f3a21c0:17 --wait=2m
       pathmesh config rollout 9f3a21c0:17 --abort
     """
     waits = wait is not None or watch

@@ -104,6 +104,8 @@ def apply(console: Console, now: bool, force: bool) -> None:
     If the apply is pending, the output shows what the agent is waiting for. The agent applies changes automatically. Use --now to apply the
     configuration again.
 
+    This command never changes the configuration. To replace it with a file, run `pathmesh config apply FILE`.
+
     With --now, the exit status is 1 if the result is `failed`.
     """
     if force and not now:

@@ -20,6 +20,7 @@ from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.subsystem import show_subsystem
 from agent.cli.screens.watch import show_list, watch_options
+from agent.cli.selection import lun_ids, lun_option
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     LUN_SEVERITY,
@@ -53,6 +54,8 @@ if TYPE_CHECKING:
 _MIN_VENDOR_WWID_CHARS = 16
 """A WWID that consists of vendor text contains the vendor, the model and a serial number."""
 _TASK_COMMANDS = {name: f"{__package__}.tasks.operations:{name}" for name in ("rescan", "resize", "retire")}
+_alias_option = click.option("--alias", metavar="A", help="Name the map /dev/mapper/A.")
+_set_option = click.option("--set", "more", multiple=True, metavar="OPTION=VALUE", help="Set an option of the LUN. Can be repeated.")
 
 
 @click.group(cls=CommandGroup, import_paths=_TASK_COMMANDS)
@@ -71,10 +74,11 @@ def lun() -> None:
     help="Show only LUNs that are in this state, overall or on any node.",
 )
 @click.option("--node", metavar="N", help="Show only the LUNs of node N, with their status on that node.")
+@lun_option("Show only this LUN or NVMe subsystem, even if it is not configured.")
 @click.option("--all", "show_all", is_flag=True, help="Include the LUNs that are not configured in JSON and TSV too.")
 @watch_options
 @click.pass_obj
-def list_luns(console: Console, state: str | None, node: str | None, show_all: bool, watch: bool, interval: float) -> None:
+def list_luns(console: Console, state: str | None, node: str | None, lun: str | None, show_all: bool, watch: bool, interval: float) -> None:
     """List the LUNs and their health.
 
     The table includes LUNs that are monitored but not configured. JSON and TSV include them only with --all.
@@ -87,7 +91,7 @@ def list_luns(console: Console, state: str | None, node: str | None, show_all: b
     Example:
       pathmesh lun ls --state degraded --node n3
     """
-    selection = StatusFilter(state, node)
+    selection = StatusFilter(state, node, lun_ids(console, lun))
     if console.output == "json" and not (selection.is_active or watch or show_all):
         console.json(console.get(WWIDS_ROUTE) | _subsystems(selection, console.get("/v1/status")))
         return
@@ -100,7 +104,7 @@ def list_luns(console: Console, state: str | None, node: str | None, show_all: b
     show_list(
         console,
         interval if watch else None,
-        lambda: _fetch_selected(console, selection, show_all=show_all or console.output == "table"),
+        lambda: _fetch_selected(console, selection, show_all=show_all or lun is not None or console.output == "table"),
         header,
         _list_rows,
         empty=empty,
@@ -124,7 +128,7 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
     states = StateLabels(status.get("findings", ()), selection.node)
     sections: Sequence[Mapping[str, Any]] = _with_unconfigured(body, health_by_wwid) if show_all else body["wwids"]
     for section in sections:
-        health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
+        health = health_by_wwid.get(section["wwid"], {"wwid": section["wwid"], "state": "unknown", "nodes": {}})
         state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
         if _is_disabled(section["options"]):
             health["state"] = state = "disabled"
@@ -244,8 +248,8 @@ def _explain_missing_map(console: Console, name: str) -> None:
 @lun.command("add")
 @click.argument("wwid", metavar="WWID...")
 @click.argument("options", nargs=-1, metavar="[OPTION=VALUE]...")
-@click.option("--alias", metavar="A", help="Name the map /dev/mapper/A.")
-@click.option("--set", "more", multiple=True, metavar="OPTION=VALUE", help="Set an option of the LUN. Can be repeated.")
+@_alias_option
+@_set_option
 @write_options
 @trial_options
 @click.pass_obj
@@ -264,17 +268,22 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
       pathmesh lun add 3624a9370e92ace0b12e941bf000cb4d5 3624a9370e92ace0b12e941bf000cb4d6
     """
     others = _further_luns(console, options)
-    values = parse_assignments(more + tuple(word for word in options if word not in others))
-    if alias is not None:
-        if "alias" in values:
-            raise CliUsageError("the alias is specified twice")
-        values["alias"] = alias
+    values = _option_values(more + tuple(word for word in options if word not in others), alias)
     if others and "alias" in values:
         raise CliUsageError("an alias can name only one LUN. Add the LUNs one at a time, or import a table with `pathmesh config import`")
     client, luns = console.client(), {"more_wwids": others} if others else {}
     with hint_if_exists("pathmesh lun set"):
         answer = write.send(client, "POST", WWIDS_ROUTE, digest_for(client, write), wwid=wwid, options=values, **luns)
     finish_change(console, answer)
+
+
+def _option_values(assignments: tuple[str, ...], alias: str | None) -> dict[str, str]:
+    values = parse_assignments(assignments)
+    if alias is not None:
+        if "alias" in values:
+            raise CliUsageError("the alias is specified twice")
+        values["alias"] = alias
+    return values
 
 
 def _further_luns(console: Console, words: Sequence[str]) -> list[str]:
@@ -294,11 +303,15 @@ def _further_luns(console: Console, words: Sequence[str]) -> list[str]:
 
 @lun.command("set")
 @click.argument("wwid")
-@click.argument("options", nargs=-1, required=True, metavar="OPTION=VALUE...")
+@click.argument("options", nargs=-1, metavar="[OPTION=VALUE]...")
+@_alias_option
+@_set_option
 @write_options
 @trial_options
 @click.pass_obj
-def set_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
+def set_options(
+    console: Console, wwid: str, options: tuple[str, ...], alias: str | None, more: tuple[str, ...], write: WriteOptions
+) -> None:
     """Set options of a LUN.
 
     Specify the LUN by its WWID or alias. Options that you do not specify are kept.
@@ -307,7 +320,10 @@ def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Wr
     Example:
       pathmesh lun set 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 comment="VM pool A"
     """
-    _patch_lun(console, wwid, write, parse_assignments(options), [])
+    values = _option_values(more + options, alias)
+    if not values:
+        raise CliUsageError("nothing to do: specify OPTION=VALUE or --alias")
+    _patch_lun(console, wwid, write, values, [])
 
 
 @lun.command("unset")
@@ -348,7 +364,7 @@ def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> Non
 @lun.command("scan")
 @click.pass_obj
 def scan(console: Console) -> None:
-    """List visible LUNs that are not configured yet.
+    """List the unconfigured LUNs that the nodes already see.
 
     This command only lists the LUNs that the hosts already see. To scan the SAN for new LUNs, run `pathmesh lun rescan`.
 

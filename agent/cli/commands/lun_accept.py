@@ -6,10 +6,11 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.client import LUNS_ROUTE, percent_encode
+from agent.cli.param_types import Duration
 from agent.cli.screens.path_lists import path_list
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import FormattedValue, format_size, format_value
-from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
+from agent.cli.writes import WriteOptions, checked_client, is_interactive, write_options
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:

@@ -6,11 +6,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
-from agent.cli.base import Command
+from agent.cli.base import CliUsageError, Command
 from agent.cli.client import WWIDS_ROUTE, percent_encode
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
 from agent.cli.screens.watch import poll_and_show, watch_options
+from agent.cli.selection import find_lun, lun_option, with_name
 from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
@@ -27,17 +28,22 @@ class _MatrixData(NamedTuple):
 
 
 @click.command(cls=Command)
+@click.argument("name", required=False, metavar="[NODE|LUN]")
 @click.option("--kind", metavar="K", help="Show only resources of this kind, for example multipath.map.")
 @click.option("--state", metavar="S", help="Show only resources in this state.")
 @click.option("--node", metavar="N", help="Show only node N.")
+@lun_option("Show only this LUN or NVMe subsystem.")
 @click.option("--resource", metavar="R", help="Show only this resource. Specify its ID, or any name of a LUN.")
 @watch_options
 @click.pass_obj
 def matrix(
     console: Console,
+    *,
+    name: str | None,
     kind: str | None,
     state: str | None,
     node: str | None,
+    lun: str | None,
     resource: str | None,
     watch: bool,
     interval: float,
@@ -53,8 +59,14 @@ def matrix(
     \b
     Examples:
       pathmesh matrix --state degraded
-      pathmesh matrix --watch
+      pathmesh matrix vm-01 --watch
     """
+    if name is not None:
+        node, lun = with_name(console, name, node, lun)
+    if lun is not None:
+        if resource is not None:
+            raise CliUsageError("specify either a LUN or --resource")
+        resource = find_lun(console, lun).id
     query = {"kind": kind, "state": state, "node": node, "resource": resource}
     poll = partial(_fetch_data, console, query)
     if watch:

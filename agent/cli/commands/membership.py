@@ -8,9 +8,11 @@ from agent.cli.base import Command, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.member_recovery import evict, find, force_new, list_revoked, promote, split, take_over, vote
 from agent.cli.commands.node_maintenance import maintenance
+from agent.cli.param_types import Duration
+from agent.cli.selection import node_option
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
-from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
+from agent.cli.writes import WriteOptions, checked_client, succeed_if_exists, write_options
 from store.errors import PathmeshError, format_author
 from store.shell import shell_command
 
@@ -47,13 +49,18 @@ def member() -> None:
 
 
 @member.command("ls")
+@node_option("Show only node N.")
 @click.pass_obj
-def list_members(console: Console) -> None:
+def list_members(console: Console, node: str | None) -> None:
     """List the nodes with their roles and addresses.
 
     The output includes each node's membership state, and whether the node is online as seen from this node.
     """
     body: MembersJson = console.get("/v1/members")
+    if node is not None:
+        body["members"] = [entry for entry in body["members"] if entry["name"] == node]
+        if not body["members"]:
+            raise PathmeshError(f"no node named {node!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
     if console.output == "json":
         console.json(body)
         return

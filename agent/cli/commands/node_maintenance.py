@@ -8,9 +8,9 @@ import click
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
-from agent.cli.param_types import FlagWithValue
+from agent.cli.param_types import Duration, FlagWithValue
 from agent.cli.terminal.console import Console
-from agent.cli.writes import Duration, WriteOptions, checked_client, write_options
+from agent.cli.writes import WriteOptions, checked_client, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
 from store.errors import PathmeshError, UsageError
 

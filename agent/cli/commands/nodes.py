@@ -11,6 +11,7 @@ from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NODE_STATES, StatusFilter, apply_state
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
+from agent.cli.selection import find_lun, lun_option
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, state_cell
 
@@ -53,9 +54,10 @@ def node() -> None:
     "--state", type=click.Choice(NODE_STATES), metavar="S", help="Show only nodes whose own state, apply state or state of any map is S."
 )
 @click.option("--node", metavar="N", help="Show only node N.")
+@lun_option("Show only the nodes that have or expect this LUN. For its state on them, use `matrix`.")
 @watch_options
 @click.pass_obj
-def list_nodes(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
+def list_nodes(console: Console, state: str | None, node: str | None, lun: str | None, watch: bool, interval: float) -> None:
     """List the nodes and their state.
 
     The output shows the state of each node's agent and multipathd, and whether the node has applied the configuration. For addresses and
@@ -70,10 +72,14 @@ def list_nodes(console: Console, state: str | None, node: str | None, watch: boo
     def fetch() -> "NodesJson":
         body: NodesJson = console.get("/v1/nodes")
         selection.require_known_node(body["nodes"])
-        return {**body, "nodes": list(filter(selection.matches_node, body["nodes"]))}
+        nodes = list(filter(selection.matches_node, body["nodes"]))
+        if lun is not None:
+            with_lun = find_lun(console, lun).nodes
+            nodes = [entry for entry in nodes if entry["node"] in with_lun]
+        return {**body, "nodes": nodes}
 
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE")
-    empty = "no node matches the filter" if selection.is_active else "the cluster has no nodes"
+    empty = "no node matches the filter" if selection.is_active or lun else "the cluster has no nodes"
 
     def screen(body: "NodesJson") -> list[str]:
         return console.table_lines((*header[:-1], "LAST REPORT"), _list_rows(body)) if body["nodes"] else []

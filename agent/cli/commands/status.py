@@ -15,6 +15,7 @@ from agent.cli.screens.status import show_filtered_status, show_status, status_s
 from agent.cli.screens.status_groups import fetch_status
 from agent.cli.screens.status_problems import details_lines
 from agent.cli.screens.watch import poll_and_show, watch_options
+from agent.cli.selection import is_node, lun_ids, lun_option, unknown_name_error, with_name
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 
@@ -27,9 +28,10 @@ _PROBLEM_ID = re.compile(r"[0-9a-f]{8}")
     "--state", type=click.Choice(sorted({*LUN_STATES, *NODE_STATES})), metavar="S", help="Show only LUNs and nodes in this state."
 )
 @click.option("--node", metavar="N", help="Show only node N, with its LUNs and problems.")
+@lun_option("List only this LUN. The problems of other LUNs are still shown.")
 @watch_options
 @click.pass_obj
-def status(console: Console, name: str | None, state: str | None, node: str | None, watch: bool, interval: float) -> None:
+def status(console: Console, name: str | None, state: str | None, node: str | None, lun: str | None, watch: bool, interval: float) -> None:
     """Show the health of the cluster.
 
     The output shows problems and conflicts first, then the nodes and up to ten LUNs, the worst first. Use -v to list all problems,
@@ -39,8 +41,8 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     audit, and reports what became of a problem that has changed or ended.
     `status NODE` is short for `status --node NODE`, `status LUN` for `lun show LUN`, and `status GUEST` for `guest show GUEST`.
 
-    --state and --node filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover the whole
-    cluster.
+    --state, --node and --lun filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover
+    the whole cluster.
 
     \b
     Examples:
@@ -50,14 +52,12 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
       pathmesh status --json | jq -r .cluster_state
     """
     if name is not None:
-        if node is not None:
-            raise CliUsageError("specify either a name or --node")
-        is_node = any(entry["node"] == name for entry in console.get("/v1/nodes")["nodes"])
-        if not (is_node or state or watch):
+        has_options = watch or (state, node, lun) != (None, None, None)
+        if not has_options and not is_node(console, name):
             _show_by_name(console, name)
             return
-        node = name
-    selection = StatusFilter(state, node)
+        node, lun = with_name(console, name, node, lun)
+    selection = StatusFilter(state, node, lun_ids(console, lun))
 
     def fetch() -> Any:
         document = fetch_status(console)
@@ -85,7 +85,7 @@ def _with_problems_of(console: Console, status: Any, node: str) -> Any:
 
 
 def _show_by_name(console: Console, name: str) -> None:
-    """Show the LUN, the guest or the problem with this name. If none exists, raise the LUN's error, which suggests similar names."""
+    """Show the LUN, the guest or the problem with this name. If none exists, the error suggests similar names of LUNs."""
     from agent.cli.commands import guest, lun
 
     ctx = click.get_current_context()
@@ -98,7 +98,7 @@ def _show_by_name(console: Console, name: str) -> None:
             ctx.invoke(guest.show, guest=name)
         except (PathmeshError, CliUsageError):
             if not _PROBLEM_ID.fullmatch(name) or "problems" not in console.get("/v1/status/headlines"):  # older agents have no IDs
-                raise lun_error from None
+                raise unknown_name_error(lun_error, name, "node, LUN or guest") from None
             _show_problem(console, name)
 
 

@@ -10,6 +10,7 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, STORAGES_ROUTE, percent_encode, section_path
 from agent.cli.commands.trials import finish_change, trial_options
+from agent.cli.selection import lun_option, node_option, select
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     LUN_SEVERITY,
@@ -59,15 +60,23 @@ def storage() -> None:
 
 
 @storage.command("ls")
+@node_option("Show only the storages that are configured for node N.")
+@lun_option("Show only the storages that use this LUN.")
 @click.pass_obj
-def list_storages(console: Console) -> None:
+def list_storages(console: Console, node: str | None, lun: str | None) -> None:
     """List the storages.
 
     The list contains the configured storages and the Proxmox VE storages that use LUNs.
     """
     body: StorageConfigsJson = console.get(STORAGES_ROUTE)
     reported: StoragesJson = console.get("/v1/storages")
-    proxmox = [entry for entry in reported["storages"] if entry.get("owner") == "proxmox"]
+    selection = select(console, node, lun)
+    storages = reported["storages"]
+    if selection.is_active:
+        storages = [entry for entry in storages if selection.includes(entry["nodes"], (used["wwid"] for used in entry["luns"]))]
+        selected_ids = {entry["id"] for entry in storages}
+        body["storages"] = [section for section in body["storages"] if section["id"] in selected_ids]
+    proxmox = [entry for entry in storages if entry.get("owner") == "proxmox"]
     if console.output == "json":
         console.json({**body, "proxmox": proxmox})
         return
@@ -78,10 +87,11 @@ def list_storages(console: Console) -> None:
         options.pop("type", None)
         rows.append([section["id"], section["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
     for entry in proxmox:
-        luns = format_value([str(lun["wwid"]) for lun in entry["luns"]])
+        luns = format_value([str(used["wwid"]) for used in entry["luns"]])
         owner = FormattedValue(f"managed by Proxmox VE, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
         rows.append([str(entry["id"]), str(entry["type"]), format_value(entry["nodes"]), MISSING, owner])
-    console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty="no storage is configured")
+    empty = "no storage matches the filter" if selection.is_active else "no storage is configured"
+    console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty=empty)
 
 
 @storage.command("add")

@@ -11,10 +11,11 @@ import click
 from agent.cli.base import CliUsageError, exit_with
 from agent.cli.client import section_path
 from agent.cli.errors import EXIT_FAILED, ApiError
+from agent.cli.param_types import Duration
 from agent.cli.rollout import ROLLOUT_ROUTE, ROLLOUT_WAIT_SECONDS, report_unfinished, show_rollout, wait_for_rollout
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit
-from agent.cli.writes import Duration, WriteOptions, print_write_result
+from agent.cli.writes import WriteOptions, print_write_result
 from store.errors import ConflictError, PathmeshError, UsageError, abbreviate_list
 from store.shell import shell_command
 
@@ -35,7 +36,7 @@ def trial_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add --canary and --soak to the command's `write` argument. Place it below `write_options`, and end with `finish_change`."""
 
     @click.option("--canary", "canaries", multiple=True, metavar="NODE", help="Try the change on this node first. Can be repeated.")
-    @click.option("--soak", type=Duration(), metavar="SECONDS", help="Watch the canaries for this long (default: 120).")
+    @click.option("--soak", type=Duration(), metavar="D", help="Watch the canaries for this long (default: 2m).")
     @wraps(command)
     def with_trial(*args: Any, canaries: tuple[str, ...], soak: int | None, write: WriteOptions, **kwargs: Any) -> None:
         if soak is not None and not canaries:

@@ -1,4 +1,4 @@
-"""The `--state` and `--node` filters, which select LUNs and nodes from the status document."""
+"""The `--state`, `--node` and `--lun` filters, which select LUNs and nodes from the status document."""
 
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
@@ -23,15 +23,22 @@ NODE_STATES = (
 
 
 class StatusFilter(NamedTuple):
-    """A filter by state and by node. None matches any value."""
+    """A filter by state, by node, and by the IDs of one LUN or NVMe subsystem. None matches any value."""
 
     state: str | None = None
     node: str | None = None
+    luns: frozenset[str] | None = None
 
     @property
     def is_active(self) -> bool:
         """Whether the filter can exclude anything."""
-        return self.state is not None or self.node is not None
+        return self.state is not None or self.node is not None or self.luns is not None
+
+    def includes(self, nodes: Iterable[str] | None, luns: Iterable[str | None]) -> bool:
+        """Return whether something with these nodes and LUNs is selected. `nodes` is None if it concerns all nodes."""
+        has_node = self.node is None or nodes is None or self.node in nodes
+        has_lun = self.luns is None or not self.luns.isdisjoint(luns)
+        return has_node and has_lun
 
     def require_known_node(self, nodes: "Iterable[NodeJson]") -> None:
         """Raise `UsageError` if the selected node is not among `nodes`. An empty result would wrongly suggest that all is well."""
@@ -43,6 +50,8 @@ class StatusFilter(NamedTuple):
 
         Without a node, the LUN's overall state or its state on any node may match. For `healthy`, only the overall state counts.
         """
+        if self.luns is not None and (lun.get("nqn") or lun.get("wwid")) not in self.luns:
+            return False
         cells = {name: cell.get("state") for name, cell in (lun.get("nodes") or {}).items()}
         if self.node is not None:
             cell_state = cells.get(self.node, "absent")

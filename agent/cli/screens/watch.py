@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import click
 
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.param_types import Seconds
+from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import TableCell, clip_line, printable_line
 
@@ -26,10 +26,10 @@ def watch_options(command: _WatchCommand) -> _WatchCommand:
     watching = click.option("--watch", is_flag=True, help="Refresh the output until you press Ctrl-C. A terminal is updated in place.")
     interval = click.option(
         "--interval",
-        type=Seconds(0.1, 86_400),
-        default=2.0,
+        type=Duration((0.1, 86_400), fractions=True),
+        default="2s",
         show_default=True,
-        metavar="SECONDS",
+        metavar="D",
         help="The refresh interval for --watch.",
     )
     return watching(interval(command))

@@ -18,25 +18,10 @@ from agent.base.settings import schema
 from agent.cli.base import CommandGroup
 from agent.cli.root import root
 from agent.cli.terminal import console
+from tests.agent.cli.command_tree import all_commands
 
 Run = Callable[..., Result]
 Spawn = Callable[..., "subprocess.CompletedProcess[str]"]
-
-
-def all_commands() -> list[tuple[str, click.Command]]:
-    """Return every command and group with its path."""
-    found: list[tuple[str, click.Command]] = []
-
-    def walk(context: click.Context, command: click.Command) -> None:
-        found.append((context.command_path, command))
-        if isinstance(command, click.Group):
-            for name in command.list_commands(context):
-                child = command.get_command(context, name)
-                assert child is not None
-                walk(click.Context(child, context, name), child)
-
-    walk(click.Context(root, info_name="pathmesh"), root)
-    return found
 
 
 RELEASED = """init/join/agent/status/matrix/dump/conflicts/resolve/render/apply/simulate-host/record/settings check

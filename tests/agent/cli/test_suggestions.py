@@ -17,7 +17,7 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("get", "'pathmesh guest show', 'pathmesh incidents show', 'pathmesh lun show'"),
         ("restart", "'systemctl restart pathmesh'"),
         ("luns", "'lun'"),
-        ("lun remove x", "'rm'"),
+        ("lun delete x", "'rm'"),
         ("lun grow x", "'resize'"),
         ("lun history", "'pathmesh config history'"),
         ("config get", "'show'"),
@@ -62,7 +62,7 @@ def test_a_habit_runs_the_command(run: Any, fake_agent: Any, habit: str, command
     assert fake_agent.writes() == []
 
 
-@pytest.mark.parametrize("line", ["help nothing", "status nothing", "status n1 --node n2", f"status {LUN} --watch"])
+@pytest.mark.parametrize("line", ["help nothing", "status nothing", "status n1 --node n2", "status nothing --watch"])
 def test_an_unknown_or_contradictory_name_is_an_error(run: Any, line: str) -> None:
     result = run(*line.split())
     assert result.exit_code and result.stderr.startswith("pathmesh: ")

@@ -12,8 +12,9 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
-from agent.cli.writes import Duration, parse_assignments, print_affected_luns
+from agent.cli.writes import parse_assignments, print_affected_luns
 
 Run = Callable[..., Result]
 

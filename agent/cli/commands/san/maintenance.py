@@ -5,9 +5,10 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command
+from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable, printable_line
-from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
+from agent.cli.writes import WriteOptions, checked_client, is_interactive, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
 from store.errors import PathmeshError
 

@@ -1,5 +1,6 @@
 """The `pathmesh san ok-to-stop` command, which answers whether parts of the SAN can be stopped now, and waits until they can."""
 
+import math
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -8,8 +9,8 @@ import click
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
-from agent.cli.errors import EXIT_FAILED
-from agent.cli.param_types import Seconds
+from agent.cli.errors import EXIT_FAILED, ApiError
+from agent.cli.param_types import FOREVER, Duration, FlagWithValue, parse_seconds
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cluster.diagnosis.impact.text import describe_guests
@@ -19,24 +20,37 @@ if TYPE_CHECKING:
 
 ROUTE = "/v1/san/ok-to-stop"
 DEFAULT_CHECK_SECONDS = 60
+_WAIT_BOUNDS = (0, 604_800)
 _MAX_ROWS = 20
 _ANSWERS = {"yes": ("yes", "healthy"), "no": ("no", "failed"), "unknown": ("cannot tell", "degraded")}
 
 
 @click.command("ok-to-stop", cls=Command)
 @click.argument("parts", nargs=-1, required=True, metavar="PART...")
-@click.option("--wait", is_flag=True, help="Wait until the answer is yes.")
+@click.option(
+    "--wait",
+    cls=FlagWithValue,
+    bare_value=FOREVER,
+    type=Duration(_WAIT_BOUNDS, fractions=True, endless=True),
+    metavar="D",
+    help="Wait until the answer is yes. --wait=30m is short for --wait --max-wait 30m.",
+)
 @click.option("--after", metavar="PART", help="Wait until this part has gone down and returned, and then until the answer is yes.")
-@click.option("--max-wait", type=Seconds(0, 604_800), metavar="SECONDS", help="Stop waiting after this time. By default there is no limit.")
+@click.option(
+    "--max-wait",
+    type=Duration(_WAIT_BOUNDS, fractions=True),
+    metavar="D",
+    help="Stop waiting after this time. By default there is no limit.",
+)
 @click.option("--min-paths", type=click.IntRange(1, 64), default=1, metavar="N", help="Require N remaining paths per LUN (default: 1).")
 @click.option(
     "--settle",
-    type=click.IntRange(0, 86_400),
-    metavar="SECONDS",
-    help="Count only the paths that have worked for this long (default: 60).",
+    type=Duration((0, 86_400)),
+    metavar="D",
+    help="Count only the paths that have worked for this long (default: 60s).",
 )
 @click.option("--check", metavar="COMMAND", help="Also require that this shell command, the array's own check, exits with status 0.")
-@click.option("--check-timeout", type=Seconds(1, 86_400), metavar="SECONDS", help="The time limit of --check (default: 60).")
+@click.option("--check-timeout", type=Duration((1, 86_400), fractions=True), metavar="D", help="The time limit of --check (default: 60s).")
 @click.option("--ignore-lun", multiple=True, metavar="LUN", help="Leave out this LUN, or this storage without host paths. Repeatable.")
 @click.option("--ignore-node", multiple=True, metavar="NODE", help="Leave out this node if it is unreachable or has no agent. Repeatable.")
 @click.pass_obj
@@ -44,7 +58,7 @@ def ok_to_stop(
     console: Console,
     *,
     parts: tuple[str, ...],
-    wait: bool,
+    wait: float | None,
     after: str | None,
     max_wait: float | None,
     min_paths: int,
@@ -66,10 +80,15 @@ def ok_to_stop(
     \b
     Examples:
       pathmesh san ok-to-stop CT0
-      pathmesh san ok-to-stop CT1 --wait --after CT0 --max-wait 1800
+      pathmesh san ok-to-stop CT1 --after CT0 --wait=30m
       pathmesh san ok-to-stop node2 --after node1 --check ./array-is-healthy
     """
-    if max_wait is not None and not wait and after is None:
+    waits = wait is not None or after is not None
+    if wait is not None and math.isfinite(wait):
+        if max_wait is not None:
+            raise CliUsageError("specify the time limit either with --wait or with --max-wait")
+        max_wait = wait
+    if max_wait is not None and not waits:
         raise CliUsageError("--max-wait requires --wait or --after")
     if after is not None and not after.strip():
         raise CliUsageError("--after requires a part")
@@ -81,7 +100,13 @@ def ok_to_stop(
     query |= {"ignore_luns": ",".join(ignore_lun) or None, "ignore_nodes": ",".join(ignore_node) or None}
     array_check = None if check is None else partial(run_check, check, check_timeout or DEFAULT_CHECK_SECONDS)
     inquiry = StopInquiry(lambda further: console.get(ROUTE, {**query, **further}), array_check)
-    body = inquiry.wait(console.info, max_wait) if wait or after is not None else inquiry.answer()
+    try:
+        body = inquiry.wait(console.info, max_wait) if waits else inquiry.answer()
+    except ApiError as error:
+        durations = [part for part in parts if parse_seconds(part) and repr(part) in error.message]
+        if wait == math.inf and durations:
+            error.hint = f"If {durations[0]} is the time limit, write --wait={durations[0]}. {error.hint}".strip()
+        raise
     _show(console, body)
     if body["answer"] != "yes":
         exit_with(EXIT_FAILED)

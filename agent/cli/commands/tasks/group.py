@@ -7,8 +7,10 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.screens import show_task, state_cell
+from agent.cli.errors import ApiError
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.watch import show_list, watch_options
+from agent.cli.selection import lun_ids, lun_option, node_option, select
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import FormattedValue, TableCell, format_value
 from agent.cli.writes import WriteOptions
@@ -29,18 +31,46 @@ def task() -> None:
 
 @task.command("ls")
 @watch_options
+@node_option("Show only the tasks that run on node N.")
+@lun_option("Show only the tasks that act on this LUN or have found it.")
 @click.pass_obj
-def list_tasks(console: Console, watch: bool, interval: float) -> None:
+def list_tasks(console: Console, node: str | None, lun: str | None, watch: bool, interval: float) -> None:
     """List the tasks, oldest first."""
+    selection = select(console, node, None)._replace(luns=_lun_ids(console, lun))
+
+    def is_selected(entry: "TaskJson") -> bool:
+        return selection.includes((progress["node"] for progress in entry["nodes"]), _luns_of(entry))
+
+    def fetch() -> "TasksJson":
+        body: TasksJson = console.get(TASKS_ROUTE)
+        return {**body, "tasks": list(filter(is_selected, body["tasks"]))}
+
     show_list(
         console,
         interval if watch else None,
-        lambda: console.get(TASKS_ROUTE),
+        fetch,
         _HEADER,
         _rows,
-        empty="There are no tasks.",
+        empty="no task matches the filter" if selection.is_active else "There are no tasks.",
         screen=lambda body: fitted_table(console, _HEADER, _rows(body), optional=("CREATED", "BY", "REASON")) if body["tasks"] else [],
     )
+
+
+def _luns_of(entry: "TaskJson") -> list[str]:
+    return [entry["wwid"]] if entry["wwid"] else [found["wwid"] for found in entry["luns"]]
+
+
+def _lun_ids(console: Console, name: str | None) -> frozenset[str] | None:
+    """Return the IDs for --lun. A LUN that was retired or has no map yet is known only to its tasks."""
+    try:
+        return lun_ids(console, name)
+    except ApiError:
+        wwids: set[str] = set()
+        for entry in console.get(TASKS_ROUTE)["tasks"]:
+            wwids.update(wwid for wwid in _luns_of(entry) if name in (wwid, entry["name"]))
+        if not wwids:
+            raise
+        return frozenset(wwids)
 
 
 def _rows(body: "TasksJson") -> list[list[TableCell]]:

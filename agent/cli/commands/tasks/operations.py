@@ -11,9 +11,10 @@ from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.follow import display_for, follow, succeeded
 from agent.cli.commands.tasks.screens import lun_title, plan_lines, show_task
 from agent.cli.errors import EXIT_FAILED
+from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from agent.cli.writes import Duration, WriteOptions, is_interactive
+from agent.cli.writes import WriteOptions, is_interactive
 from store.errors import UsageError, abbreviate_list, amount
 from store.shell import shell_command
 
@@ -40,7 +41,14 @@ def task_options(command: _Callback) -> _Callback:
     @click.option("--reason", metavar="TEXT", help="Record this reason with the task and in the history.")
     @click.option("--dry-run", is_flag=True, help="Check the request and show the plan, without creating a task.")
     @click.option("--no-wait", is_flag=True, help="Return as soon as the task is created.")
-    @click.option("--wait", type=Duration(), metavar="DURATION", help="Stop waiting after this time (default: 10m). The task continues.")
+    @click.option(
+        "--wait",
+        type=Duration(),
+        is_flag=False,
+        flag_value=DEFAULT_WAIT_SECONDS,
+        metavar="[D]",
+        help="Stop waiting after this time (default: 10m). The task continues.",
+    )
     @wraps(command)
     def with_options(*args: Any, reason: str | None, dry_run: bool, no_wait: bool, wait: int | None, **kwargs: Any) -> Any:
         if no_wait and wait is not None:
@@ -56,10 +64,12 @@ def task_options(command: _Callback) -> _Callback:
 @task_options
 @click.pass_obj
 def rescan(console: Console, nodes: tuple[str, ...], options: TaskOptions) -> None:
-    """Scan for new LUNs on all nodes.
+    """Make all nodes search the SAN for new LUNs.
 
     Each node scans its SCSI hosts and iSCSI sessions. The command lists the LUNs that are not configured with their paths per node, and
     warns if a node sees fewer paths than the others. Add a LUN with `pathmesh lun add WWID`.
+
+    To list the LUNs that the nodes already see, without a search, run `pathmesh lun scan`.
 
     \b
     Example:

@@ -1,0 +1,112 @@
+"""Corrections for a command line that has the right names in the wrong form. A corrected command is printed, and never run."""
+
+from collections.abc import Iterator, Sequence
+
+import click
+
+from agent.cli.param_types import parse_seconds, with_bare_values
+from agent.cli.suggestions import suggest_commands
+from apply.options.lookup import canonical_name, describe_options
+from store.shell import shell_command
+
+_FILTERS = {"--node": "node", "--lun": "LUN"}
+_ARGUMENTS = {"--lun": ("wwid", "wwids", "lun"), "--node": ("name",), "--guest": ("guest",), "--storage": ("storage_id", "storage_ids")}
+"""The names of the positional arguments that users try to pass with each option."""
+_COMMAND_FOR_NAME = {
+    **{group: (group, "show") for group in ("lun", "guest", "task", "incidents")},
+    "node": ("status", "--node"),
+    "storage": ("storage", "status"),
+    "apply": ("config", "apply", "--dry-run"),
+}
+"""The command that accepts a name which follows each of these commands directly."""
+_WHOLE_AUDIT = "The audit covers all nodes and LUNs: run `pathmesh audit`. To check only this host, run `pathmesh audit --local`"
+
+
+def correction(ctx: click.Context, words: Sequence[str]) -> str:
+    """Return a step with the command that `words`, the arguments of the context's command, probably mean, or an empty text."""
+    try:
+        extra = _extra_words(ctx, words)
+    except click.NoSuchOption as error:
+        return _for_unknown_option(ctx, words, error.option_name)
+    except click.UsageError:
+        return ""
+    if len(extra) != 1 or extra[0].startswith("-"):
+        return ""
+    return _for_extra_word(ctx, words, extra[0])
+
+
+def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
+    command = " ".join(_path(ctx))
+    position = len(words) - 1 - list(reversed(words)).index(word)
+    before = list(words[:position])
+    after = words[position + 1 :]
+    if word in ("ls", "list") and command in ("incidents", "events", "conflicts"):
+        return f"Run {_quoted(ctx, [*before, *after])}"
+    if isinstance(ctx.command, click.Group) and suggest_commands(ctx, word):
+        return ""
+    if command == "audit":
+        return _WHOLE_AUDIT
+    if command in _COMMAND_FOR_NAME:
+        return f"If {word!r} is a name, run `{shell_command('pathmesh', *_COMMAND_FOR_NAME[command], word)}`"
+    if before[-1:] == ["--wait"] and parse_seconds(word) is not None:
+        return f"Run {_quoted(ctx, [*before[:-1], f'--wait={word}', *after])}"
+    steps = []
+    for option, noun in _FILTERS.items():
+        corrected = [*before, option, word, *after]
+        if option not in words and _is_well_formed(ctx, corrected):
+            steps.append(f"If {word!r} is a {noun}, run {_quoted(ctx, corrected)}")
+    return ". ".join(steps)
+
+
+def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -> str:
+    words = list(_with_value_apart(words, option))
+    if option not in words[:-1]:
+        return ""
+    position = words.index(option)
+    before = words[:position]
+    value, *after = words[position + 1 :]
+    if value.startswith("-"):
+        return ""
+    arguments = [param.name for param in ctx.command.params if isinstance(param, click.Argument)]
+    name = canonical_name(option.removeprefix("--"))
+    corrected = []
+    if arguments and arguments[0] in _ARGUMENTS.get(option, ()):
+        corrected = [value, *before, *after]
+    elif ctx.command.name in ("add", "set") and any(known.name == name for known in describe_options()):
+        corrected = [*before, *after, f"{name}={value}"]
+    if corrected and _is_well_formed(ctx, corrected):
+        return f"Run {_quoted(ctx, corrected)}"
+    if option in _FILTERS and ctx.command.name == "audit":
+        return _WHOLE_AUDIT
+    if option in _FILTERS and ctx.command.name in ("dump", "export", "show", "doctor"):
+        return f"For the health of one {_FILTERS[option]}, run `{shell_command('pathmesh', 'status', option, value)}`"
+    return ""
+
+
+def _with_value_apart(words: Sequence[str], option: str) -> Iterator[str]:
+    for word in words:
+        if word.startswith(f"{option}="):
+            yield from word.split("=", 1)
+        else:
+            yield word
+
+
+def _extra_words(ctx: click.Context, words: Sequence[str]) -> list[str]:
+    """Return the words that no parameter accepts. No callback runs. Raises click's error for an unknown or incomplete option."""
+    _, extra, _ = ctx.command.make_parser(ctx).parse_args(list(with_bare_values(words, ctx.command.params)))
+    return extra
+
+
+def _is_well_formed(ctx: click.Context, words: Sequence[str]) -> bool:
+    try:
+        return not _extra_words(ctx, words)
+    except click.UsageError:
+        return False
+
+
+def _path(ctx: click.Context) -> list[str]:
+    return [] if ctx.parent is None else [*_path(ctx.parent), str(ctx.info_name)]
+
+
+def _quoted(ctx: click.Context, words: Sequence[str]) -> str:
+    return f"`{shell_command('pathmesh', *_path(ctx), *words)}`"
