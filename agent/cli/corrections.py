@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 import click
 
 from agent.cli.param_types import parse_seconds, with_bare_values
-from agent.cli.suggestions import suggest_commands
+from agent.cli.suggestions import is_verb, suggest_commands
 from apply.options.lookup import canonical_name, describe_options
 from store.shell import shell_command
 
@@ -42,7 +42,7 @@ def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
     after = words[position + 1 :]
     if word in ("ls", "list") and command in ("incidents", "events", "conflicts"):
         return f"Run {_quoted(ctx, [*before, *after])}"
-    if isinstance(ctx.command, click.Group) and suggest_commands(ctx, word):
+    if is_verb(word) or (isinstance(ctx.command, click.Group) and suggest_commands(ctx, word)):
         return ""
     if command == "audit":
         return _WHOLE_AUDIT

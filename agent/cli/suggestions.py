@@ -48,6 +48,11 @@ _EQUIVALENTS = {
 """Suggested command lines by group and word. The first verb of a group in `_SYNONYMS` represents the whole group."""
 
 
+def is_verb(word: str) -> bool:
+    """Return whether a word is a common verb of command lines, and so probably not a name."""
+    return any(word in verbs for verbs in _SYNONYMS)
+
+
 def suggest_commands(ctx: click.Context, word: str) -> list[str]:
     """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
     word = word.lower()

@@ -97,6 +97,7 @@ def test_lists_have_both_filters_and_whole_documents_have_none() -> None:
         ("lun rm vm-01 --node n2", "lun rm --help"),
         ("lun rm --lun vm-01 --node n2", "lun rm --help"),
         ("lun set vm-01", "lun set --help"),
+        ("task remove", "task --help"),
         ("lun shwo", "lun --help"),
     ],
 )
