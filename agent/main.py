@@ -78,7 +78,6 @@ from agent.reports.used_names import refresh_names
 from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
 from apply.cells.audit.repairs import RepairFacts
-from apply.host.child_process import avoid_blocking_starts
 from apply.host.distribution import host_distribution
 from apply.multipathd.socket_activation import ADDRESSES
 from gossip.engine import Engine
@@ -119,7 +118,6 @@ def run_daemon(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT and return the exit status. Raises PathmeshError if it cannot start."""
     configure_logging(settings.log)
     forbid_core_dumps()
-    avoid_blocking_starts()
     host_distribution()  # fills its cache, so that the event loop need not read the file
     if settings.multipath.socket in ADDRESSES:
         lock_memory()

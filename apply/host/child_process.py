@@ -3,23 +3,41 @@
 import asyncio
 import contextlib
 import os
+import re
 import selectors
 import signal
 import subprocess
-import sys
 from collections.abc import Callable
+from pathlib import Path
 
 from store.threads import run_in_own_thread
 
 _KILL_CHECK_SECONDS = 0.2
 _CHUNK_BYTES = 65536
+_HEADER_BYTES = 4096
+_MAX_INTERPRETERS = 6
+"""The kernel follows five nested scripts, and then one loader."""
+_SCRIPT_INTERPRETER = re.compile(rb"#![ \t]*([^\s\0]+)")
+_DYNAMIC_LOADER = re.compile(rb"(/[\w/.-]+/ld[\w.-]*\.so[\d.]*)\0")
+"""The linker puts this path, such as /lib64/ld-linux-x86-64.so.2, directly after the ELF headers."""
 
 
-def avoid_blocking_starts() -> None:
-    """Keep a hanging start from stopping this process's other threads. This can make every start slower, so only the agent calls it."""
-    if sys.version_info < (3, 11, 5):
-        # These versions, such as that of Debian 12, hold the GIL from vfork(2) until the exec has ended. After fork(2), they release it.
-        subprocess._USE_VFORK = False  # type: ignore[misc]
+def read_headers(program: str) -> None:
+    """Read the files that execve(2) needs before it releases its parent: the program, a script's interpreter, and the dynamic loader.
+
+    Call this in a thread just before a start, so that a hanging disk blocks here. Before 3.11.5, as in Debian 12, Python holds the GIL
+    from vfork(2) until that release. fork(2) would avoid this, but each start would cost the agent thousands of page faults.
+    """
+    for _ in range(_MAX_INTERPRETERS + 1):
+        try:
+            with Path(program).open("rb", buffering=0) as file:
+                header = file.read(_HEADER_BYTES)
+        except OSError:
+            return  # the start reports the error
+        interpreter = _SCRIPT_INTERPRETER.match(header) or _DYNAMIC_LOADER.search(header)
+        if interpreter is None:
+            return
+        program = os.fsdecode(interpreter[1])
 
 
 class ChildProcess:

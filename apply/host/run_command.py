@@ -9,7 +9,7 @@ unattended. It runs in its own session and writes to a memory file instead of a 
 
 The lookup and the start of a program hang if its own disk does, so they run in a thread. The one exception is the start of a modifying
 program: a thread could complete it long after the caller has given up, and a kill would come too late. That start stays on the event
-loop, and happens only if a thread has just read the program's file in time.
+loop, and happens only if a thread has just read the program's headers in time.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import BinaryIO, Protocol
 
 from apply.host.call_log import logged_call
-from apply.host.child_process import ChildProcess
+from apply.host.child_process import ChildProcess, read_headers
 from apply.host.distribution import install_hint
 from store.codes.host import PROGRAM_FAILED, PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import MonitorModeError, UnavailableError
@@ -190,8 +190,7 @@ class HostProgramRunner:
         program = shutil.which(name, path=self.search)
         if program is None:
             raise UnavailableError(f"{name} is not installed on this host", code=PROGRAM_MISSING, hint=_install_hint(name))
-        with contextlib.suppress(OSError), Path(program).open("rb") as file:
-            file.read(1)  # the name may be cached although the header that exec(2) needs is not
+        read_headers(program)
         return program
 
     async def _look_up(self, name: str) -> str:
@@ -223,6 +222,8 @@ class HostProgramRunner:
         """Look up and start a program, and close `stdin`. This call blocks."""
         with stdin:
             program = self._resolve(argv[0])
+            if launcher:
+                read_headers(launcher[0])
             with _start_errors(program):
                 return subprocess.Popen(
                     [*launcher, program, *argv[1:]],

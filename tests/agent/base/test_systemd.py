@@ -34,13 +34,12 @@ def test_without_a_service_manager_nothing_is_sent(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.slow
-def test_the_agent_leaves_no_core_dump_and_avoids_a_blocking_vfork() -> None:
+def test_the_agent_leaves_no_core_dump() -> None:
     program = """
-import pathlib, resource, subprocess, sys, types
+import pathlib, resource, types
 from agent import main
 from agent.base.settings.schema import LogSettings
 async def probe(_):
-    assert sys.version_info >= (3, 11, 5) or not subprocess._USE_VFORK
     print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
 main._main = probe
 main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleNamespace(socket="")))

@@ -3,14 +3,17 @@
 import asyncio
 import contextlib
 import fcntl
+import shutil
 import signal
+import subprocess
 import threading
 import time
+from pathlib import Path
 
 import pytest
 
 from apply.host import run_command
-from apply.host.child_process import ChildProcess, avoid_blocking_starts
+from apply.host.child_process import ChildProcess, read_headers
 from apply.host.run_command import HostProgramRunner
 from store.errors import UnavailableError
 
@@ -20,8 +23,6 @@ pytestmark = pytest.mark.anyio
 @pytest.fixture
 def program(tmp_path, monkeypatch):
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.01)
-    monkeypatch.setattr("subprocess._USE_VFORK", True, raising=False)  # so that the next line ends with the test
-    avoid_blocking_starts()
     file = tmp_path / "tool"
     file.write_text('#!/bin/sh\ncat > "$0.input"\nsleep "${1:-0}"\n')
     file.chmod(0o755)
@@ -45,11 +46,25 @@ async def error_code(running):
     return caught.value.code
 
 
-async def test_a_hanging_exec_times_out_and_is_killed_when_it_returns(program, monkeypatch):
+def test_the_headers_include_the_dynamic_loader(program, monkeypatch):
+    opened = []
+    open_file = Path.open
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "open", lambda path, *args, **kwargs: opened.append(path) or open_file(path, *args, **kwargs))
+        read_headers(str(program))
+    script, interpreter, loader = opened
+    assert (script, interpreter) == (program, Path("/bin/sh"))
+    assert str(loader) in subprocess.run(["ldd", "/bin/sh"], capture_output=True, text=True, check=True).stdout.split()
+
+
+@pytest.mark.parametrize("blocked", ["tool", "sh", "env"], ids=["program", "interpreter", "launcher"])
+async def test_a_hanging_exec_times_out_and_is_killed_when_it_returns(program, blocked):
     programs = HostProgramRunner()
-    monkeypatch.setattr(programs, "_resolve", str)
-    with hanging(program):
-        assert await error_code(programs.run(str(program), "60", seconds=0.2)) == "program-timeout"
+    interpreter = shutil.copy("/bin/sh", program.parent)
+    launcher = [shutil.copy("/usr/bin/env", program.parent)] if blocked == "env" else []
+    program.write_text(f"#!{interpreter}\nsleep 60\n")
+    with hanging(program.with_name(blocked)):
+        assert await error_code(programs.run(str(program), seconds=0.2, launcher=launcher)) == "program-timeout"
         assert await error_code(programs.run(str(program), seconds=0.2)) == "program-stuck"
         [process] = programs._stuck
         assert process.pid is None
