@@ -31,7 +31,7 @@ from agent.api.server import LocalServer, make_server
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
 from agent.base.logs.setup import configure_logging
-from agent.base.memory_lock import lock_memory
+from agent.base.memory_lock import lock_memory, use_one_heap
 from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
@@ -116,6 +116,7 @@ log = structlog.get_logger("agent")
 
 def run_daemon(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT and return the exit status. Raises PathmeshError if it cannot start."""
+    use_one_heap()
     configure_logging(settings.log)
     forbid_core_dumps()
     host_distribution()  # fills its cache, so that the event loop need not read the file

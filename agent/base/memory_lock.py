@@ -15,8 +15,20 @@ from apply.host.kernel.system import own_program_ranges
 
 _TOUCHED_PAGES = 0xE000 if platform.machine().startswith(("ppc", "sparc", "alpha")) else 0x7
 """MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT. Without the last flag, each thread's whole stack would become resident."""
+_M_ARENA_MAX = -8
 
 log = structlog.get_logger("agent")
+
+
+def use_one_heap() -> None:
+    """Make all threads allocate from the main heap. Call this before the first thread starts.
+
+    glibc otherwise creates up to eight heaps for each core. It cannot shrink them while their pages are locked, so each would keep the
+    largest buffer that one of its threads has ever needed. Python runs one thread at a time, so they gain nothing.
+    """
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "mallopt"):  # musl has only one heap
+        libc.mallopt(_M_ARENA_MAX, 1)
 
 
 def lock_memory() -> None:

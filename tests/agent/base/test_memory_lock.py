@@ -32,6 +32,31 @@ def test_a_privileged_process_locks_all_code_but_no_untouched_data():
     subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=60)
 
 
+BUFFERS_IN_THREADS = """
+import re, types
+from agent import main
+from agent.base.settings.schema import LogSettings
+from store.threads import WorkerThread
+
+def mebibytes():
+    return int(re.search(r"RssAnon:\\s+(\\d+)", open("/proc/self/status").read())[1]) >> 10
+
+async def allocate(_):
+    before = mebibytes()
+    for thread in [WorkerThread("reader") for _ in range(8)]:
+        await thread.run(lambda: len(b"x" * 2**23))
+    assert mebibytes() - before < 24, mebibytes() - before
+
+main._main = allocate
+main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleNamespace(socket="")))
+"""
+
+
+@pytest.mark.slow
+def test_the_agent_does_not_keep_a_freed_buffer_for_each_thread():
+    subprocess.run([sys.executable, "-c", BUFFERS_IN_THREADS], check=True, timeout=60)
+
+
 @pytest.mark.parametrize(("limit", "is_locked"), [(2**32, False), (resource.RLIM_INFINITY, True)])
 def test_without_the_capability_even_a_generous_limit_prevents_the_lock(monkeypatch, limit, is_locked):
     limits, locked = [(limit, limit)], []
