@@ -54,7 +54,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from gossip.wire import codec
-from scripts.golden.alerts import alert_files, alert_port_files
+from scripts.golden.alerts import alert_files, alert_port_files, alert_subject_files
 from scripts.golden.backups import backup_files, restore_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
@@ -174,7 +174,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["cells"] | ["cells", _]:
             create_files(directory, {CELLS: cell_files, "audit_peers-1": map_settings_files, "audit_failover-1": failover_fact_files})
         case ["alerts"] | ["alerts", _]:
-            create_files(directory, {"alerts-1": alert_files, "alert_ports-1": alert_port_files})
+            create_files(directory, {"alerts-1": alert_files, "alert_ports-1": alert_port_files, "alert_subjects-1": alert_subject_files})
         case ["incidents"] | ["incidents", _]:
             create_files(directory, {"incidents-1": incident_files, "incident_spans-1": incident_span_files})
         case ["attachments"] | ["attachments", _]:

@@ -22,11 +22,18 @@ _Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
 _ShortText = Annotated[str, msgspec.Meta(max_length=112, pattern="^[ -~]*$")]
 
 
+class SubjectMark(Detail, frozen=True):
+    """The hash of an alert's subject, and the number with which that subject ends if it is a repetition."""
+
+    hash: _ShortText = ""
+    update: _Count = 0
+
+
 class SentAlert(Detail, frozen=True):
     """The last alert that a destination received.
 
     `number` is its sequence number at that destination, `by` the sending node and `at` the sender's wall time. `marks` are the
-    fingerprints of the problems at that time. Older versions record no `ports`.
+    fingerprints of the problems at that time. Older versions record no `ports` and no `subject`.
     """
 
     number: _Count = 0
@@ -34,6 +41,7 @@ class SentAlert(Detail, frozen=True):
     at: _Count = 0
     marks: Mapping[str, _ShortText] = {}
     ports: DownPorts | msgspec.UnsetType = msgspec.UNSET
+    subject: SubjectMark | msgspec.UnsetType = msgspec.UNSET
 
 
 class DeliveryReport(Detail, frozen=True):

@@ -14,8 +14,6 @@ import socket
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
-from email.message import EmailMessage
-from email.policy import SMTP
 from email.utils import formatdate, make_msgid
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -29,6 +27,7 @@ from agent.base.settings.notify_file import SETTING, read_notify_file
 from agent.base.settings.schema import AlertsSettings
 from agent.features.alerts.delivery_error import DeliveryError, describe_error
 from agent.features.alerts.delivery_inputs import MailInputs, Server, WebhookInputs, read_mail_inputs, read_webhook_inputs, webhook_url
+from agent.features.alerts.mail import new_mail
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.notify.client import notify
 from agent.features.alerts.short_message import short_document
@@ -139,8 +138,9 @@ def _send_mail(settings: AlertsSettings, to: str, inputs: MailInputs, message: A
     host_name = inputs.own_name
     sender = settings.mail_from or f"pathmesh@{host_name}"
     domain = sender.partition("@")[2] or host_name
-    mail = EmailMessage(SMTP)
-    mail["From"], mail["To"], mail["Subject"] = sender, to, message["subject"]
+    mail = new_mail(message["subject"])
+    mail["From"] = sender
+    mail["To"] = to
     mail["Date"], mail["Message-ID"] = formatdate(localtime=True), make_msgid(domain=domain)
     mail["Auto-Submitted"] = "auto-generated"  # RFC 3834: suppresses out-of-office replies
     mail.set_content(message["text"], cte="quoted-printable")

@@ -24,7 +24,8 @@ from agent.features.alerts.delivery_error import DeliveryError
 from agent.features.alerts.delivery_state import DESTINATION_KIND, DeliveryReport, SentAlert, decode_sent
 from agent.features.alerts.destinations import Destination, Shortened, configured_destinations, keep_inputs_ready
 from agent.features.alerts.findings_by_node import ProblemCollector
-from agent.features.alerts.message import Origin, compose, compose_large_test
+from agent.features.alerts.message import compose, compose_large_test
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.responses.cells import ImpactJson
@@ -224,7 +225,7 @@ class Alerts:
                 channel.error, outcome = encode_note(ALERT_FAILED, f"an alert could not be sent: {label}: {error.reason}"), error
             else:
                 log.info("alert sent", destination=label, kind=due.kind.value, **({"note": outcome.reason} if outcome else {}))
-                channel.schedule.record_success(due, time.monotonic(), time.time())
+                channel.schedule.record_success(due, time.monotonic(), time.time(), message["subject"])
         self._publish()
         self._debouncer.trigger()
         await self._save()

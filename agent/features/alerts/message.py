@@ -1,29 +1,25 @@
 """Formatting of an alert as text and as JSON. It has the problems of the status, in their order and with their words and IDs."""
 
-import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
-from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
-from agent.cluster.diagnosis.grouped.listing import ProblemList
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.grouped.text import describe_lost_disks, impact_lines
-from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
-from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
-from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.view.time_format import format_timestamp
+from agent.features.alerts.follow_up import follow_ups
+from agent.features.alerts.headline import headline
+from agent.features.alerts.origin import Origin, alert_urgency
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.remarks import remarks
 from agent.features.alerts.schedule import AlertKind, DueAlert
-from agent.features.alerts.subject import plain_subject, problem_subject
-from agent.responses.cells import ImpactJson, SinceJson
+from agent.features.alerts.subject import subject_line
 from store.codes.entry import Severity
-from store.codes.finding import Finding, Subject
+from store.codes.finding import Subject
 from store.codes.finding import finding as make_finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
-from store.codes.table import lookup_condition, worst_first
 from store.errors import abbreviate_list
 from store.limits import limit
 from store.text_decoding import blank_unprintable
@@ -32,7 +28,6 @@ ALERT_SCHEMA_VERSION = 1
 GENERAL_HINT = "Run `pathmesh doctor` for details"
 _MAX_LISTED_NAMES = 8
 _EXAMPLE_LUNS = 24
-_SENTENCE_END = re.compile(r"\. (?=[A-Z\d])")
 _OPENINGS = {
     AlertKind.PROBLEM: "Pathmesh has detected a problem.",
     AlertKind.CHANGE: "Status changed. Current problems:",
@@ -45,38 +40,13 @@ AlertMessage = dict[str, Any]
 """The JSON document that a webhook or a program receives (docs/how-to/alerts.md). A mail uses its `subject` and `text`."""
 
 
-class Origin(NamedTuple):
-    """The sender of an alert, the nodes that it cannot reach, and the nodes in maintenance.
-
-    `name_of` returns a LUN's full display name, and `short_name_of` its alias or, if it has none, its WWID.
-    """
-
-    cluster: str
-    node: str
-    cut_off_from: Sequence[str] = ()
-    maintenance: Sequence[str] = ()
-    name_of: Callable[[str], str] = str
-    short_name_of: Callable[[str], str] = str
-    aliases: Mapping[str, str] | None = None
-    """The names for commands in hints, by WWID."""
-    impact_of: Callable[[str, str], ImpactJson] = lambda _wwid, node: {"node": node, "storages": [], "guests": None}
-    """The storages and guests that use a LUN on a node."""
-    node_count: int = 0
-    outages: Outages = NO_OUTAGES
-    affected_by: Callable[[str], list[ImpactJson]] = lambda _cause: []
-    """The storages and guests on the LUNs of the outage with this ID, for each node."""
-    label_paths: Callable[[str], str] = str
-    problems: ProblemList | None = None
-    """The current problems. Without them, the alert's findings are grouped on their own."""
-    since_of: Callable[[Problem], SinceJson | None] = lambda _problem: None
-
-
 def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
     """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
     max_lines = limit("alert_lines")
     luns, findings = _luns(due.problems, origin), _findings(due.problems, origin)
     problems = _problems(due.problems, origin)
     severities = {problem.finding.severity for problem in due.problems}
+    steps = follow_ups(due, origin.short_name_of)
     message = {
         "schema": ALERT_SCHEMA_VERSION,
         "kind": due.kind.value,
@@ -96,9 +66,10 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "more_findings": len(findings[max_lines:]),
         "passed": _findings(due.transient, origin)[:max_lines],
         "duration": _duration_json(due, origin),
-        "follow_up": _follow_up(due),
+        "follow_up": [_follow_up_text(step, names) for step, names in steps.items()],
     }
-    subject = blank_unprintable(_subject(message, due, problems, origin))
+    to_check = sorted({name for names in steps.values() for name in names}) if all(steps.values()) else []
+    subject = subject_line(origin.cluster, headline(message, due, problems, origin, to_check), due.last_subject)
     return {
         **message,
         "subject": subject,
@@ -136,8 +107,7 @@ def _outages(problems: Sequence[AlertProblem], origin: Origin) -> list[Outage]:
 
 def _problems(problems: Sequence[AlertProblem], origin: Origin) -> list[Problem]:
     """Return the problems of the status, as far as the alert has their findings."""
-    listed = origin.problems or ProblemList(Evidence(NO_ROWS, {}, name_of=origin.short_name_of, aliases=origin.aliases or {}))
-    selected = listed.select((problem.finding for problem in problems), _outages(problems, origin))
+    selected = origin.problem_list().select((problem.finding for problem in problems), _outages(problems, origin))
     return [problem for problem in selected if problem.findings or problem.severity is not Severity.INFO]
 
 
@@ -167,37 +137,19 @@ def _duration_json(due: DueAlert, origin: Origin) -> dict[str, Any] | None:
     return due.duration._asdict()
 
 
-def _follow_up(due: DueAlert) -> list[str]:
-    """Return the steps that remain of the ended problems. While a problem with the same follow-up lasts, its own step comes first."""
-
-    def steps(codes: Iterable[str]) -> set[str]:
-        return {entry.follow_up for entry in map(lookup_condition, codes) if entry is not None and entry.follow_up}
-
-    ended = steps([*due.ended_codes, *(problem.finding.code for problem in due.transient)])
-    return sorted(ended - steps({problem.finding.code for problem in due.problems}))
-
-
-def _urgency(problem: AlertProblem) -> tuple[object, ...]:
-    finding, paths = problem.finding, problem.paths
-    paths_left = (RANK_OK, RANK_OK) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
-    return (paths_left, finding.severity is not Severity.ERROR, worst_first(finding.code), not problem.io_fails, finding.ids, finding.nodes)
-
-
-def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
-    findings = (problem.finding._replace(cause=next(iter(problem.causes.values()), "")) for problem in sorted(problems, key=_urgency))
-    advised = (item for finding in findings for item in origin.outages.with_hints(finding))
-    return group_findings(with_path_labels(advised, origin.label_paths), origin.short_name_of, origin.aliases, origin.node_count)
+def _follow_up_text(step: str, luns: Sequence[str]) -> str:
+    return f"{abbreviate_list(luns, _MAX_LISTED_NAMES)}: {step}" if luns else step
 
 
 def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
-    grouped = _grouped(problems, origin)
+    grouped = origin.grouped(problems)
     findings = map(origin.problems.with_ids, grouped) if origin.problems else grouped
     return [finding._replace(advice=finding.advice or GENERAL_HINT).json() for finding in findings]
 
 
 def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:
     """Return the paths by WWID and node, most urgent first."""
-    by_urgency = sorted(problems, key=_urgency)
+    by_urgency = sorted(problems, key=alert_urgency)
     return {(problem.finding.ids[0], problem.node): problem.paths for problem in by_urgency if problem.paths is not None}
 
 
@@ -215,43 +167,6 @@ def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, An
         }
         for (wwid, node), paths in _path_summaries(problems).items()
     ]
-
-
-def _subject(message: AlertMessage, due: DueAlert, problems: Sequence[Problem], origin: Origin) -> str:
-    if due.kind is AlertKind.TEST:
-        return plain_subject(origin.cluster, f"test from {origin.node}")
-    if not problems and message["follow_up"]:
-        return plain_subject(origin.cluster, "problems have ended, but check the data")
-    if not problems:
-        in_maintenance = origin.maintenance or origin.outages.maintenance
-        return plain_subject(origin.cluster, "no problems outside maintenance" if in_maintenance else "all problems resolved")
-    still = "improved, but still " if due.improved else "still " if due.kind is AlertKind.REMINDER else ""
-    worst = problems[0]
-    outage = worst.outage.for_reason(worst.reason_step.reason if worst.reason_step else "") if worst.outage else None
-    sentence, harm = _first_sentence(worst.message, outage), _harm(worst, due.problems)
-    if message["problems"][0].get("guests_without_disk"):  # otherwise the sentence would be blamed for the harm of another problem
-        harm = describe_lost_disks(message["problems"])
-    if outage is not None and outage.unconfirmed and worst.severity is not Severity.ERROR:
-        # The first sentence alone would blame one of two parts that may be the cause.
-        sentence, harm = f"{harm.lower() or 'paths are down'}: {outage.unconfirmed} or {outage.name}", ""
-    return problem_subject(origin.cluster, still + message["severity"].upper(), sentence, harm, len(problems) - 1)
-
-
-def _first_sentence(message: str, outage: Outage | None) -> str:
-    if outage is not None and outage.summary and message.startswith(outage.summary):  # a label may contain a full stop
-        return outage.summary
-    return _SENTENCE_END.split(message, maxsplit=1)[0].removesuffix(".")
-
-
-def _harm(problem: Problem, alerted: Iterable[AlertProblem]) -> str:
-    """Return the few words that say whether a problem makes I/O fail, or leaves a LUN with one path."""
-    places = {node: set(names) for node, names in problem.places.items()}
-    own = [item for item in alerted if item.finding.code in problem.codes and item.finding.wwid in places.get(item.node, ())]
-    failing = {(item.node, item.finding.wwid) for item in own if item.io_fails}
-    if failing:
-        return "I/O fails" if len(failing) == sum(map(len, places.values())) else "Some I/O fails"
-    has_last_path = any(item.paths is not None and is_last_path(item.paths.state, item.paths.usable) for item in own)
-    return LAST_PATH_LABEL.capitalize() if has_last_path and problem.severity is not Severity.ERROR else ""
 
 
 def _describe_paths(paths: PathSummary) -> str:

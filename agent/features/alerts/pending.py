@@ -28,7 +28,8 @@ from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from math import inf
 
-from agent.features.alerts.delivery_state import SentAlert
+from agent.features.alerts.changes import Changes
+from agent.features.alerts.delivery_state import Fingerprints, SentAlert
 from agent.features.alerts.down_ports import has_unreported_port
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemId, ProblemLocation, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS, is_same_outage
@@ -146,6 +147,7 @@ class PendingChanges:
         self.only_spread = False
         """Whether the only change is that an outage, which was new when it was reported, has reached more paths."""
         self._worse: Sequence[AlertProblem] = ()
+        self._better: Sequence[AlertProblem] = ()
         self._began: dict[ProblemId, float] = {}
         """When each current problem began."""
         self._reported: dict[ProblemId, AlertProblem] = {}
@@ -165,6 +167,16 @@ class PendingChanges:
     def has_new_error_on(self, node: str) -> bool:
         """Return whether this node has an error that no alert has reported."""
         return has_new_error((problem for problem in self._worse if problem.node == node), self._reported)
+
+    def changes(self, snapshot: ProblemSnapshot, last_marks: Fingerprints) -> Changes:
+        """Return the changes for an alert that is due. The arguments are those of the last `update`."""
+        present = [problem for problems in snapshot.problems.values() for problem in problems]
+        ids = {problem.id for problem in present}
+        locations = {problem.location for problem in present if problem.finding.ids}
+        absent = (problem for problem in self._better if problem.id not in ids and problem.location not in locations)
+        ended = [problem for problem in absent if problem.node not in snapshot.uncertain_nodes]
+        unknown_keys = last_marks.keys() - {key for key, _ in self._reported}
+        return Changes(dict(self._reported), unknown_keys, self._worse, self._better, ended)
 
     def mark_sent(self, problems: Iterable[AlertProblem] = (), passed: Iterable[AlertProblem] = ()) -> None:
         """Reset the state after an alert. If another node sent the alert, its problems are unknown and the arguments are empty."""
@@ -190,6 +202,7 @@ class PendingChanges:
         worse = worsened(current, self._reported)
         self._worse = worse
         better = improved(current, {problem_id: problem for problem_id, problem in self._reported.items() if problem_id[0] not in frozen})
+        self._better = better
         flapping = {problem.location for problem in self.current.values() if problem.finding.code == FLAPPING}
         self._track_transient(worse if remember else (), snapshot, flapping)
 

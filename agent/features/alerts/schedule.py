@@ -18,12 +18,14 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from agent.features.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert
+from agent.features.alerts.changes import Changes
+from agent.features.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert, SubjectMark
 from agent.features.alerts.down_ports import down_ports
 from agent.features.alerts.durations import Duration, Durations
 from agent.features.alerts.pending import ChangeKind, PendingChanges
 from agent.features.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS
+from agent.features.alerts.subject import subject_mark
 from store.limits import limit
 
 DELIVERY_RETRY_SECONDS = 30.0
@@ -63,7 +65,6 @@ class DueAlert(NamedTuple):
     """An alert that must be sent now. `transient` contains the problems that began and ended since the last alert.
 
     `improved` means that nothing is worse than in the last message. `duration` is that of the problems that have ended since.
-    `ended_codes` are the codes that the last message had for a node, and that the node no longer has.
     """
 
     kind: AlertKind
@@ -72,7 +73,8 @@ class DueAlert(NamedTuple):
     transient: Sequence[AlertProblem] = ()
     improved: bool = False
     duration: Duration | None = None
-    ended_codes: Collection[str] = ()
+    changes: Changes = Changes()
+    last_subject: SubjectMark | None = None
 
 
 def elect_sender(reports: Mapping[str, DeliveryReport]) -> str:
@@ -128,7 +130,8 @@ class Schedule:
             if f"{self._name} {UNREACHABLE_KEY}" in sent.marks:
                 local_marks = {key: mark for key, mark in last.marks.items() if f"{key.partition(' ')[0]} {UNREACHABLE_KEY}" in sent.marks}
                 marks = dict(islice({**sent.marks, **local_marks}.items(), limit("alert_marks") + 1))
-                sent, self._healed_at = SentAlert(sent.number, sent.by, sent.at, marks), now
+                sent = replace(sent, marks=marks, ports=UNSET)
+                self._healed_at = now
             self.report = replace(self.report, sent=sent)
             if age < -CLOCK_TOLERANCE_SECONDS:  # a clock was set back, so the age is unknown and must not hold back the next alert
                 age = max(self._gather, SPREAD_SECONDS)
@@ -176,7 +179,9 @@ class Schedule:
         last = self.report.sent
         listed = [key for key in snapshot.problems if key in snapshot.alertable or key in last.marks]
         problems = [problem for key in listed for problem in snapshot.problems[key]]
-        sent = SentAlert(last.number + 1, self._name, last.at, snapshot.marks(last.marks, listed), down_ports(problems) or UNSET)
+        sent = SentAlert(
+            last.number + 1, self._name, last.at, snapshot.marks(last.marks, listed), down_ports(problems) or UNSET, last.subject
+        )
         self.report = replace(self.report, sent=sent)
         self._pending.mark_sent(problems)
 
@@ -197,16 +202,24 @@ class Schedule:
             return None
         listed = [key for key in snapshot.problems if key in snapshot.nearly_alertable or key in last_marks]
         marks = snapshot.marks_after(last_marks, listed)
-        ended_codes = {key.partition(" ")[2] for key in last_marks.keys() - marks.keys()}
         if not pending.current:
             if not self.waiting or not snapshot.all_clear or not all(map(snapshot.in_maintenance, marks)):
                 return None  # no problem is known to exist or to have ended
             kind = AlertKind.CHANGE if marks else AlertKind.RESOLVED
-            return DueAlert(kind, marks, (), pending.transient, duration=self._durations.of_ended(), ended_codes=ended_codes)
+            return self._with_history(DueAlert(kind, marks), snapshot)
         occasion = AlertKind.PROBLEM if not last_marks else AlertKind.CHANGE if self.waiting else AlertKind.REMINDER
         problems = [problem for key in listed for problem in snapshot.problems[key]]
         improved = pending.is_improvement and snapshot.alertable.issuperset(snapshot.problems)
-        return DueAlert(occasion, marks, problems, pending.transient, improved, self._durations.of_ended(), ended_codes)
+        return self._with_history(DueAlert(occasion, marks, problems, improved=improved), snapshot)
+
+    def _with_history(self, due: DueAlert, snapshot: ProblemSnapshot) -> DueAlert:
+        last = self.report.sent
+        return due._replace(
+            transient=self._pending.transient,
+            duration=self._durations.of_ended(),
+            changes=self._pending.changes(snapshot, last.marks),
+            last_subject=last.subject or None,
+        )
 
     def _is_due(self, snapshot: ProblemSnapshot, now: float) -> bool:
         """Return whether the pending change has lasted long enough, and enough time has passed since the last message."""
@@ -225,11 +238,12 @@ class Schedule:
             return not pending.error_reported or waited >= min(self._gather, ERROR_GAP_SECONDS)
         return waited >= self._gather or all(map(snapshot.in_maintenance, self.report.sent.marks))
 
-    def record_success(self, due: DueAlert, now: float, wall: float) -> None:
+    def record_success(self, due: DueAlert, now: float, wall: float, subject: str = "") -> None:
         """Record a successful delivery. A test alert does not change which problems count as reported."""
         sent, is_test = self.report.sent, due.kind is AlertKind.TEST
         if not is_test:
-            sent, self._sent_at = SentAlert(sent.number + 1, self._name, int(wall), due.marks, down_ports(due.problems) or UNSET), now
+            sent = SentAlert(sent.number + 1, self._name, int(wall), due.marks, down_ports(due.problems) or UNSET, subject_mark(subject))
+            self._sent_at = now
             self._pending.mark_sent(due.problems, due.transient)
             self._durations.forget_ended()
         # Delivering the very message that another node could not deliver points to a fault of that node, which must stay visible.

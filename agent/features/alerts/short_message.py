@@ -28,6 +28,7 @@ _IN_CONTEXT = (
     (re.compile(r"&(?=\w+;)"), "＆"),
     # The end of a very long word is not searched for the `>`, because each `!` in it would repeat that search.
     (re.compile(r"!(?=[^\s>]{256}|[^\s>]{0,255}+>)"), "！"),  # Apprise 1.9.3 completes `!channel>` to Slack's `<!channel>`
+    (re.compile(r"=\?"), "=？"),  # starts an encoded word (RFC 2047) if a service puts the text into a header
     (re.compile(r"://"), ":∕∕"),
     (re.compile(r"^\s*>"), "›"),
 )

@@ -20,7 +20,8 @@ from agent.cluster.san.faults.remainder import Remainder
 from agent.cluster.view.connectivity import Connectivity
 from agent.cluster.view.san.path_labels import path_labeller
 from agent.edits.san_maintenance import set_part_maintenance
-from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.message import AlertMessage, compose
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from agent.reports.check import check_document
@@ -199,7 +200,7 @@ async def test_an_old_or_unrelated_alert_does_not_cover_an_outage(san: San, firs
     assert len(await san.alerts(seconds)) == 1
     await san.report(lambda *where: lone(*where) or where[2] == A0)
     [alert] = await san.alerts(300)
-    assert "All 36 paths" in alert["subject"] and len(alert["luns"]) == 36
+    assert "36 paths down (3600a00 and 11 more)" in alert["subject"] and len(alert["luns"]) == 36
 
 
 async def test_a_second_cause_sends_another_alert(san: San) -> None:

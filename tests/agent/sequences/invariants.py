@@ -147,6 +147,7 @@ def the_last_alert_describes_the_present(truth: Truth, inbox: Sequence[AlertMess
 
 def a_new_alert_is_true(truth: Truth, now: float, alert: AlertMessage, before: Sequence[AlertMessage], *, only_recovery: bool) -> None:
     """Check an alert as it is sent. `only_recovery` means that nothing has got worse since the alert before it."""
+    assert not before or alert["subject"] != before[-1]["subject"], f"the subject repeats: {alert['subject']}"
     if alert["kind"] == "resolved":
         _no_better("a resolved alert", Level.OK, truth.cluster_at_least(now), "the cluster")
         hidden = {each.node for each in _last(before)[0] if each.code not in NEVER_HIDDEN} & truth.maintenance

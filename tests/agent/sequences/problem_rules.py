@@ -125,4 +125,4 @@ def an_alert_has_the_problems_of_the_status(alert: AlertMessage, evidence: Evide
         same_hints("an alert", (finding for finding in alert["findings"] if "pathmesh doctor` for details" not in finding["hint"]), listed)
     _hints_have_ids(json.dumps(alert), set(shown))
     if shown:
-        same_problems.in_subject(alert["problems"][0], alert["subject"])
+        same_problems.in_subject(alert["problems"][0], alert)

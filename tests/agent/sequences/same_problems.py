@@ -45,11 +45,26 @@ def in_metrics(problems: list[Json], text: str) -> None:
     assert shown == expected, f"the metrics have other problems: {shown}, not {expected}"
 
 
-def in_subject(worst: Json, subject: str) -> None:
-    """A subject may omit the end of the first sentence or the middle of its names. It may name two parts while the cause is in doubt."""
-    harm = r"(?:(?:One path left|(?:Some )?I/O fails|(?:at least )?\d+ guests? ha(?:s|ve) no disk)\. )?"
-    start = re.split(r"\. |\.\.\.| \(", re.split(f"(?:WARNING|ERROR): {harm}", subject, maxsplit=1)[1])[0]
+def in_subject(worst: Json, alert: Json) -> None:
+    """A subject has the harm, and then whole words of the worst problem. A follow-up may have those of a change instead."""
+    subject = alert["subject"]
     assert not worst.get("guests_without_disk") or " no disk. " in subject, f"the subject omits the harm: {subject}"
-    is_in_doubt = "may not have noticed yet" in worst["message"] and " or " in subject
-    is_named = worst["message"].startswith(start) and len(start) >= min(6 if "..." in subject else 15, len(worst["message"]) - 1)
-    assert is_named or is_in_doubt, f"the subject is not the worst problem: {subject}, not {worst['message']}"
+    harm = r"(?:(?:One path left|(?:Some )?I/O fails|I/O hangs|Data at risk|(?:at least )?\d+ guests? ha(?:s|ve) no disk)\. )?"
+    change = "(?:(New|New warning|Warning|Now|I/O now fails|No longer queued|Briefly|Ended): )?"
+    _, label, sentence = re.split(f"(?:WARNING|ERROR): {harm}{change}", subject, maxsplit=1)
+    assert not label or alert["kind"] == "change", f"only a follow-up has a change: {subject}"
+    is_in_doubt = " or " in subject and any("may not have noticed yet" in problem["message"] for problem in (worst, *alert["problems"]))
+    if label == "Ended" or is_in_doubt:
+        return
+    sources = [worst]
+    if label:
+        sources = alert["passed"] if label == "Briefly" else [*alert["problems"], *alert["findings"]]
+    known = set(_words(" ".join(source["message"] for source in sources)))
+    if label:  # the change may concern LUNs and nodes that the messages only count
+        known.update(_words("LUN LUNs has have " + " ".join(f"{lun['short_name']} {lun['node']}" for lun in alert["luns"])))
+    words = _words(re.sub(r" \(.*| etc\.| and \d+ more|mounted twice|mounted beside a writer", "", sentence))
+    assert words and known.issuperset(words), f"the subject is not the worst problem or the change: {subject}, not {sources}"
+
+
+def _words(text: str) -> list[str]:
+    return re.findall(r"[\w/-]+", text)

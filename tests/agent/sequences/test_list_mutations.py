@@ -72,7 +72,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("features.audit.report.cluster.problems_including", NOTHING, PATH, "the audit has other problems"),
     ("reports.own_node.doctor.problems_including", NOTHING, PATH, "doctor has other problems"),
     ("reports.metrics.problem_samples", NOTHING, PATH, "the metrics have other problems"),
-    ("features.alerts.message._first_sentence", returning(str.upper), PATH, "the subject is not"),
+    ("features.alerts.headline._first_sentence", returning(str.upper), PATH, "the subject is not"),
     ("features.audit.checks.core.results.own_results", NOTHING, FACTS, "io-failing disagrees"),
     (
         "features.audit.report.status_problems.Acceptances",

@@ -52,7 +52,11 @@ class _Observer(logging.Handler):
 
 
 def _cut(text: str, room: int) -> str:
-    return text if len(text) <= room else text[: max(0, room - len(_ELLIPSIS))].rstrip() + _ELLIPSIS
+    """Omit whole words from the end of a text that is too long."""
+    if len(text) <= room:
+        return text
+    start = text[: max(0, room - len(_ELLIPSIS) + 1)]
+    return re.sub(r"\S*\Z", "", start).rstrip() + _ELLIPSIS
 
 
 def fit(title: str, body: str, title_limit: int, body_limit: int) -> tuple[str, str]:

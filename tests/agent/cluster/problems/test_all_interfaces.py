@@ -59,11 +59,11 @@ def assert_all_agree(site):
 
     for alert in site.inbox:
         if alert["problems"]:
-            same_problems.in_subject(alert["problems"][0], alert["subject"])
+            same_problems.in_subject(alert["problems"][0], alert)
         for problem in alert["problems"]:
             assert "remembers none" not in site.text("status", problem["id"]), problem
     if notable:
-        same_problems.in_subject(notable[0], site.inbox[-1]["subject"])
+        same_problems.in_subject(notable[0], site.inbox[-1])
 
 
 @pytest.mark.parametrize(("setup", "kind"), KINDS)

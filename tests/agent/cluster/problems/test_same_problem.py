@@ -152,7 +152,7 @@ def test_the_subject_of_a_dead_array_names_the_array():
         [problem] = site.problems()
         harm, _, subject = site.inbox[-1]["subject"].partition("ERROR: ")[2].partition(". ")
         assert harm == "3 guests have no disk"
-        assert "array" in subject and problem["message"].startswith(subject)
+        assert subject == "I/O now fails: array PURE FlashArray: 36 paths down" and "array PURE FlashArray" in problem["message"]
 
 
 def texts_in(document):

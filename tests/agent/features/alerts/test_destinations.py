@@ -19,6 +19,7 @@ from agent.base.settings.schema import AlertsSettings, effective_settings
 from agent.features.alerts import delivery_inputs
 from agent.features.alerts.delivery_inputs import full_host_name
 from agent.features.alerts.destinations import DeliveryError, configured_destinations
+from agent.features.alerts.short_message import short_title
 from store import disk_read
 from tests.support.certificates import certificate_with_key
 
@@ -58,6 +59,17 @@ async def test_mail(mailbox: Any) -> None:
     assert "does not support STARTTLS" in await try_delivery(mail_to=["root"], smtp=box.address, smtp_tls="starttls") and len(box.got) == 1
     box.answer = "554 s3cret"
     assert "rejected the mail (554)" in await try_delivery(mail_to=["root"], smtp=box.address)
+
+
+@pytest.mark.anyio
+async def test_an_encoded_word_in_a_label_stays_text(mailbox: Any) -> None:
+    box = mailbox()
+    [destination] = configured_destinations(AlertsSettings(mail_to=["root"], smtp=box.address), "c", 15)
+    for start in ("port", "größer " * 9):
+        message = {"subject": f"{start} =?utf-8?q?a=0AX-Y:_z?= is down", "text": ""}
+        await destination.send(message)
+        assert box.got[-1]["Subject"] == message["subject"] and "X-Y" not in box.got[-1]
+        assert "=?" not in short_title(message)
 
 
 def name_service(monkeypatch: pytest.MonkeyPatch, canonical: str, *aliases: str) -> None:

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from agent.features.alerts.message import Origin, compose
+from agent.features.alerts.message import compose
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from apply.cells.agent_findings import AGENT_CELL, AgentFindings

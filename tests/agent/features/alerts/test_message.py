@@ -5,10 +5,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.message import AlertMessage, compose
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
-from agent.features.alerts.subject import problem_subject
+from agent.features.alerts.subject import Headline, subject_line
 from store.codes.finding import Subject, finding
 from store.codes.maps import MORE_THAN_PEERS, PATH_FAILED
 
@@ -74,13 +75,15 @@ def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both()
             "All 9 paths to array port CT0.FC0 are down (3 LUNs on 3 nodes)",
             "All 9 paths to array port CT0.FC0 are down (+12)",
         ),
-        (f"{'v' * 40} on n3: a path has failed", f"{'v' * 21}...{'v' * 5} on n3: a path has failed (+12)"),
-        (f"{'v' * 99} on n3: all paths have failed", f"{'v' * 18}...{'v' * 4} on n3: all paths have failed (+12)"),
-        (f"All paths to {'v' * 99}", f"All paths to {'v' * 38}... (+12)"),
+        (f"{WWID} on n3: a path has failed", f"{WWID}: a path has failed (+12)"),
+        (f"vm-01, {WWID} on n3: a path has failed", "vm-01 etc. on n3: a path has failed (+12)"),
+        (f"{'v' * 99} on n3: all paths have failed", "... on n3: all paths have failed (+12)"),
+        (f"All paths to {'v' * 99}", "All paths to... (+12)"),
+        ("vm-01, vm-02 on n3: the map is suspended, so all I/O hangs", "vm-01, vm-02 on n3: the map is suspended (+12)"),
     ],
 )
 def test_a_long_subject_keeps_the_harm_and_gives_up_the_counts_then_the_names(sentence, expected) -> None:
-    assert problem_subject("demo", "WARNING", sentence, "One path left", 12) == f"[pathmesh demo] WARNING: One path left. {expected}"
+    assert subject_line("demo", Headline("WARNING: One path left. ", sentence, 12)) == f"[pathmesh demo] WARNING: One path left. {expected}"
 
 
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)

@@ -19,9 +19,10 @@ from hypothesis import strategies as st
 from agent.base.settings import notify_file
 from agent.base.settings.schema import AlertsSettings
 from agent.features.alerts.destinations import DeliveryError, configured_destinations
-from agent.features.alerts.message import AlertMessage, Origin, compose, compose_large_test
+from agent.features.alerts.message import AlertMessage, compose, compose_large_test
 from agent.features.alerts.notify import client
 from agent.features.alerts.notify.worker import fit
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.short_message import MAX_BODY_BYTES, neutralize, short_body, short_document

@@ -7,7 +7,8 @@ import msgspec
 import pytest
 
 from agent.features.alerts.delivery_state import DeliveryReport, SentAlert, decode_sent
-from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.message import AlertMessage, compose
+from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.features.alerts.short_message import short_body
@@ -79,8 +80,10 @@ class World:
         if name in self.broken:
             schedule.record_failure(self.now)
             return "failed"
-        schedule.record_success(due, self.now, self.now)
+        before = self.last.get("subject")
         self.last = compose(due, Origin("c", name, away, sorted(self.maintenance)), self.now)
+        assert self.last["subject"] != before or len(self.sides) > 1
+        schedule.record_success(due, self.now, self.now, self.last["subject"])
         return due.kind
 
     def failing(self) -> list[str]:
@@ -273,7 +276,9 @@ def test_a_recovery_path_by_path_and_node_by_node_sends_only_the_end(world: Worl
 
 def test_a_recovery_that_stops_halfway_is_reported_as_an_improvement(world: World) -> None:
     world.run(200, down(node="n1"), down())
-    assert world.run(200, down()) == [(30, "n1", "change")] and re.search("improved, but still ERROR: a on n3: ", world.last["subject"])
+    assert world.run(200, down()) == [(30, "n1", "change")] and re.search(
+        "improved, but still ERROR: Ended: a on n1: ", world.last["subject"]
+    )
 
 
 def test_an_outage_that_is_already_recovering_is_reported_as_passed(world: World) -> None:
@@ -301,7 +306,10 @@ def test_the_other_nodes_are_reported_during_maintenance_and_the_node_itself_aga
     world.run(200, lun("a"), lun("a", node="n1"))
     world.maintenance = {"n3"}
     assert world.run(200, lun("a")) == [(0, "n1", "change")]
-    assert world.last["subject"] == "[pathmesh c] no problems outside maintenance" and "not included: n3" in world.last["text"]
+    assert (
+        world.last["subject"].startswith("[pathmesh c] no problems outside maintenance. Ended: a on n1")
+        and "not included: n3" in world.last["text"]
+    )
     world.maintenance = set()
     assert len(world.run(200, lun("a"))) == 1 and paths(world) == [("n3", 1)]
 

@@ -1,0 +1,139 @@
+"""The subjects of alerts that follow each other."""
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.features.alerts.delivery_state import decode_sent
+from agent.features.alerts.message import compose
+from agent.features.alerts.notify.worker import fit
+from agent.features.alerts.origin import Origin
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.schedule import Schedule
+from agent.features.alerts.subject import Headline, subject_line, subject_mark
+from store.codes.entry import Code
+from store.codes.finding import Subject, finding
+
+WWID = "3600140500000000a0000000000000001"
+
+
+def lun(name, code="path-failed", usable=3, node="n1", *, io_fails=False):
+    paths = PathSummary(usable, 4, tuple("wxyz"[usable:]), io_fails=io_fails)
+    return AlertProblem(finding(Code(code), about=Subject.LUN, ids=[name], nodes=[node]), paths)
+
+
+def mounted_twice(name):
+    return [lun(name, "mounted-twice", node=node)._replace(paths=None) for node in ("n1", "n2")]
+
+
+HANGS = [lun("a", "all-paths-failed", 0), lun("a", "io-hangs", 0)]
+FAILS = [lun("a", "all-paths-failed", 0, io_fails=True)]
+
+
+class Sender:
+    def __init__(self):
+        self.now = 0
+        self.inbox = []
+        self.epochs = {"n1": 1, "n2": 1}
+        self.tracker = ProblemTracker(0)
+        self.schedule = Schedule("n1", 0, 1000)
+
+    def hand_over(self):
+        """Continue on another node, which has only the stored record."""
+        record = msgspec.json.encode(self.schedule.report.sent)
+        self.schedule = Schedule("n2", 0, 1000)
+        self.schedule.merge_sent(decode_sent(record), 0, self.now)
+
+    def see(self, *problems, checks=2):
+        """Return the last subject after some checks, without the cluster."""
+        for _ in range(checks):
+            self.now += 100
+            snapshot = self.tracker.update(problems, self.epochs, self.now, healthy=True)
+            if due := self.schedule.due(snapshot, {}, (), self.now):
+                self.inbox.append(compose(due, Origin("c", "n1"), self.now))
+                self.schedule.record_success(due, self.now, self.now, self.inbox[-1]["subject"])
+        return self.inbox[-1]["subject"].removeprefix("[pathmesh c] ") if self.inbox else ""
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "start", "after_handover"),
+    [
+        (HANGS, [*HANGS, lun("b")], "ERROR: I/O hangs. New warning: b on n1: a path has failed", None),
+        (mounted_twice("b"), [*mounted_twice("b"), *HANGS], "ERROR: Data at risk. New: a on n1: ", None),
+        (HANGS, FAILS, "ERROR: I/O fails. No longer queued: a on n1: ", "ERROR: I/O fails. Now: a on n1: "),
+        ([lun("a")], [lun("a"), lun("b")], "WARNING: New: b on n1: ", "WARNING: Now: "),
+        ([lun("a")], [lun("a", usable=1)], "WARNING: One path left. Now: a on n1: ", None),
+        ([*HANGS, lun("b")], HANGS, "improved, but still ERROR: I/O hangs. Ended: b on n1: ", "ERROR: a on n1: "),
+        (HANGS, [lun("a")], "improved, but still WARNING: Now: a on n1: a path has failed", "WARNING: Now: a on n1: "),
+        ([lun("a")], [], "all problems resolved. Ended: a on n1: a path has failed", "all problems resolved"),
+        ([], mounted_twice(WWID), f"ERROR: {WWID} on n1, n2: data at risk: mounted twice", None),
+        (mounted_twice("a"), [], "problems have ended, but check the data on a", "problems have ended, but check the data"),
+    ],
+)
+@pytest.mark.parametrize("hand_over", [False, True])
+def test_the_subject_has_the_harm_and_then_the_change(before, after, start, after_handover, hand_over):
+    sender = Sender()
+    sender.see(*before)
+    if hand_over:
+        sender.hand_over()
+        start = after_handover or start
+    assert sender.see(*after).startswith(start)
+
+
+def test_a_warning_that_ended_before_its_alert_is_named():
+    sender = Sender()
+    assert not sender.see(lun("a"), checks=1)
+    assert sender.see() == "all problems resolved. Briefly: a on n1: a path has failed"
+
+
+def test_a_problem_of_a_lun_whose_state_may_be_unknown_has_not_ended():
+    sender = Sender()
+    sender.see(lun("a"), lun("b"))
+    sender.epochs["n1"] = None
+    assert "Ended" not in sender.see(lun("a")) and len(sender.inbox) == 2
+
+
+def test_each_lun_gets_its_own_follow_up():
+    sender = Sender()
+    sender.see(*mounted_twice("a"), *mounted_twice("b"))
+    sender.see(*mounted_twice("b"))
+    sender.see()
+    assert [step[:16] for alert in sender.inbox for step in alert["follow_up"]] == ["a: A file system", "b: A file system"]
+
+
+def test_another_sender_numbers_a_repeated_subject():
+    sender = Sender()
+    reminder = sender.see(lun("a"), checks=12)
+    for number in (1, 2):
+        sender.hand_over()
+        assert sender.see(lun("a"), checks=10) == f"{reminder} (update {number})"
+
+
+def test_the_stored_mark_is_still_understood():
+    stored = decode_sent((Path(__file__).parents[3] / "data/golden/alert_subjects-1/record.json").read_bytes())
+    assert subject_line("demo", Headline("all problems resolved"), stored.subject).endswith(" (update 3)")
+
+
+def test_a_cause_makes_room_for_its_luns():
+    headline = Headline("WARNING: One path left. New: ", "All 18 paths to controller CT0 are down (3 LUNs)", 1, "vm-01 and 2 more")
+    assert subject_line("demo", headline).endswith("New: controller CT0: 18 paths down (vm-01 and 2 more) (+1)")
+
+
+WORDS = st.sampled_from(["on", "n1,", "vm-01:", "paths", "größer", "configuration", WWID, "x" * 99, "(update 1)"])
+
+
+@given(st.lists(WORDS, min_size=1, max_size=20).map(" ".join), st.integers(0, 600), st.integers(0, 8))
+def test_a_subject_has_whole_words_and_never_repeats(sentence, more, lead_words):
+    headline = Headline("WARNING: " * lead_words, sentence, more)
+    whole = re.findall(r"[\w-]+", f"pathmesh c WARNING {sentence} and {more} more problem problems etc update 1 2 3")
+    last = ""
+    for _ in range(3):
+        subject = subject_line("c", headline, subject_mark(last))
+        assert subject != last and len(subject) <= 100
+        for title in (subject, fit(subject, "body", 32, 999)[0]):
+            assert set(re.findall(r"[\w-]+", title)) <= set(whole)
+        last = subject
