@@ -31,7 +31,8 @@ export function auditVerdict(report) {
   const isSound = Object.values(report.answers).every(({ answer }) => answer === "yes");
   const incomplete = report.checks.filter(({ status, not_checked: gaps }) => status === "not-checked" && gaps.some((gap) => !gap.is_limit));
   const hasOnlyLimits = report.verdict === "not-checked" && incomplete.length === 0;
-  const verdict = hasOnlyLimits || (report.verdict === "passed" && (!isSound || report.summary.accepted)) ? "no-warnings" : report.verdict;
+  let verdict = hasOnlyLimits || (report.verdict === "passed" && (!isSound || report.summary.accepted)) ? "no-warnings" : report.verdict;
+  if (verdict === "not-checked" && Object.keys(report.answers.reboot.doubts).length > 0) verdict = "reboot-in-doubt";
   const words = t(`audit.verdict.${verdict}`, { n: open.length || incomplete.length });
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
   return { words, style: report.verdict === "passed" && isSound ? "healthy" : "unknown" };

@@ -34,7 +34,12 @@ def answer_lines(report: AuditReportJson, *, brief: bool = False) -> list[Answer
     if of_reboot and of_reboot == list(_doubts(failover)):
         of_reboot = ["The doubt has the same reason."]
     return [
-        AnswerLine("Failover", failover["answer"], _hosts(failover, count, "no LUN with several paths was found"), " ".join(of_failover)),
+        AnswerLine(
+            "Failover",
+            failover["answer"],
+            _hosts(failover, count, "no multipath device with several paths was found"),
+            " ".join(of_failover),
+        ),
         AnswerLine("Reboot", reboot["answer"], _hosts(reboot, count, "no LUN was found"), " ".join(of_reboot)),
     ]
 

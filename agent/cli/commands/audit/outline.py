@@ -76,11 +76,14 @@ def verdict(report: AuditReportJson) -> str:
     if count := sum(fault.findings for fault in faults(report, accepted=False)):
         return f"{amount(count, 'finding')} {'needs' if count == 1 else 'need'} attention."
     if blocking_checks(report):
-        return "No warnings, but the reboot could not be checked completely."
+        return "The reboot could not be checked completely."
     if verdict_of(report) == "nothing-to-check":
         return "Nothing to check. No LUN, multipath map or iSCSI session was found."
     if unchecked := sum(map(_is_incomplete, report["checks"])):
-        return f"No warnings, but {amount(unchecked, 'check')} could not be completed."
+        # A doubt can be grave, such as an entry of fstab that may stop the boot, so the verdict must not begin with a reassurance.
+        doubts_reboot = "answers" in report and bool(report["answers"]["reboot"].get("doubts"))
+        opening = "The reboot is in doubt:" if doubts_reboot else "No warnings, but"
+        return f"{opening} {amount(unchecked, 'check')} could not be completed."
     if "examined" in report and not report["examined"]["maps"]:
         return "No warnings. There is no multipath map, so the checks of maps do not apply."
     accepted = sum(fault.findings for fault in faults(report, accepted=True))

@@ -188,7 +188,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "For maps with several paths, the audit shows `path_grouping_policy`, `prio`, `detect_prio`, `failback` and `no_path_retry`, "
         "each as detected, built in, default or from a file. The origin of a changed line is unknown until multipathd has read it, and a "
         "removed line counts as built in or default meanwhile. The audit notes different priorities with `failback manual`, and "
-        "`detect_prio` on a Pure FlashArray, whose paths can then stay non-optimized after a firmware upgrade. With `-v`, it also notes "
+        "`detect_prio` on a Pure FlashArray, whose paths can then stay non-optimized after a firmware upgrade. Since 0.9.8, "
+        "multipath-tools sets `detect_prio no` and `prio alua` for that model. With `-v`, the audit also notes "
         "a model that no `device` section matches."
     ),
     "mtu-differs": ("An interface is compared with most of those that lead to the same portal. MTUs from 9000 upwards count as equal."),

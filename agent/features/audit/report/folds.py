@@ -15,12 +15,19 @@ from agent.features.audit.model.check import NotChecked
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditCheckJson, AuditFoldJson, AuditGapJson, AuditReportJson, AuditWarningJson
 from apply.cells.audit.layers import Verdict
+from store.codes.audit.boot import SINGLE_INTERFACE
+from store.codes.entry import Code
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
 MAX_IDS = 1024
 """Of one fold, because `pathmesh accept` takes no more."""
 _MAX_LISTED_NODES = 6
+_MAX_NAMED_LUNS = 3
+_MAX_OBJECTS_WITH_LUNS = 8
+"""A larger fold lists only its objects, so that it stays readable. The verbose report has the LUNs of each."""
+_STAND_INS = {SINGLE_INTERFACE: "one interface"}
+"""The words that replace an object's name, for the checks whose text ends with it and would otherwise look cut off."""
 _INTRODUCTIONS = sorted(filter(None, map(words_before_name, NOUNS)), key=len, reverse=True)
 
 
@@ -30,6 +37,7 @@ class _Statement(NamedTuple):
     text: str
     name: str
     noun: str = ""
+    is_layer: bool = False
 
 
 class _Member(NamedTuple):
@@ -54,7 +62,7 @@ def fold_report(report: AuditReportJson, outcomes: Sequence[Outcome], evidence: 
 
 def _warnings(outcome: Outcome, check: AuditCheckJson) -> Iterator[_Member]:
     for item, entry in zip(outcome.warnings, check["warnings"], strict=True):
-        statement = _without_object(item.warning.evidence, item.warning.key, item.warning.verdict)
+        statement = _without_object(item.warning.evidence, item.warning.key, item.warning.verdict, outcome.check.code)
         if statement is None or entry.get("problems"):
             continue
         reason = entry["accepted"]["reason"] if entry["accepted"] else None
@@ -67,20 +75,20 @@ def _gaps(outcome: Outcome, check: AuditCheckJson, evidence: AuditEvidence) -> I
     by_reason = {evidence.label_ports(result.reason): result for result in results if isinstance(result, NotChecked)}
     for entry in check["not_checked"]:
         result = by_reason.get(entry["reason"])
-        if result is not None and (statement := _without_object(result.reason, result.layer, result.verdict)):
+        if result is not None and (statement := _without_object(result.reason, result.layer, result.verdict, outcome.check.code)):
             ids = [doubt["id"] for doubt in entry.get("accept", ())]
             yield _Member(entry, statement, tuple(entry.get("problems", ())), ids, can_accept=bool(ids))
 
 
-def _without_object(text: str, key: str, verdict: Verdict | None) -> _Statement | None:
+def _without_object(text: str, key: str, verdict: Verdict | None, code: Code) -> _Statement | None:
     """Separate a text from the object that it is about. Return None if it names none."""
     if verdict is not None:
         layer = text.removesuffix(f": {verdict.evidence}")
         noun = next((words for words in _INTRODUCTIONS if layer.startswith(f"{words} ")), "")
-        return _Statement(verdict.evidence, layer.removeprefix(noun).strip(), noun)
+        return _Statement(verdict.evidence, layer.removeprefix(noun).strip(), noun, is_layer=True)
     # A key can continue with the kind of fault.
     for name in filter(None, (key, key.rpartition(" ")[0])):
-        general, count = re.subn(rf"(?<![^\s(]){re.escape(name)}(?![^\s,:;)])", "…", text)
+        general, count = re.subn(rf"(?<![^\s(]){re.escape(name)}(?![^\s,:;)])", _STAND_INS.get(code, "…"), text)
         if count:
             return _Statement(general, name)
     return None
@@ -105,13 +113,27 @@ def _fold_json(members: Sequence[_Member], evidence: AuditEvidence, *, has_clust
     can_accept = has_cluster and members[0].can_accept
     return {
         "text": evidence.label_ports(members[0].statement.text),
-        "where": evidence.label_ports(_objects(members)),
+        "where": evidence.label_ports(_objects(_with_luns(members, evidence))),
         "nodes": sorted({node for member in members for node in member.entry["nodes"]}),
         "luns": sorted({lun for member in members for lun in member.entry["luns"]}),
         "steps": steps,
         "ids": ids,
         "accept_command": shell_command("pathmesh", "accept", *ids, "--reason", "TEXT") if can_accept else "",
     }
+
+
+def _with_luns(members: Sequence[_Member], evidence: AuditEvidence) -> Sequence[_Member]:
+    """Add the LUNs to the names of objects such as interfaces and sessions. A layer's own name identifies the storage."""
+    if len(members) > _MAX_OBJECTS_WITH_LUNS or members[0].statement.is_layer:
+        return members
+    named = []
+    for member in members:
+        name = member.statement.name
+        luns = [evidence.name_of(lun) for lun in member.entry["luns"]]
+        if luns and name not in luns:
+            name += f" ({abbreviate_list(luns, _MAX_NAMED_LUNS)})"
+        named.append(member._replace(statement=member.statement._replace(name=name)))
+    return named
 
 
 def _objects(members: Sequence[_Member]) -> str:

@@ -203,6 +203,12 @@ def test_one_path_that_nothing_uses_is_no_evidence_for_a_yes():
     assert report_of(n1=with_disks(lun(FC[0], used_by=())))["answers"]["failover"]["by_node"] == {}
 
 
+@pytest.mark.parametrize("strict_node", ["", "n1"])
+def test_a_doubt_about_the_reboot_has_no_reassuring_verdict(strict_node):
+    assert "san: The reboot " in screen(report_of(giving("layer-not-persistent", DOUBT), strict_node=strict_node))
+    assert "san: No warnings, but " in screen(report_of(giving("slow-failover", GAP), strict_node=strict_node))
+
+
 def test_a_gap_without_a_place_concerns_every_node():
     evidence = evidence_of(n1=SOUND)
     outcome = run_check(giving("vg-hidden"), evidence, Acceptances({}))

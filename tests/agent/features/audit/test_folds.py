@@ -122,6 +122,12 @@ def test_the_warnings_of_a_rule_are_folded_by_their_key():
     assert (fold["text"], fold["where"]) == ("the session to … has no record", "iqn.a, iqn.b on n1")
 
 
+def test_a_fold_of_interfaces_names_the_luns_of_each():
+    warnings = (Warn("n1", f"all sessions leave through eth{n}", luns=[f"36{n}"], key=f"eth{n}") for n in (1, 2))
+    [fold] = folds_of(report_of(giving("single-interface", *warnings)))
+    assert (fold["text"], fold["where"]) == ("all sessions leave through one interface", "eth1 (361), eth2 (362) on n1")
+
+
 @pytest.mark.parametrize("accept", [False, True])
 def test_equal_doubts_are_folded_also_when_they_are_accepted(accept):
     report = report_of(giving(CODE, doubt("a"), doubt("b")), accept=accept)

@@ -10,10 +10,7 @@ from agent.features.audit.model.evidence import AuditEvidence
 
 _PURE = ("PURE", "FlashArray")
 """The one exception. multipath-tools has turned `detect_prio` off for this model since 0.9.8 (commit ca62dfa2, January 2024)."""
-_PURE_NOTE = (
-    "detect_prio is on for PURE FlashArray, so paths can stay non-optimized after a firmware upgrade. "
-    "Since 0.9.8 (2024), multipath-tools sets `detect_prio no` and `prio alua` for this model"
-)
+_PURE_NOTE = "detect_prio is on, so a firmware upgrade can leave paths non-optimized"
 
 
 def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
