@@ -193,13 +193,21 @@ def print_write_result(console: Console, result: "WriteJson", *, subject: str = 
     else:
         if console.verbose:
             console.diff(diff)
-        names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in (result.get("aliases") or {}).items()}
-        keys = [subject] if subject else changed
-        summary = abbreviate_list([names.get(key, key) for key in keys], 5)
+        summary = _describe_changes(result, [subject] if subject else changed)
         label, field = ("overrides version", "overrides_digest") if changed == ["overrides"] else ("version", "digest")
         count = len(result.get("edits") or ())
         edit = f"change {format_edit(result['edit'])}" if count < 2 else f"{count} changes, the last is {format_edit(result['edit'])}"
-        console.info(f"changed {summary} ({edit}, {label} {short_digest(result.get(field))})")
+        console.info(f"{summary} ({edit}, {label} {short_digest(result.get(field))})")
+
+
+def _describe_changes(result: "WriteJson", keys: list[str]) -> str:
+    """Return a phrase such as "changed defaults; added LUN mail". An older agent reports every key only as changed."""
+    names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in (result.get("aliases") or {}).items()}
+    verbs = dict.fromkeys(result.get("added", ()), "added") | dict.fromkeys(result.get("removed", ()), "removed")
+    names_by_verb: dict[str, list[str]] = {}
+    for key in keys:
+        names_by_verb.setdefault(verbs.get(key, "changed"), []).append(names.get(key, key))
+    return "; ".join(f"{verb} {abbreviate_list(listed, 5)}" for verb, listed in names_by_verb.items())
 
 
 def preview_and_write(console: Console, write: WriteOptions, send: Callable[[WriteOptions], "_Result"], *, ask: bool = True) -> "_Result":

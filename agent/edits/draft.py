@@ -111,6 +111,10 @@ class DraftSummary:
     warnings: tuple[Finding, ...]
     diff: str
     luns: tuple[LunChange, ...]
+    added: tuple[str, ...]
+    """The keys of the new LUNs and storages."""
+    removed: tuple[str, ...]
+    """The keys of the removed LUNs and storages."""
 
 
 def make_draft(
@@ -182,12 +186,15 @@ def summarize_draft(before: Document, validated: Draft, context: ValidationConte
         *(problem for problem in expected if problem.key in validated.changes),
         *(check_unseen_luns(before, validated.after, context.hosts) if len(previous) < len(validated.changes) else ()),
     )
+    entries = sorted(key for key in validated.changes if key.startswith((WWID_PREFIX, STORAGE_PREFIX)))
     return DraftSummary(
         text_digest(new.joined),
         text_digest(validated.after.get(OVERRIDES, {}).get("text", "")),
         findings_with_aliases(warnings, before, validated.after),
         edit_diff(old, new, validated.changes),
         lun_changes(previous, validated.after),
+        added=tuple(key for key in entries if key in validated.after and key not in before),
+        removed=tuple(key for key in entries if key not in validated.after),
     )
 
 

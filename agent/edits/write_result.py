@@ -71,6 +71,8 @@ class WriteResult:
             "edit": str(self.edit) if self.edit else None,
             "edits": list(map(str, self.edits)),
             "changed": list(self.changed),
+            "added": list(self.summary.added),
+            "removed": list(self.summary.removed),
             "warnings": [p.problem_json() for p in self.warnings],
             "diff": self.diff,
             "luns": [lun.json() for lun in self.luns],

@@ -56,6 +56,8 @@ class WriteJson(RecordedJson):
     warnings: list[ProblemJson]
     diff: str
     luns: list[LunChangeJson]
+    added: NotRequired[list[str]]
+    removed: NotRequired[list[str]]
     affects: NotRequired[list[ImpactJson]]
     aliases: NotRequired[dict[str, str]]
     preview: NotRequired[PreviewJson]

@@ -59,6 +59,7 @@ change, run `pathmesh config rollout --wait`.
 
 The response to a change contains these fields:
 
+- `changed` lists the keys of all affected sections. `added` and `removed` list the new and the removed LUNs and storages among them.
 - `aliases` maps the WWID of each added, changed or removed LUN to its alias, if it has one.
 - `luns` lists the removed or changed LUNs, each with `wwid`, `alias` and `becomes` (`removed`, `disabled` or `changed`). Use a dry run to
   see this list in advance.

@@ -80,16 +80,18 @@ def test_the_files_of_another_node_are_rendered_for_its_tools_version(pathmesh: 
     assert diff.exit_code == 1 and "Run `pathmesh render --diff` on n2" in diff.stderr
 
 
-def test_a_write_names_a_lun_by_its_alias(pathmesh: Any, node: Any) -> None:
+def test_a_write_names_its_action_and_the_alias_of_its_lun(pathmesh: Any, node: Any) -> None:
     wwid = A[:-2] + "e0"
-    for line, name in (
-        (f"lun add {wwid} --alias mail", "LUN mail"),
-        ("lun set mail alias=post", "LUN post"),
-        ("lun unset post alias", f"wwid/{wwid}"),
-        (f"lun set {wwid} alias=mail", "LUN mail"),
-        ("lun rm mail", "LUN mail"),
+    for line, summary in (
+        (f"lun add {wwid} --alias mail", "added LUN mail"),
+        ("lun set mail alias=post", "changed LUN post"),
+        ("lun unset post alias", f"changed wwid/{wwid}"),
+        (f"lun set {wwid} alias=mail", "changed LUN mail"),
+        ("lun rm mail", "removed LUN mail"),
+        ("storage add fc spare", "added storage/spare"),
+        ("storage rm spare", "removed storage/spare"),
     ):
-        assert f"changed {name} (change " in pathmesh(line).stderr
+        assert f"{summary} (change " in pathmesh(line).stderr
 
 
 def test_hints_name_a_lun_by_its_alias(node: Any) -> None:
