@@ -87,7 +87,7 @@ INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
 )
 LAYER_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
     "layer-not-persistent",
-    "the next boot would not restore a layer between a LUN and its user",
-    "das nächste Booten würde eine Schicht zwischen einer LUN und ihrem Nutzer nicht wiederherstellen",
+    "a reboot would lose or change a map, mount or other part of the storage stack",
+    "nach einem Neustart würde eine Map, ein Mount oder ein anderer Teil des Storage-Stacks fehlen oder abweichen",
     "Follow the step that `pathmesh audit` shows for the layer. If your own script or a cluster manager sets it up, accept the warning",
 )

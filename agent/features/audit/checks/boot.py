@@ -60,7 +60,8 @@ def _maps(evidence: AuditEvidence) -> Iterator[Result]:
             yield Warn(node, problem, cure, group.luns, "partitions", consequence="After a reboot, the map has no partitions")
         elif group.obstacle:
             cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
-            yield Warn(node, f"the map is in use, but the rule at {group.obstacle} blacklists its paths", cure, group.luns, "blacklist")
+            problem = f"the map is in use, but the rule at {group.obstacle} blacklists at least one of its paths"
+            yield Warn(node, problem, cure, group.luns, "blacklist")
 
 
 def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:

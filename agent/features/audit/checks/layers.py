@@ -22,7 +22,7 @@ CHECKS = (
         LAYER_NOT_PERSISTENT,
         "The boot restores every other layer between the users of LUNs and the wire",
         "Das Booten stellt jede weitere Schicht zwischen den Nutzern der LUNs und der Leitung wieder her",
-        "After a reboot, this layer is missing or works differently, and so does everything that needs it",
+        "After a reboot, this part is missing or works differently, and so does everything that needs it",
         _omitted_layers,
         objects=Objects("layer"),
         failover=Effect.NONE,

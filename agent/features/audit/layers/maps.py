@@ -129,7 +129,8 @@ class Maps:
             problem, cure = "the files on disk no longer assign its name", "set the current name as the LUN's alias"
         else:
             fault = "blacklisted"
-            problem, cure = f"the rule at {obstacle} blacklists its paths", "narrow the rule, or add an exception"
+            problem = f"the rule at {obstacle} blacklists at least one of its paths"
+            cure = "narrow the rule, or add an exception"
         return fails(fault, problem, f"If the host needs the map after a reboot, {cure}", code)
 
     def _unread_obstacle(self, device: BlockDevice) -> Verdict | None:
