@@ -118,9 +118,11 @@ def _sorted_cells(lun: _Json) -> list[tuple[str, _Json]]:
 def _summary(lun: _Json, node_count: int) -> str:
     """Describe the worst status that the LUN has on any node, and count the other affected nodes."""
     cells = [(name, cell) for name, cell in _sorted_cells(lun) if cell.get("state") != "absent"]
-    affected = [(name, cell) for name, cell in cells if _needs_attention(cell)]
+    described = [(name, cell) for name, cell in cells if _needs_attention(cell)]
+    if all(cell.get("state") == "unknown" for _, cell in described):  # only the other nodes show how the LUN works now
+        described += [(name, cell) for name, cell in cells if not _needs_attention(cell)]
     nodes_by_text: dict[str, list[str]] = {}
-    for name, cell in affected or cells:
+    for name, cell in described:
         nodes_by_text.setdefault(_short_status(cell, lun.get("state")), []).append(name)
     if not nodes_by_text:
         return ""
@@ -231,6 +233,8 @@ def format_paths(cell: _Json) -> str:
     expected = paths.get("expected")
     if expected is None and not paths.get("visible"):
         return ""
+    if expected is not None and paths.get("failed"):  # as in the problem's message, a failed path counts even if it was never learned
+        expected = max(expected, paths.get("visible") or 0)
     if expected is None and PATHS_NOT_LEARNED in (cell.get("reasons") or ()):
         expected = "?"
     return f"{paths['usable']}/{expected}" if expected is not None else str(paths["usable"])

@@ -58,3 +58,13 @@ def test_configuration_problems_are_grouped_by_kind() -> None:
     assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 1
     console.verbose = True
     assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 30
+
+
+def test_a_row_with_an_unknown_node_also_describes_the_nodes_that_give_it_its_state() -> None:
+    row = lun("a", "unknown", 2, last={"state": "healthy"}) | {"state": "healthy"}
+    assert status([row])[-1] == "  healthy  a  n2: unknown (was healthy); n1: 2/2 paths"
+
+
+def test_a_failed_path_counts_even_if_it_was_never_expected() -> None:
+    row = lun("a", "degraded", 1, paths={"usable": 1, "failed": 1, "visible": 2, "expected": 1})
+    assert status([row])[-1].endswith("n2: one path left (1/2)")
