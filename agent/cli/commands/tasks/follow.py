@@ -47,7 +47,8 @@ class _ChangeLog:
 
     def update(self, task: "TaskJson") -> None:
         for node in task["nodes"]:
-            line = ": ".join(filter(None, (node["node"], node["state"], node_detail(node))))
+            detail = "" if node["state"] == "manual" else node_detail(node)  # the result gives the reason, together with the commands
+            line = ": ".join(filter(None, (node["node"], node["state"], detail)))
             if self._shown.get(node["node"]) != line and (node["state"] != "pending" or node["code"]):
                 self._shown[node["node"]] = line
                 self._console.info(line)

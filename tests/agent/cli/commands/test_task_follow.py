@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from agent.cli.commands.tasks.follow import GRACE_SECONDS, RECONNECT_SECONDS, display_for, follow, succeeded
+from agent.cli.commands.tasks.screens import show_task
 from agent.cli.errors import AgentUnreachable
 from agent.cli.terminal.console import Console
 
@@ -87,3 +88,13 @@ def test_a_terminal_gets_a_table_that_fits_and_is_erased(capsys: pytest.CaptureF
     assert len(lines) == 5 and max(map(len, lines)) < 40 and lines[1].startswith("n4") and lines[3] == "and 2 more nodes"
     display.close()
     assert capsys.readouterr().err == "\r\x1b[5A\x1b[0J"
+
+
+@pytest.mark.parametrize(("summary", "count"), [("Not done on n1, n2: run it by hand.", 1), ("The LUN was added again.", 2)])
+def test_the_reason_for_manual_work_is_neither_repeated_nor_lost(summary: str, count: int, capsys: pytest.CaptureFixture[str]) -> None:
+    report = task("manual", "manual", message="run it by hand") | {"message": summary, "hint": "", "luns": []}
+    for node in report["nodes"]:
+        node.update(notes=[], hint="", commands=["echo scan"])
+    display_for(Console()).update(report)
+    show_task(Console(), report, heading=False)
+    assert "".join(capsys.readouterr()).count("run it by hand") == count
