@@ -15,6 +15,10 @@ class EditRejected(UsageError):
         super().__init__(f"{first.message}{more}", code=first.code, hint=first.hint)
         self.problems = problems
 
+    def with_common_cause(self, hint: str) -> "EditRejected":
+        """Return a rejection with only the first error, for a `hint` that resolves all errors and that they would bury."""
+        return EditRejected([self.problems[0]._replace(advice=hint)])
+
 
 class StaleDigest(ConflictError):
     """The write is based on an outdated digest. `current` is the current digest."""

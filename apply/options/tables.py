@@ -180,6 +180,7 @@ _IDENTITY = Refusal("refused-option", "all nodes must derive the WWID of a devic
 _FILES = Refusal("refused-option", "Pathmesh does not support moving the files of multipath-tools")
 _IGNORED = Refusal("refused-option", "multipath-tools ignores it")
 _NO_EFFECT = Refusal("refused-option", "it has no effect on kernels since 4.6, and newer multipath-tools versions warn about it")
+_ALWAYS_ON = Refusal("refused-option", "it has no effect on kernels since 4.3")
 _ACCESS = Refusal("refused-option", "access to maps is controlled by udev rules")
 _MARGINAL = Refusal("refused-option", "it is superseded", "Use the marginal-path-* options")
 _DEVICE = Refusal("refused-option", "it is specific to a device model", "Set it in a devices { device { } } section of the overrides")
@@ -199,11 +200,14 @@ REFUSED_OPTIONS: Mapping[str, Refusal] = {
     **dict.fromkeys(("mode", "uid", "gid"), _ACCESS),
     **dict.fromkeys(("hardware-handler", "vpd-vendor", "vendor", "product", "revision", "product-blacklist"), _DEVICE),
     "alias-prefix": Refusal("refused-option", "maps are named by WWID or alias, never by a prefix and a letter"),
-    "retain-attached-hw-handler": Refusal("refused-option", "it has no effect on kernels since 4.3"),
+    "retain-attached-hw-handler": _ALWAYS_ON,
     "wwid": Refusal("refused-option", "the WWID is the name of a LUN's section", "Run `pathmesh lun add WWID`"),
     "checker": Refusal("refused-option", "it is an old name for path-checker and is read as that option"),
 }
 """Options of multipath.conf that no section accepts."""
+
+INEFFECTIVE_OPTIONS = frozenset(name for name, refusal in REFUSED_OPTIONS.items() if refusal in (_IGNORED, _NO_EFFECT, _ALWAYS_ON))
+"""The refused options without which a host behaves the same."""
 
 _PER_DEVICE = frozenset(
     {"path-checker", "fast-io-fail-tmo", "dev-loss-tmo", "eh-deadline", "detect-prio", "detect-checker"}

@@ -92,5 +92,6 @@ def test_level_1_warns_about_overridden_defaults_and_raising_it_lists_the_change
 def test_an_import_names_the_luns_that_change(node: Any) -> None:
     text = f"defaults {{\n\tno_path_retry 7\n\tfailback immediate\n}}\nmultipaths {{\n\tmultipath {{\n\t\twwid {B}\n\t\talias b\n\t}}\n}}\n"
     answer = node.ask("POST", "/v1/config/import?dry_run=true", text, {"if-match": node.digest(), "content-type": "text/plain"})
-    changed = [note["message"] for note in answer.json["notes"] if note["code"] == "import-changes"]
-    assert changed == ["pool-a: no-path-retry 7 instead of queue", "b: no-path-retry 7 instead of queue"]
+    *changed, last = (note for note in answer.json["notes"] if note["code"] == "import-changes")
+    assert last["severity"] == "warning" and last["message"].startswith("the import ends unlimited queueing for pool-a, b")
+    assert [note["message"] for note in changed] == ["pool-a: no-path-retry 7 instead of queue", "b: no-path-retry 7 instead of queue"]

@@ -89,8 +89,9 @@ async def put_config(node: Node, request: Request) -> JsonResponse[WriteJson]:
                 stored=True,  # the document may be a saved copy of an earlier configuration
             )
     except EditRejected as error:
-        if is_text and any(problem.code == "unknown-storage-type" for problem in error.problems):  # storage.cfg has the same syntax
-            error.hint = await run_in_worker(_format_hint, text) or error.hint
+        has_unknown_type = any(problem.code == "unknown-storage-type" for problem in error.problems)  # storage.cfg has the same syntax
+        if is_text and has_unknown_type and (hint := await run_in_worker(_format_hint, text)):
+            raise error.with_common_cause(hint) from None
         raise
     return json_response(await write.json(result), etag_header(result.digest))
 
@@ -103,7 +104,9 @@ def _parse_text(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
     """Parse a text into a document, and return it with the line numbers of its sections and options."""
     parsed = parse(text)
     if parsed.issues:
-        raise InvalidText(all_issues(parsed), hint=_format_hint(text))
+        if hint := _format_hint(text):  # an error for every line would bury this hint
+            raise InvalidText([min(parsed.issues)], hint=hint)
+        raise InvalidText(all_issues(parsed))
     return to_document(parsed), section_positions(parsed.sections)
 
 

@@ -15,16 +15,18 @@ from agent.edits.write_errors import EditRejected
 from agent.edits.writer import ExpectedDigests
 from agent.node import Node
 from agent.responses.writes import ImportJson
-from apply.config.effective_changes import effective_changes, truncate_changes
+from apply.config.effective_changes import LunSettingsChange, effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
+from apply.config.importing.bindings_wwids import nothing_to_import
 from apply.config.importing.own_format import ImportedSections, merge_into_document
 from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
 from apply.config.importing.table_columns import has_wwid_title
 from apply.config.model import Model
+from apply.syntax.effective_value import queueing_loss
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import OVERRIDES, WWID_PREFIX
-from store.errors import UsageError, append_hint
+from store.errors import UsageError, abbreviate_list, append_hint
 from store.threads import parse_in_worker, run_in_worker
 
 
@@ -52,7 +54,7 @@ async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
         else:
             changes, notes = await run_in_worker(parsed, config.document, hosts, models)
             if kind in (FileFormat.BINDINGS, FileFormat.WWIDS) and notes and not changes:
-                raise EditRejected([note._replace(severity=Severity.ERROR) for note in notes])
+                raise EditRejected(nothing_to_import(notes))
         places = parsed.positions if isinstance(parsed, ImportedSections) else {}
         with with_line_numbers(lambda: line_numbers_by_wwid(places, node.view)):
             result = await node.writer.change(
@@ -77,11 +79,25 @@ async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
 
 def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Yield a note for each LUN whose effective settings change, as far as this node knows."""
-    listed, more = truncate_changes(effective_changes(before, after, hosts))
+    effects = list(effective_changes(before, after, hosts))
+    listed, more = truncate_changes(iter(effects))
     for effect in listed:
         yield finding_at("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
     if more:
         yield finding_at("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
+    yield from _queueing_warnings(effects)
+
+
+def _queueing_warnings(effects: Sequence[LunSettingsChange]) -> Iterator[Finding]:
+    """Yield one warning for all LUNs that lose their queueing in the same way."""
+    luns_by_loss: dict[str, list[str]] = {}
+    for effect in effects:
+        for setting in effect.settings:
+            if setting.option == "no-path-retry" and (loss := queueing_loss(setting.now or "", setting.then)):
+                luns_by_loss.setdefault(loss, []).append(effect.alias or effect.wwid)
+    for loss, luns in luns_by_loss.items():
+        message = f"the import {loss} for {abbreviate_list(luns, 5)}, so an outage of all paths can cause I/O errors"
+        yield finding_at("import-changes", "", message, hint="Check the value of no_path_retry in the file", severity=Severity.WARNING)
 
 
 def _unknown_format_error(text: str) -> NoSection:

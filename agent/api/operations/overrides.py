@@ -38,7 +38,8 @@ async def put_overrides(node: Node, request: Request) -> JsonResponse[WriteJson]
     try:
         return await _write_overrides(node, request, replaced, digest)
     except EditRejected as error:
-        error.hint = await run_in_worker(other_format_hint, text, FileFormat.MULTIPATH_CONF) or error.hint
+        if hint := await run_in_worker(other_format_hint, text, FileFormat.MULTIPATH_CONF):
+            raise error.with_common_cause(hint) from None
         raise
 
 

@@ -79,10 +79,14 @@ def _check_removal(lun: Lun, hosts: HostFacts, keeping: Sequence[str]) -> Iterat
 def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
     """Warn about existing maps that are renamed because their LUN is newly configured."""
     wanted = lun.alias or lun.wwid
-    present = {report.name: report.node for report in hosts.lun_reports(lun.wwid) if report.name not in ("", wanted)}
-    for name, node in sorted(present.items()):
+    nodes_by_name: dict[str, list[str]] = {}
+    for report in hosts.lun_reports(lun.wwid):
+        if report.name not in ("", wanted):
+            nodes_by_name.setdefault(report.name, []).append(report.node)
+    for name, nodes in sorted(nodes_by_name.items()):
+        noun = "node" if len(nodes) == 1 else "nodes"
         message = (
-            f"LUN {lun.wwid}: the map {name!r} on node {node} will be renamed to {wanted!r}. "
+            f"LUN {lun.wwid}: the map {name!r} on {noun} {abbreviate_list(sorted(nodes), 5)} will be renamed to {wanted!r}. "
             f"A node on which the map is in use does not apply the change"
         )
         yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keep_name_hint(lun.wwid, name, wanted))

@@ -11,6 +11,7 @@ from apply.config.model import Model
 from apply.config.option_conflicts import fast_io_fail_conflict
 from apply.options.option import ToolsVersion, format_release
 from apply.options.tables import OPTIONS_BY_KEYWORD
+from apply.syntax.effective_value import queueing_loss
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, first_release
 from apply.syntax.overrides import check_overrides_text, limit_problems, problem_at
 from apply.syntax.reader import Statement, read_conf
@@ -42,10 +43,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
         for setting in device.children:
             configured = model.defaults.get(setting.keyword)
             if configured is not None and setting.value not in (None, configured):
-                message = (
-                    f"{setting.keyword} {setting.value!r} takes precedence over {configured!r} in the defaults section of the configuration"
-                )
-                yield _precedence_problem(setting, f"{message}, which then acts only as a default, for other arrays too")
+                yield _shadowed_default(setting, configured, ", which then acts only as a default, for other arrays too")
     for section in statements:
         for setting in section.children:
             keyword, value = setting.keyword, setting.value
@@ -53,8 +51,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
                 continue
             configured = model.defaults.get(keyword)
             if configured is not None and configured != value:
-                message = f"{keyword} {value!r} takes precedence over {configured!r} in the defaults section of the configuration"
-                yield _precedence_problem(setting, message)
+                yield _shadowed_default(setting, configured)
             elif section.keyword == "defaults" and configured is None and keyword in OPTIONS_BY_KEYWORD:
                 hint = f"To set it there, run `{shell_command('pathmesh', 'defaults', 'set', f'{keyword}={value}')}`"
                 yield _precedence_problem(setting, f"{keyword} can also be set in the defaults section of the configuration", hint)
@@ -87,6 +84,16 @@ def _check_shadowed_devices(setting: Statement, devices: Sequence[Statement]) ->
         yield _precedence_problem(
             setting, f"{setting.keyword} {setting.value!r} takes precedence over the value in the device section in line {line_list}"
         )
+
+
+def _shadowed_default(setting: Statement, configured: str, remark: str = "") -> Finding:
+    """Return the note for a setting that replaces a configured default, or a warning if I/O that was queued would then fail."""
+    message = (
+        f"{setting.keyword} {setting.value!r} takes precedence over {configured!r} in the defaults section of the configuration{remark}"
+    )
+    if setting.keyword == "no_path_retry" and (loss := queueing_loss(configured, setting.value or "")):
+        return problem_at("overrides-winner", setting, f"{message}. This {loss} where it applies", severity=Severity.WARNING)
+    return _precedence_problem(setting, message)
 
 
 def _precedence_problem(setting: Statement, message: str, hint: str = "") -> Finding:

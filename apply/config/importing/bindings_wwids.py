@@ -4,7 +4,7 @@ Both files keep entries for LUNs that were removed long ago. An unconfigured LUN
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from apply.config.host_facts import HostFacts
 from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
@@ -16,6 +16,7 @@ from apply.options.option import Scope
 from apply.options.wwid import FRIENDLY_NAME, parse_wwid
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
@@ -78,6 +79,23 @@ def read_wwids(text: str) -> Importer:
         return plan_import(imported, document, hosts, models)
 
     return importer
+
+
+def nothing_to_import(notes: Sequence[Finding]) -> list[Finding]:
+    """Return the errors for a file that changes nothing, given its notes. Lines that are skipped for the usual reasons share one error."""
+    if len(notes) == 1 or any(note.severity is not Severity.INFO for note in notes):
+        return [note._replace(severity=Severity.ERROR) for note in notes]
+    codes = {note.code for note in notes}
+    reasons = []
+    steps = []
+    if "import-name" in codes:
+        reasons.append("names that multipathd generated (such as mpatha, which may be a different LUN on each node)")
+        steps.append("To name the LUNs, import a table of your own names and their WWIDs")
+    if "import-unseen" in codes:
+        reasons.append("LUNs that no node sees")
+        steps.append("Run `pathmesh lun scan` to list the LUNs that you can add")
+    message = f"there is nothing to import: the only new entries are {' and '.join(reasons)}"
+    return [finding_at(notes[0].code, "", message, hint=". ".join(steps))]
 
 
 def _note_unseen(imported: ImportedFile, wwid: str, position: Statement, command: str, digits: WwidDigits) -> None:

@@ -20,7 +20,7 @@ from apply.config.model_cache import ModelBuilder
 from apply.options.lookup import conf_value, find_option
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
-from apply.options.tables import OPTION_TABLES, PINNED
+from apply.options.tables import INEFFECTIVE_OPTIONS, OPTION_TABLES, PINNED
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.lexer import is_brace, split_conf_lines, tokenise
@@ -215,13 +215,18 @@ def _import_options(imported: ImportedFile, scope: Scope, key: str, settings: Se
         refusal = ("unknown-option", "this section has no such option", "") if unknown else _refusal(scope, setting)
         if refusal is not None:
             code, message, hint = refusal
-            imported.note(code, key, setting, f"{setting.keyword[:60]} is skipped: {message}", hint)
+            imported.note(code, key, setting, f"{setting.keyword[:60]} is skipped: {message}", hint, _skip_severity(setting))
             continue
         name, value = normalize_option_name(setting.keyword), setting.value or ""
         if name in PINNED:
             continue
         options[name] = normalize_option_value(scope, name, value)
         imported.positions[key, name] = setting
+
+
+def _skip_severity(setting: Statement) -> Severity:
+    """Return the severity of skipping a setting. Nothing is lost with a setting that has no effect."""
+    return Severity.INFO if normalize_option_name(setting.keyword) in INEFFECTIVE_OPTIONS else Severity.WARNING
 
 
 def _refusal(scope: Scope, setting: Statement) -> tuple[str, str, str] | None:
@@ -280,7 +285,7 @@ def _drop_invalid_overrides(imported: ImportedFile) -> None:
         for statement in origin:
             problem = to_drop.pop(id(statement), None)
             if problem is not None:
-                imported.note(problem.code, OVERRIDES, statement, f"{_reason(problem)} (skipped)", problem.hint)
+                imported.note(problem.code, OVERRIDES, statement, f"{_reason(problem)} (skipped)", problem.hint, _skip_severity(statement))
         imported.override_sections = _without(imported.override_sections, {id(origin[problem.line - 1]) for problem in bad})
     else:
         message = "these sections are skipped, because they contain too many errors"

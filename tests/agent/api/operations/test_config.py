@@ -363,6 +363,7 @@ def test_a_text_in_another_format_names_the_command_that_accepts_it(api: Any) ->
         ("/v1/overrides", ours, "a SectionConfig file"),
     ):
         answer = api.ask("PUT", path, text, {"content-type": "text/plain", "if-match": api.digest(path)})
+        assert len(answer.json["problems"]) == 1
         assert answer.status in (400, 422) and answer.json["hint"] == f"This is {kind}. To import it, run `pathmesh config import FILE`"
 
 

@@ -35,6 +35,7 @@ def test_a_multipath_conf_is_imported(api: Any) -> None:
     assert dry["edit"] is None and dry["dry_run"] and "polling-interval" in dry["diff"] and '+\tdevnode "^ram"' in dry["diff"]
     done = imported(api, CONF, "?reason=taken%20over")
     assert done["changed"] == ["defaults", "overrides", f"wwid/{WWID}"] and done["format"] == "multipath.conf"
+    assert (done["added"], done["removed"]) == ([f"wwid/{WWID}"], [])
     (note,) = done["notes"]
     assert (note["line"], note["column"], note["code"], note["severity"]) == (3, 2, "pinned-option", "warning")
     assert [s["id"] for s in api.get("/v1/config")["sections"]] == ["global", WWID, "san"]
@@ -163,8 +164,18 @@ def test_a_file_names_luns_in_any_notation(api: Any) -> None:
 
 
 def test_unusable_aliases_are_refused_with_their_lines(api: Any) -> None:
-    answer = api.write("POST", "/v1/config/import", f"mpatha {WWID}\nmpathb 3600a098038314353763f505349676e35\n")
+    answer = api.write("POST", "/v1/config/import", f"mpatha {WWID}\na/b 3600a098038314353763f505349676e35\n")
     assert answer.status == 422 and [problem["line"] for problem in answer.json["problems"]] == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "reason"), [("mpatha {}", "import-name", "multipathd generated"), ("/{}/", "import-unseen", "no node sees")]
+)
+def test_a_state_file_without_anything_to_import_is_refused_in_one_sentence(api: Any, line: str, code: str, reason: str) -> None:
+    text = "\n".join(line.format(f"{WWID[:-3]}{number:03}") for number in range(300))
+    answer = api.write("POST", "/v1/config/import", text)
+    assert (answer.status, answer.json["code"], len(answer.json["problems"])) == (422, code, 1)
+    assert answer.json["detail"].startswith("there is nothing to import: ") and reason in answer.json["detail"]
 
 
 UNCLOSED = "multipaths {\n" + f"\tmultipath {{\n\t\twwid {WWID}\n" * 1500

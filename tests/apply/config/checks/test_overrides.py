@@ -222,3 +222,20 @@ def test_errors_in_the_text_suppress_other_findings() -> None:
 def test_any_text_can_be_checked(text: str) -> None:
     for problem in check_overrides({"defaults": {"no-path-retry": "5"}, f"wwid/{A}": {}}, text, SEEN):
         assert problem.key == "overrides" and "\n" not in problem.message
+
+
+def test_the_warning_of_a_rename_names_every_node_with_that_map() -> None:
+    reports = [ReportedLun("n3", name="mpatha"), ReportedLun("n2", name="mpathb"), ReportedLun("n1", name="mpatha")]
+    first, second = check_edit({}, {f"wwid/{A}": {"alias": "data"}}, FakeHostFacts({A: reports}))
+    assert "'mpatha' on nodes n1, n3 will" in first.message
+    assert "'mpathb' on node n2 will" in second.message
+
+
+@pytest.mark.parametrize("section", ["overrides {\n%s\n}\n", "devices {\ndevice {\nvendor PURE\nproduct Flash\n%s\n}\n}\n"])
+@pytest.mark.parametrize(
+    ("default", "override", "severity"),
+    [("queue", "12", "warning"), ("queue", "0", "warning"), ("12", "fail", "warning"), ("12", "5", "info"), ("fail", "0", "info")],
+)
+def test_an_override_that_ends_queueing_is_a_warning(section: str, default: str, override: str, severity: str) -> None:
+    problems = check_overrides({"defaults": {"no-path-retry": default}}, section % f"no_path_retry {override}")
+    assert [problem.severity.value for problem in problems if problem.code == "overrides-winner"] == [severity]

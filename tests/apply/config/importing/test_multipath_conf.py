@@ -377,3 +377,9 @@ def test_thousands_of_unknown_options_are_reported_quickly() -> None:
     found = read_multipath_conf("defaults {\n" + "".join(f"\tjunk{number} 1\n" for number in range(40_000)) + "}\n")
     assert len(found.notes) == 40_000 and not found.sections["defaults"]
     assert time.process_time() - begun < 5, "each was compared with all options"
+
+
+@pytest.mark.parametrize("section", ["defaults", "overrides"])
+def test_skipping_a_setting_is_a_warning_only_if_it_has_an_effect(section: str) -> None:
+    found = read_multipath_conf(f"{section} {{\n\trr_min_io 100\n\tuid_attribute ID_WWN\n}}\n")
+    assert [note.severity for note in found.notes] == [Severity.INFO, Severity.WARNING]
