@@ -22,7 +22,10 @@ class UncheckedJson(TypedDict):
 
 
 class RestartJson(TypedDict):
-    """The links of a part that is being restarted. `maintenance` is `on`, `off` or `expired`."""
+    """The links of a part that is being restarted. `maintenance` is `on`, `off` or `expired`.
+
+    `link_names` has the name, with the labels of its ports, of each link that is down or unknown.
+    """
 
     id: str
     name: str
@@ -30,6 +33,7 @@ class RestartJson(TypedDict):
     links_down: list[str]
     links_unknown: list[str]
     links_unsettled: list[str]
+    link_names: NotRequired[dict[str, str]]
     ports_move: NotRequired[bool]
     maintenance: NotRequired[str]
 

@@ -112,6 +112,7 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
             "links_down": names["down"],
             "links_unknown": names["unknown"],
             "links_unsettled": names["unsettled"],
+            "link_names": {name: san.by_id[f"link:{name}"].name for name in (*names["down"], *names["unknown"])},
             "ports_move": san.ports_move(after),
             "maintenance": maintenance,
         }

@@ -53,7 +53,12 @@ def test_the_part_must_go_down_return_and_settle() -> None:
     steps = [reply(up="ab"), reply(down="ab"), reply(up="a", down="b"), reply(up="ab", unsettled="b"), reply(up="ab")]
     result, taken, progress = wait(*steps)
     assert (result["answer"], result["returned"], taken) == ("yes", True, 4)
-    assert progress == ["C0 has not gone down yet", "C0 is down", "C0 is back on 1 of 2 links", "C0 is back, and its paths are settling"]
+    assert progress == [
+        "C0 has not gone down yet",
+        "C0 is down",
+        "C0 is back on 1 of 2 links (down: b)",
+        "C0 is back, and its paths are settling",
+    ]
 
 
 @pytest.mark.parametrize("between", [reply(up="ab"), reply(up="a", down="b"), reply(unknown="ab"), reply(down="a", unknown="b")])
@@ -118,3 +123,10 @@ def test_a_check_that_hangs_is_ended_with_its_children(tmp_path):
     assert "did not finish within 1 s" in run_check(f"sleep 600 & echo $! > {tmp_path}/pid; wait", 1)
     program = Path(f"/proc/{int((tmp_path / 'pid').read_text())}/exe")
     wait_for("the child has ended", lambda: not program.exists(), 10)
+
+
+def test_the_progress_names_only_the_links_that_it_waits_for() -> None:
+    partly_back = reply(up="a", down="bd", unknown="c")
+    partly_back["after"]["link_names"] = {"b": "n2/hba0>CT0.FC0"}
+    _, _, progress = wait(reply(up="abc", down="d"), reply(down="abcd"), partly_back)
+    assert progress[-1] == "C0 is back on 1 of 3 links (down: n2/hba0>CT0.FC0; unknown: c)"

@@ -11,11 +11,13 @@ any        down        all links are down again, which also cancels that end of 
 import math
 from typing import TYPE_CHECKING
 
+from store.errors import abbreviate_list
 from store.shell import shell_command
 
 if TYPE_CHECKING:
     from agent.responses.ok_to_stop import RestartJson
 
+_MAX_LINKS_NAMED = 3
 _SLACK_SECONDS = 30
 """The time that is added to the age of the outage, because the agent polls all nodes before it compares that age with the links'."""
 
@@ -86,8 +88,19 @@ class RestartGate:
             return f"{name} is down"
         back = f"the ports of {name} are back" if self._ports_move else f"{name} is back"
         if missing or unknown:
-            return f"{back} on {len(up)} of {len(up) + len(missing) + len(unknown)} links"
+            return f"{back} on {len(up)} of {len(up) + len(missing) + len(unknown)} links ({_awaited_links(after, missing)})"
         return f"{back}, and its paths are settling" if after["links_unsettled"] else ""
+
+
+def _awaited_links(after: "RestartJson", down: set[str]) -> str:
+    """List the links that have not returned. An older agent reports only their IDs."""
+    names = after.get("link_names", {})
+    phrases = []
+    for state, links in (("down", down), ("unknown", set(after["links_unknown"]))):
+        if links:
+            listed = sorted(names.get(link, link) for link in links)
+            phrases.append(f"{state}: {abbreviate_list(listed, _MAX_LINKS_NAMED)}")
+    return "; ".join(phrases)
 
 
 def _moving_ports(after: "RestartJson") -> str:

@@ -88,6 +88,14 @@ async def test_an_unconfirmed_yes_says_that_it_may_be_out_of_date(site):
     assert "recent-changes" in [omission["topic"] for omission in site.ask("C0")["not_checked"]]
 
 
+async def test_a_link_that_is_down_is_named_by_its_labels(site):
+    await site.label(A0, name="CT0.FC0")
+    await site.report(**lun_cell("n1", LUNS[0], ports(A0)).detail)
+    after = site.ask("C1", after="C0")["after"]
+    [link] = after["links_down"]
+    assert after["link_names"][link].endswith(">CT0.FC0")
+
+
 async def test_after_and_exclusions(site):
     assert site.ask("C1", after="C0")["answer"] == "unknown"
     assert site.ask("C0", "C1", ignore_luns=LUNS[:1])["ignored_luns"] == LUNS[:1]
