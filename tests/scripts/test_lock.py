@@ -49,10 +49,12 @@ def test_the_standalone_builds_get_the_tested_versions_with_apprise():
     assert locked("requirements.txt").items() <= notify.items() <= locked("requirements-test.txt").items() and "apprise" in notify
 
 
-def test_the_docs_extra_changes_no_tested_version():
-    docs, test = locked("requirements-docs.txt"), locked("requirements-test.txt")
-    assert locked("requirements.txt").items() <= docs.items()
-    assert {name: version for name, version in docs.items() if test.get(name, version) != version} == {}
+@pytest.mark.parametrize("file", ["requirements-docs.txt", "requirements-client.txt"])
+def test_an_extra_changes_no_tested_version(file):
+    extra = locked(file)
+    test = locked("requirements-test.txt")
+    assert locked("requirements.txt").items() <= extra.items()
+    assert {name: version for name, version in extra.items() if test.get(name, version) != version} == {}
 
 
 def test_the_fuzzer_is_locked_separately_from_the_test_dependencies():
