@@ -4,8 +4,8 @@ The routes and the OpenAPI document are both generated from one table of operati
 """
 
 from functools import cache
-from typing import Any
 
+import msgspec
 import structlog
 from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
@@ -47,7 +47,7 @@ from agent.api.operations import (
 )
 from agent.api.operations.san.table import OPERATIONS as SAN_OPERATIONS
 from agent.api.operations.tasks.table import OPERATIONS as TASK_OPERATIONS
-from agent.api.requests import check_no_body, check_parameters, json_decoder_for, json_response, with_normalized_query
+from agent.api.requests import JsonResponse, check_no_body, check_parameters, json_decoder_for, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.api.unreplicated import UNREPLICATED_HEADER, change_count, is_isolated
@@ -55,12 +55,13 @@ from agent.base.access.clients import Client, require_writer
 from agent.base.access.usernames import acting_for, username_cache
 from agent.node import Node
 from store.errors import PathmeshError, redact_tokens
+from store.threads import run_in_thread
 
 _log = structlog.get_logger("api")
 
 
 async def get_openapi(_: Node, __: Request) -> Response:
-    return json_response(openapi())
+    return JsonResponse(await run_in_thread(_encoded_openapi))
 
 
 OPERATIONS: tuple[Operation, ...] = (
@@ -194,6 +195,6 @@ def _log_write(operation: Operation, request: Request, client: Client) -> None:
 
 
 @cache
-def openapi() -> dict[str, Any]:
-    """Generate the OpenAPI 3.1 document from `OPERATIONS`."""
-    return openapi_document(OPERATIONS)
+def _encoded_openapi() -> bytes:
+    """Generate the OpenAPI 3.1 document on the first request. Only its text is cached, which is smaller than its objects."""
+    return msgspec.json.encode(openapi_document(OPERATIONS))

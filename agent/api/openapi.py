@@ -8,9 +8,11 @@ from typing import Any, Union, get_args, get_origin, get_type_hints
 import msgspec
 
 from agent import __version__
+from agent.api.descriptions import describe_fields
 from agent.api.requests import JsonResponse
-from agent.api.routes import Operation
+from agent.api.routes import Operation, QueryParam
 from agent.responses.dump import DumpJson
+from agent.responses.storages import StorageJson
 from agent.responses.writes import ErrorJson
 
 _COMPONENTS = "#/components/schemas/"
@@ -40,15 +42,18 @@ def schema_definitions(kinds: Iterable[type], prefix: str) -> dict[str, Any]:
     # msgspec cannot rename a type, and writes its name into keys, titles and references.
     renamed: dict[str, Any] = msgspec.json.decode(re.sub(rb'\BJson"', b'"', msgspec.json.encode(schemas)))
     assert len(renamed) == len(schemas), "two types have the same published name"
+    describe_fields(renamed)
     return renamed
 
 
 def openapi_document(operations: Sequence[Operation]) -> dict[str, Any]:
-    """Return the OpenAPI 3.1 document."""
+    """Return the OpenAPI 3.1 document. This reads a file."""
     bodies = [o.body for o in operations if o.body is not None]
     responses = [kind for operation in operations for kind in response_types(operation)]
     components = schema_definitions([*bodies, *responses, ErrorJson], _COMPONENTS)
     del components[schema_name(DumpJson)]["required"]  # the client selects the sections
+    # Generators name an unnamed type after its parent and its title or field. Without a title, this would be a second `StorageStatus`.
+    components[schema_name(StorageJson)]["properties"]["status"]["title"] = "StatusByNode"
     paths: dict[str, dict[str, Any]] = {}
     for operation in operations:
         path = operation.path.replace(":path}", "}")
@@ -65,8 +70,9 @@ def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
     names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
     parameters: list[dict[str, Any]] = [{"name": n, "in": "path", "required": True, "schema": {"type": "string"}} for n in names]
     if operation.digest:
-        parameters.append({"name": "If-Match", "in": "header", "required": True, "schema": {"type": "string"}})
-    parameters += [{"name": name, "in": "query", "schema": {"type": kind.schema_type}} for name, kind in operation.query]
+        text = "The `digest` or the `ETag` of the read on which the change is based. If it is out of date, the status is 412."
+        parameters.append({"name": "If-Match", "in": "header", "required": True, "description": text, "schema": {"type": "string"}})
+    parameters += map(_describe_query_parameter, operation.query)
     description: dict[str, Any] = {
         "summary": operation.summary,
         "parameters": parameters,
@@ -85,7 +91,13 @@ def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
         content["text/plain"] = {"schema": {"type": "string"}}
     if content:
         description["requestBody"] = {"content": content}
+    if operation.body is not None and any(field.required for field in msgspec.structs.fields(operation.body)):
+        description["requestBody"]["required"] = True
     return description
+
+
+def _describe_query_parameter(parameter: QueryParam) -> dict[str, Any]:
+    return {"name": parameter.name, "in": "query", "required": parameter.required, "schema": {"type": parameter.kind.schema_type}}
 
 
 def _describe_success(operation: Operation) -> dict[str, Any]:

@@ -33,7 +33,7 @@ _Body = TypeVar("_Body")
 _Document = TypeVar("_Document")
 OptionValues = dict[str, str | int | bool]
 ReasonText = Annotated[str, Meta(max_length=4096)]
-_ETAG = re.compile(r'(?:W/)?"([0-9a-f]{64})"')
+_DIGEST_OR_ETAG = re.compile(r'([0-9a-f]{64})|(?:W/)?"([0-9a-f]{64})"')
 
 
 @cache
@@ -147,7 +147,7 @@ def sends_text(request: Request) -> bool:
 
 
 def if_match_digest(request: Request) -> str:
-    """Return the digest in the `If-Match` header.
+    """Return the digest in the `If-Match` header, which may have the quotes of an entity tag.
 
     Raises UsageError: `digest-required` (428) if the header is missing, or `malformed` if it does not contain a digest.
     """
@@ -156,12 +156,14 @@ def if_match_digest(request: Request) -> str:
         raise UsageError(
             "the request has no If-Match header with the configuration version that the change is based on",
             code="digest-required",
-            hint="Send a GET request first, and pass its ETag in the If-Match header",
+            hint="Send a GET request first, and pass its digest or ETag in the If-Match header",
         )
-    match = _ETAG.fullmatch(header.strip())
+    match = _DIGEST_OR_ETAG.fullmatch(header.strip())
     if match is None:
-        raise UsageError(f"If-Match: {header[:80]!r} is not a configuration version in double quotes", code="malformed")
-    return match[1]
+        raise UsageError(
+            f"If-Match: {header[:80]!r} is not a configuration version (64 hexadecimal digits in lower case)", code="malformed"
+        )
+    return match[1] or match[2]
 
 
 def query_flag(request: Request, name: str) -> bool:
@@ -188,7 +190,7 @@ def check_parameters(request: Request, parameters: Collection[QueryParam]) -> No
     """
     for name, text in request.path_params.items():
         _check_length(name, text)
-    kinds = dict(parameters)
+    kinds = {parameter.name: parameter.kind for parameter in parameters}
     values: dict[str, str] = {}
     for name, text in request.query_params.multi_items():
         if name not in kinds:

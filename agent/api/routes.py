@@ -27,10 +27,11 @@ class ParameterKind(Enum):
 
 
 class QueryParam(NamedTuple):
-    """A query parameter."""
+    """A query parameter. If it is `required`, the handler refuses a request without it."""
 
     name: str
     kind: ParameterKind = ParameterKind.TEXT
+    required: bool = False
 
 
 DRY_RUN = (QueryParam("dry_run", ParameterKind.FLAG),)

@@ -86,6 +86,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
         "generated": format_timestamp(time.time()),
         "node": node.identity.name,
         "cluster": node.identity.cluster_name,
+        "verdict": node.problems.verdict(evidence, diagnosis).name,
         "cluster_state": diagnosis.state.value,
         "config": {
             "digest": config.digest,

@@ -2,6 +2,7 @@
 
 A field is `NotRequired` if it is sent only in some cases, or if older agents lack it. Fields may be added, but never removed or
 changed in type. The class names, without the suffix `Json`, and their docstrings are published in the schemas.
+The descriptions of the fields are in `descriptions.toml`.
 
 The command line imports these modules only under `TYPE_CHECKING`, so that they do not slow its start.
 """

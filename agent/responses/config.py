@@ -143,7 +143,6 @@ class ConflictJson(TypedDict):
     alias: NotRequired[str | None]
     merge: NotRequired[MergeJson]
     trial_open: NotRequired[bool]
-    """Only for the key `trial`: whether a trial still holds nodes. Otherwise all have ended, and only their records conflict."""
 
 
 class ConflictsJson(TypedDict):

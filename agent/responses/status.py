@@ -35,7 +35,6 @@ class LunIdentityJson(TypedDict):
 
     wwid: str
     alias: str | None
-    """The configured alias, or the name of the map if all nodes use it for this LUN and for no other."""
     configured: bool
     vendor: str | None
     product: str | None
@@ -189,16 +188,13 @@ class OpenMaintenanceJson(MaintenanceJson):
 
 
 class ClusterStatusJson(TypedDict):
-    """The fields that both forms of the status have. `counts` counts the LUNs by state.
-
-    `paths_not_learned` has the WWIDs of the LUNs on which a node would not notice a lost path yet. `luns_without_map` has those
-    of the LUNs with several paths that are not in `luns`, because no node has a map.
-    """
+    """The fields that both forms of the status have."""
 
     schema: int
     generated: str
     node: str
     cluster: str
+    verdict: NotRequired[str]
     cluster_state: str
     config: ConfigStatusJson
     trials: NotRequired[list[TrialJson]]

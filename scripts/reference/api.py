@@ -21,7 +21,7 @@ curl --unix-socket /run/pathmesh/pathmesh.sock http://localhost/v1/status
 ```
 
 `GET /v1/openapi.json` returns this reference in machine-readable form, with the JSON Schema of each response in the table below. Later
-versions may add fields to a response. For an introduction, see [Scripting](../how-to/scripting.md).
+versions may add fields to a response, and values to a state. For an introduction, see [Scripting](../how-to/scripting.md).
 
 ## Access
 
@@ -46,8 +46,9 @@ path, for example
 
 ## Changing the configuration
 
-Operations marked **D** require an `If-Match` header with the configuration version on which your change is based. Use the `ETag` of a
-read, or of the response to your previous change. The version is a hash of the text that `GET /v1/config` returns. That text is identical
+Operations marked **D** require an `If-Match` header with the configuration version on which your change is based. Use the `digest` or
+the `ETag` of a read, or the `ETag` of the response to your previous change. The quotes are optional.
+The version is a hash of the text that `GET /v1/config` returns. That text is identical
 on every node, and non-ASCII characters in its comments are percent-encoded.
 
 Add `?dry_run=true` to validate a change and get the difference without saving anything. If the operation supports `preview`, also add
@@ -71,6 +72,8 @@ To prevent accidents, a `PUT` of a text without any section is rejected with `no
 configuration, send `PUT /v1/config` with `{"sections": []}`. To clear the overrides, send `DELETE /v1/overrides`.
 
 ## Operations
+
+Query parameters in **bold** are required.
 
 | operation | marks | query | body | response | description |
 |--|--|--|--|--|--|
@@ -183,7 +186,7 @@ def _operations() -> Iterator[str]:
     for operation in OPERATIONS:
         path = operation.path.replace(":path}", "}")
         marks = (("W", operation.access is Access.WRITE), ("D", operation.digest), ("T", operation.text))
-        query = ", ".join(f"`{name}`" for name, _ in operation.query)
+        query = ", ".join(f"**`{item.name}`**" if item.required else f"`{item.name}`" for item in operation.query)
         body = f"`{operation.body.__name__}`" if operation.body is not None else ""
         response = " or ".join(f"`{schema_name(kind)}`" for kind in response_types(operation))
         letters = " ".join(letter for letter, applies in marks if applies)

@@ -68,7 +68,7 @@ async def get_events(node: Node, request: Request) -> JsonResponse[EventsJson] |
 
 
 def _selection(node: Node, request: Request) -> EventFilter | None:
-    if not any(name in request.query_params for name, _ in _SELECTION):
+    if not any(parameter.name in request.query_params for parameter in _SELECTION):
         return None
     return EventFilter(node.incidents, read_query(request, "from"))
 

@@ -26,7 +26,7 @@ def read_query(request: Request, start: str = "since") -> Query:
     since, until = _time(request, start, now, 0.0), _time(request, "until", now, math.inf)
     if since > until:
         raise UsageError(f"{start} is later than until", code="malformed")
-    return Query(since, until, **{name: request.query_params.get(name, "").strip() for name, _ in FILTERS})
+    return Query(since, until, **{item.name: request.query_params.get(item.name, "").strip() for item in FILTERS})
 
 
 def _time(request: Request, name: str, now: float, default: float) -> float:

@@ -30,9 +30,9 @@ def matrix_version(node: Node) -> str:
 async def get_matrix(node: Node, request: Request) -> JsonResponse[MatrixJson | BriefMatrixJson] | Response:
     """Return the matrix. Encoded rows are cached until they change. The entity tag is the version, so an unchanged matrix gets a 304."""
     view, query = node.view, request.query_params
-    tag = f'"{matrix_version(node)}"'
-    if request.headers.get("if-none-match") == tag:
-        return Response(status_code=304, headers={"etag": tag})
+    version = matrix_version(node)
+    if request.headers.get("if-none-match") in (version, f'"{version}"'):
+        return Response(status_code=304, headers=etag_header(version))
     await view.matrix.refresh_in_batches()
     node.problems.update_matrix()
     version, keys = matrix_version(node), view.matrix.row_keys()

@@ -49,7 +49,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
       pathmesh status
       pathmesh status 3f2a91c0
       pathmesh status --node n3 --watch
-      pathmesh status --json | jq -r .cluster_state
+      pathmesh status --json | jq -r .verdict
     """
     if name is not None:
         has_options = watch or (state, node, lun) != (None, None, None)

@@ -41,11 +41,14 @@ class PluginResult(NamedTuple):
     values: dict[str, int]
 
 
-def diagnose_current(evidence: Evidence) -> ClusterDiagnosis:
-    """Diagnose the cluster without the recent failures and what the maintenance of a part explains. Neither affects the status."""
+def diagnose_current(evidence: Evidence, complete: ClusterDiagnosis | None = None) -> ClusterDiagnosis:
+    """Diagnose the cluster without the recent failures and what the maintenance of a part explains. Neither affects the status.
+
+    Pass the diagnosis of the `complete` evidence if it is known. It is reused if there is nothing to leave out.
+    """
     if evidence.recent or evidence.outages.maintenance:
-        evidence = replace(evidence, recent=(), rows=evidence.outages.without_planned(evidence.rows, evidence.reporters))
-    return diagnose_cluster(evidence)
+        return diagnose_cluster(replace(evidence, recent=(), rows=evidence.outages.without_planned(evidence.rows, evidence.reporters)))
+    return diagnose_cluster(evidence) if complete is None else complete
 
 
 def plugin_status(diagnosis: ClusterDiagnosis) -> PluginStatus:

@@ -21,6 +21,7 @@ from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
+from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, plugin_status
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.diagnosis.rows.outside_problems import named_namespaces, outside_problems
@@ -171,12 +172,23 @@ class Problems:
     async def copy(self, *, including: str = "") -> Evidence:
         """Return all problems in a form that a worker thread may read. A node that has not polled its host yet counts as unheard."""
         current = await self.current(including=including)
-        reporters = {
-            name: Freshness.UNHEARD if freshness is Freshness.FRESH and self.view.cell(name, NODE_FACTS, "node") is None else freshness
-            for name, freshness in current.reporters.items()
-        }
         rows = {kind: dict(by_id) for kind, by_id in current.rows.items()}
-        return with_problem_list(replace(current, rows=rows, reporters=reporters, whole=None))
+        return with_problem_list(replace(current, rows=rows, reporters=self._polled_reporters(current), whole=None))
+
+    def verdict(self, whole: Evidence, diagnosis: ClusterDiagnosis) -> PluginStatus:
+        """Return the status that `pathmesh check` has for a snapshot. `diagnosis` is the result of `diagnose` for it."""
+        if stale_view_reason(whole):
+            return PluginStatus.UNKNOWN
+        reporters = self._polled_reporters(whole)
+        if reporters != whole.reporters:
+            return plugin_status(diagnose_current(replace(whole, reporters=reporters, whole=None)))
+        return plugin_status(diagnose_current(whole, diagnosis))
+
+    def _polled_reporters(self, whole: Evidence) -> dict[str, Freshness]:
+        return {
+            name: Freshness.UNHEARD if freshness is Freshness.FRESH and self.view.cell(name, NODE_FACTS, "node") is None else freshness
+            for name, freshness in whole.reporters.items()
+        }
 
     def snapshot(self, *, including: str = "") -> Evidence:
         """Return all problems. The node named by `including` counts even if it is in maintenance."""

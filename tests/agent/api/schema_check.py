@@ -1,14 +1,21 @@
 """A validator for the subset of JSON Schema that the API uses. Unlike the published schemas, it rejects undeclared fields."""
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Any
 
-from agent.api.app import openapi
+from agent.api.app import OPERATIONS
+from agent.api.openapi import openapi_document
 
 OPEN = {"Event", "ResourceCell", "NodePaths", "LastKnown"}
 """The types whose further fields depend on the kind of event or resource."""
 
 _TYPES = {"object": [dict], "array": [list], "string": [str], "integer": [int], "number": [int, float], "boolean": [bool]}
+
+
+@cache
+def openapi() -> dict[str, Any]:
+    return openapi_document(OPERATIONS)
 
 
 class SchemaCheck:

@@ -5,8 +5,9 @@ from typing import Any
 
 from starlette.routing import Route
 
-from agent.api.app import OPERATIONS, make_app, openapi
+from agent.api.app import OPERATIONS, make_app
 from agent.api.routes import Access
+from tests.agent.api.schema_check import openapi
 
 METHODS = {"get", "put", "post", "delete", "patch", "head", "options", "trace"}
 
@@ -61,7 +62,7 @@ def test_guarded_operations_require_the_digest() -> None:
     for o in OPERATIONS:
         parameters = openapi()["paths"][o.path.replace(":path}", "}")][o.method.lower()]["parameters"]
         assert any(p["name"] == "If-Match" for p in parameters) is o.digest
-        assert {p["name"] for p in parameters if p["in"] == "query"} == {name for name, _ in o.query}
+        assert {p["name"] for p in parameters if p["in"] == "query"} == {p.name for p in o.query}
 
 
 def test_reads_need_no_write_permission_and_changes_do() -> None:

@@ -49,7 +49,7 @@ BODIES: dict[str, Any] = {
 TEXT = "overrides {\n\tno_path_retry 5\n}\n"
 """The equivalent body for operations that take text."""
 FLAGGED = [
-    pytest.param(o, name, id=f"{o.method} {o.path} {name}") for o in OPERATIONS for name, kind in o.query if kind is ParameterKind.FLAG
+    pytest.param(o, name, id=f"{o.method} {o.path} {name}") for o in OPERATIONS for name, kind, _ in o.query if kind is ParameterKind.FLAG
 ]
 DRY_RUN = QueryParam("dry_run", ParameterKind.FLAG)
 VOLATILE = ("version", "reporters", "events", "next", "newest", "gap", "time", "refresh", "problems")

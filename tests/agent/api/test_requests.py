@@ -70,9 +70,15 @@ def test_a_write_requires_the_digest_it_is_based_on(api: Any, operation: Operati
     before = api.digest()
     path = address(operation)
     problem(api.ask(operation.method, path, {}), 428, "digest-required")
-    for header in ("abc", before.strip('"'), f'"{before[1:-2]}"', f'"{before[1:-1].upper()}"', "*", ""):
+    for header in ("abc", before[1:], before[:-1], before[1:-2], f'"{before[1:-2]}"', f'"{before[1:-1].upper()}"', "*", ""):
         problem(api.ask(operation.method, path, {}, {"if-match": header}), 400, "malformed")
     assert api.digest() == before
+
+
+def test_the_digest_of_a_read_guards_a_write_without_quotes(api: Any) -> None:
+    headers = {"if-match": api.get("/v1/config")["digest"]}
+    assert api.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 7}}, headers).status == 200
+    assert api.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 8}}, headers).status == 412
 
 
 @pytest.mark.parametrize("operation", WITH_BODY, ids=operation_id)

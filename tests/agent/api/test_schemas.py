@@ -1,8 +1,10 @@
 """Real responses match their published schemas, and have no undeclared fields."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -21,9 +23,11 @@ from apply.cells.node_facts import NodeFacts, VisibleLun
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, TaskProgress
-from scripts.cluster.nodes import wait_for
+from scripts.cluster.nodes import Cluster, running, wait_for
+from scripts.cluster.sample import LUN_A, write_luns
 from scripts.reference import dump
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from tests.agent.api.generated_client import GeneratedClient, generate
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.features.incidents.seeding import seed_incident
 
@@ -111,20 +115,8 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
     return [*maps, *others, *direct_disk_cells([DirectDisk(C, "sdz", paths=2, confirmed=True, guests=guests)], 1.0)]
 
 
-def test_all_json_routes_have_a_schema() -> None:
-    without = {operation.path for operation in OPERATIONS if not response_types(operation)}
-    assert without == {"/metrics", "/v1/recording", "/v1/openapi.json"}
-
-
-def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
-    check, errors = SchemaCheck(), set()
-
-    def ask(method: str, route: str, body: Any = None, query: str = "", status: int = 200, **names: str) -> Any:
-        answer = busy.write(method, f"{route.format(guest=104, **names)}?{query}", body)
-        assert answer.status == status, (route, answer.body)
-        errors.update(check.response(method, route, answer.json, status))
-        return answer.json
-
+def walk_routes(busy: Any, map_cell: Any, ask: Callable[..., Any]) -> None:
+    """Give the node something to report in every response, and request each read with `ask`."""
     task_id = ask("POST", "/v1/tasks/rescan", {})["task"]["id"]
     busy.observe(*health(map_cell, task_id))
     edit = ask("PATCH", "/v1/config/wwids/{wwid}", {"set": {"comment": "x"}}, wwid=A)["edit"]
@@ -149,10 +141,63 @@ def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
     ask("GET", "/v1/luns/{wwid}", wwid=NQN)
     ask("GET", "/v1/luns/{wwid}/paths", wwid=NQN)
 
+
+def test_all_json_routes_have_a_schema() -> None:
+    without = {operation.path for operation in OPERATIONS if not response_types(operation)}
+    assert without == {"/metrics", "/v1/recording", "/v1/openapi.json"}
+
+
+def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
+    check, errors = SchemaCheck(), set()
+
+    def ask(method: str, route: str, body: Any = None, query: str = "", status: int = 200, **names: str) -> Any:
+        answer = busy.write(method, f"{route.format(guest=104, **names)}?{query}", body)
+        assert answer.status == status, (route, answer.body)
+        errors.update(check.response(method, route, answer.json, status))
+        return answer.json
+
+    walk_routes(busy, map_cell, ask)
     assert sorted(errors) == []
     declared = schema_definitions([kind for operation in READS for kind in response_types(operation)], "")
     unseen = sorted(declared.keys() - check.seen - NOT_PROVOKED)
     assert not unseen, f"no response contains a value of these types: {unseen}"
+
+
+@pytest.mark.nightly
+def test_a_generated_client_calls_every_read_and_makes_a_guarded_write(busy: Any, map_cell: Any, tmp_path: Path, monkeypatch: Any) -> None:
+    generate(busy.get("/v1/openapi.json"), tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    client = GeneratedClient(busy.settings.api.socket)
+
+    def ask(method: str, route: str, body: Any = None, query: str = "", status: int = 200, **names: str) -> Any:
+        if method != "GET":
+            answer = busy.write(method, f"{route.format(**names)}?{query}", body)
+            assert answer.status == status, (route, answer.body)
+            return answer.json
+        in_path = {name: value for name, value in {"guest": "104", **names}.items() if f"{{{name}}}" in route}
+        in_query = {name: value or True for name, value in parse_qsl(query, keep_blank_values=True)}
+        return client.call(method, route, **in_path, **in_query).to_dict()
+
+    walk_routes(busy, map_cell, ask)
+
+    cluster = Cluster(tmp_path / "trial", 2)  # a trial needs a reachable peer
+    for node in cluster.nodes:
+        write_luns(node)
+    with running(cluster):
+        first = cluster.nodes[0]
+        first.run("lun", "add", LUN_A)
+        wait_for("the map", lambda: first.get("/v1/rollout")["done"] and first.get("/v1/status")["verdict"] == "OK")
+        writer = GeneratedClient(first.socket)
+        body = writer.models.PatchBody.from_dict({"set": {"no-path-retry": 30}})
+        change = {"wwid": LUN_A, "body": body, "if_match": writer.call("GET", "/v1/config").digest}
+        edit = writer.call("PATCH", "/v1/config/wwids/{wwid}", canary="n1", **change).edit
+        assert writer.call("PATCH", "/v1/config/wwids/{wwid}", **change).code == "stale-digest"
+        assert writer.call("GET", "/v1/config/wwids/{wwid}", wwid=LUN_A).options["no-path-retry"] == "30"
+        assert writer.call("GET", "/v1/dump", sections="all").status.trials[0].id == edit
+        writer.call("GET", "/v1/trials/{edit}", edit=edit)
+        writer.call("POST", "/v1/trials/{edit}/abort", edit=edit, body=writer.models.EndTrialBody())
+        writer.call("GET", "/v1/trials/{edit}/recovery", edit=edit)
+    assert client.called | writer.called == {operation.path for operation in READS}
 
 
 def test_the_reports_of_a_polled_host_match_their_schemas(settings: Any, live_node: Any) -> None:

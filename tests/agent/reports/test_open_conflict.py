@@ -19,6 +19,7 @@ def test_a_conflict_is_a_problem_until_it_is_merged():
         status = site.json("status")
         [problem] = status["problems"]
         assert (status["cluster_state"], problem["code"]) == ("healthy", "conflicts")
+        assert status["verdict"] == "WARNING"
         screen = site.run("status").stdout
         assert "healthy" not in screen.splitlines()[0] and problem["id"] in screen and screen.count("pathmesh conflicts") == 1
         assert "conflict" in site.text("status", "--node", "n1")

@@ -15,6 +15,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.expiry.maintenance import maintenance_value
 from agent.cluster.view.single_flight import join_json_array
 from agent.edits.writer import ExpectedDigests
+from agent.reports.check import check_document
 from agent.reports.status import grouped_status_body, node_json, status_body
 from gossip.events import Publish
 from store.codes.finding import Finding
@@ -22,6 +23,7 @@ from store.codes.maps import ALL_PATHS_FAILED
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.health.streams import OwnStream
+from store.replica.auth.members import MemberState
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.view.random_maps import NODES, RandomMaps
 
@@ -70,6 +72,23 @@ async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory
         ] == "degraded"
 
     await eventually("n1 names it", named)
+
+
+@pytest.mark.parametrize(("situation", "verdict"), [("sound", "OK"), ("past-alarm", "OK"), ("not-polled", "UNKNOWN"), ("left", "UNKNOWN")])
+async def test_the_verdict_is_that_of_the_check(
+    memory_cluster: Any, settings_in: Any, tmp_path: Any, monkeypatch: Any, situation: str, verdict: str
+) -> None:
+    node = memory_cluster("n1")["n1"]
+    engine = node.runner.engine
+    node.runner.observe([] if situation == "not-polled" else healthy())
+    node.tick()
+    if situation == "past-alarm":
+        node.alarms.raise_alarm(Finding("equivocation", "twice", "stop one"))
+    if situation == "left":
+        monkeypatch.setattr(type(engine), "member", msgspec.structs.replace(engine.member, state=MemberState.LEFT))
+    settings = settings_in(tmp_path)
+    check = await check_document(node.shown(settings=settings), lun=None, on=None, storage=None, per_lun=False)
+    assert node.status(settings=settings)["verdict"] == check["status"] == verdict
 
 
 async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually: Any) -> None:

@@ -147,6 +147,7 @@ def _silence_for(lun: dict, silence: Entry, answers: Answers) -> Entry:
 def _check(truth: Truth, answers: Answers) -> None:
     listed, name = answers.listed, answers.name
     _check_level("check", answers.check_json, listed.entries)
+    _same("the verdict of the status", answers.status_json["verdict"], answers.check_json["status"])
     for lun in answers.check_json["luns"]:
         unreachable = {_silence_for(lun, entry, answers) for entry in listed.entries if entry.code.startswith("reporter-")}
         expected = {entry for entry in listed.entries if entry.wwid == lun["id"]}

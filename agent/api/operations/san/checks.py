@@ -77,7 +77,7 @@ OPERATIONS = (
         get_ok_to_stop,
         "Whether every LUN keeps a working path if these parts are stopped",
         query=(
-            QueryParam("parts", ParameterKind.LIST),
+            QueryParam("parts", ParameterKind.LIST, required=True),
             QueryParam("min_paths", ParameterKind.NUMBER),
             QueryParam("settle", ParameterKind.NUMBER),
             QueryParam("confirm", ParameterKind.FLAG),

@@ -45,5 +45,11 @@ async def get_san_luns(node: Node, request: Request) -> JsonResponse[PartLunsJso
 
 OPERATIONS = (
     Operation("GET", "/v1/san", get_san, "The ports, controllers, fabrics and arrays, their links, and the causes of failed paths"),
-    Operation("GET", "/v1/san/luns", get_san_luns, "The LUNs and nodes that have a path through one part", query=(QueryParam("part"),)),
+    Operation(
+        "GET",
+        "/v1/san/luns",
+        get_san_luns,
+        "The LUNs and nodes that have a path through one part",
+        query=(QueryParam("part", required=True),),
+    ),
 )

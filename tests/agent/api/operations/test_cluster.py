@@ -102,6 +102,7 @@ STATUS = {
     "generated": TIME,
     "node": str,
     "cluster": str,
+    "verdict": {"OK", "WARNING", "CRITICAL", "UNKNOWN"},
     "cluster_state": {s.value for s in RollUp},
     "config": {"digest": DIGEST, "overrides_digest": DIGEST, "edits": int, "conflicts": int, "problems": [PROBLEM]},
     "problems": [dict],

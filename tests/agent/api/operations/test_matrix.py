@@ -65,6 +65,7 @@ def test_pages_come_in_order_and_survive_changes_in_between(shown: Any, map_cell
 
 def test_an_unchanged_matrix_returns_no_body(shown: Any, map_cell: Any) -> None:
     tag = shown.ask("GET", "/v1/matrix").headers["etag"]
+    assert shown.ask("GET", "/v1/matrix", headers={"if-none-match": tag.strip('"')}).status == 304
     same = shown.ask("GET", "/v1/matrix", headers={"if-none-match": tag})
     assert same.status == 304 and same.body == b"" and same.headers["etag"] == tag
     shown.observe(map_cell(A))
