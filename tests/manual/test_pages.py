@@ -67,7 +67,7 @@ SHARING_A_CLUSTER = (
     Excerpt("docs/how-to/monitoring.md"),
     Excerpt("docs/how-to/audit.md", "## Reboot a host", "## Boot from SAN"),
     Excerpt("docs/how-to/accept.md", "## Replace a host adapter"),
-    Excerpt("docs/how-to/scripting.md", "## Read the matrix", "## Read the status"),
+    Excerpt("docs/how-to/scripting.md", end="## Read the status"),
     Excerpt("docs/how-to/scripting.md", "## Read the status"),
     Excerpt("docs/how-to/upgrade.md"),
     Excerpt("docs/how-to/web-page.md"),
