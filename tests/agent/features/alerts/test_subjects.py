@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.cluster.diagnosis.outages import Outages
 from agent.features.alerts.delivery_state import decode_sent
 from agent.features.alerts.message import compose
 from agent.features.alerts.notify.worker import fit
@@ -95,6 +96,14 @@ def test_a_problem_of_a_lun_whose_state_may_be_unknown_has_not_ended():
     sender.see(lun("a"), lun("b"))
     sender.epochs["n1"] = None
     assert "Ended" not in sender.see(lun("a")) and len(sender.inbox) == 2
+
+
+@pytest.mark.parametrize("checks", [1, 2])
+def test_a_problem_that_a_maintenance_may_silence_has_not_ended(monkeypatch, checks):
+    sender = Sender()
+    sender.see(lun("a"), checks=checks)
+    monkeypatch.setattr(Outages, "planned_locations", lambda _: {("n1", "a")})
+    assert "a on n1" not in sender.see() and len(sender.inbox) == checks
 
 
 def test_each_lun_gets_its_own_follow_up():
