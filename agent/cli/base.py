@@ -177,7 +177,7 @@ class CommandGroup(Command, click.Group):
         if self.get_command(ctx, name) is None and not name.startswith("-") and not ctx.resilient_parsing:
             from agent.cli.suggestions import suggest_commands
 
-            suggestions = ", ".join(map(repr, suggest_commands(ctx, name)))
+            suggestions = ", ".join(map(repr, suggest_commands(ctx, name, args[1:])))
             raise CliUsageError(f"no such command {args[0]!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
         return super().resolve_command(ctx, args)
 

@@ -25,7 +25,7 @@ _WHOLE_AUDIT = "The audit covers all nodes and LUNs: run `pathmesh audit`. To ch
 def correction(ctx: click.Context, words: Sequence[str]) -> str:
     """Return a step with the command that `words`, the arguments of the context's command, probably mean, or an empty text."""
     try:
-        extra = _extra_words(ctx, words)
+        _, extra = _parse(ctx, words)
     except click.NoSuchOption as error:
         return _for_unknown_option(ctx, words, error.option_name)
     except click.UsageError:
@@ -91,17 +91,20 @@ def _with_value_apart(words: Sequence[str], option: str) -> Iterator[str]:
             yield word
 
 
-def _extra_words(ctx: click.Context, words: Sequence[str]) -> list[str]:
-    """Return the words that no parameter accepts. No callback runs. Raises click's error for an unknown or incomplete option."""
-    _, extra, _ = ctx.command.make_parser(ctx).parse_args(list(with_bare_values(words, ctx.command.params)))
-    return extra
+def _parse(ctx: click.Context, words: Sequence[str]) -> tuple[dict[str, object], list[str]]:
+    """Return the raw values and the surplus words. No callback runs. Raises click's error for an unknown or incomplete option."""
+    values, extra, _ = ctx.command.make_parser(ctx).parse_args(list(with_bare_values(words, ctx.command.params)))
+    return values, extra
 
 
 def _is_well_formed(ctx: click.Context, words: Sequence[str]) -> bool:
     try:
-        return not _extra_words(ctx, words)
+        values, extra = _parse(ctx, words)
     except click.UsageError:
         return False
+    # click's marker for an absent value differs between its versions.
+    given = {name for name, value in values.items() if isinstance(value, str | tuple | list) and value}
+    return not extra and all(param.name in given for param in ctx.command.params if param.required)
 
 
 def _path(ctx: click.Context) -> list[str]:

@@ -4,6 +4,7 @@ PathmeshError
 ├── ApiError             the agent refused the request (has a code, and the problems of a refused edit)
 ├── ConflictError        defined in `store.errors`
 └── AgentUnreachable     no agent answers at the socket
+    ├── SocketMissing    the socket does not exist
     └── SocketDenied     the user may not connect to the socket
 """
 
@@ -37,13 +38,17 @@ class AgentUnreachable(UnavailableError):
                 "Start the agent with `systemctl start pathmesh`, or specify its socket with --socket. "
                 "If the agent has stopped, see `systemctl status pathmesh` for the cause"
             )
-            return cls(f"no agent found: the socket {path} does not exist", hint=hint)
+            return SocketMissing(f"no agent found: the socket {path} does not exist", hint=hint)
         if isinstance(error, ConnectionRefusedError):
             return cls(f"no agent is listening at {path}", hint="The agent has stopped. See `systemctl status pathmesh` for the cause")
         if isinstance(error, PermissionError):
             return SocketDenied(path)
         reason = error.strerror if isinstance(error, OSError) and error.strerror else error
         return cls(f"cannot reach the agent at {path}: {reason}")
+
+
+class SocketMissing(AgentUnreachable):
+    """The agent's socket does not exist."""
 
 
 class SocketDenied(AgentUnreachable):

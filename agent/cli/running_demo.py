@@ -26,7 +26,7 @@ SETUP_COMMANDS = frozenset({"agent", "init", "join", "restore", "simulate-host"}
 """These could connect a node of the demo to a real cluster, or leave a process that the demo does not stop."""
 _LONGEST_SOCKET = "n32/run/pathmesh.sock"
 _PROGRAM = re.compile(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)")
-_PLACE = re.compile(r"[^`\n]*` (?:on (?P<node>n[0-9]+)|there)\b")
+_PLACE = re.compile(r"[^`\n]*` \(?(?:on (?P<node>n[0-9]+)|there|on that node|on another (?:admin )?node)\b")
 """The rest of a quoted command, if the text then says on which node to run it."""
 
 
@@ -43,6 +43,15 @@ def find_demo(directory: Path | None = None) -> Path:
         hint = f"Set {DIRECTORY_VARIABLE} to one of these directories"
         raise AgentUnreachable(f"several demos are running: {', '.join(map(str, running))}", hint=hint)
     return running[0]
+
+
+def with_demo_hint(hint: str) -> str:
+    """Return the hint for a missing agent. If this user's demo is running, the command was probably meant for it."""
+    try:
+        find_demo()
+    except AgentUnreachable:
+        return hint
+    return f"A demo is running. To ask it, add --demo. If you meant this host, {hint[:1].lower()}{hint[1:]}"
 
 
 def short_path(directory: Path) -> Path:

@@ -1,11 +1,14 @@
 """Suggestions ("did you mean") for a mistyped or unknown command. A suggested command is never run."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
+from itertools import takewhile
 
 import click
 
 from agent.cli.repeated_commands import REPEATED_COMMANDS
+from store.codes.hints import fill_placeholders
 from store.shell import shell_command
 
 _SYNONYMS = (
@@ -53,7 +56,7 @@ def is_verb(word: str) -> bool:
     return any(word in verbs for verbs in _SYNONYMS)
 
 
-def suggest_commands(ctx: click.Context, word: str) -> list[str]:
+def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = ()) -> list[str]:
     """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
     word = word.lower()
     commands = _subcommand_names(ctx, ctx.command)
@@ -61,7 +64,7 @@ def suggest_commands(ctx: click.Context, word: str) -> list[str]:
     if word == "help":
         return [f"{ctx.command_path} --help"]
     if command_line := _EQUIVALENTS.get(synonyms[0] if ctx.parent is None else f"{ctx.command.name} {synonyms[0]}"):
-        return [command_line]
+        return [_with_arguments(command_line, arguments)]
     if matches := [name for name in synonyms if name in commands]:
         return matches
     if synonyms[0] in ("ls", "show") and (matches := [name for name in commands if name in ("ls", "show")]):
@@ -69,6 +72,13 @@ def suggest_commands(ctx: click.Context, word: str) -> list[str]:
     if ctx.parent is not None and len(synonyms) > 1:  # the same verb in another group would act on something else
         return []
     return list(_search_all_groups(ctx, word)) or list(_search_all_groups(ctx, synonyms[0])) or get_close_matches(word, commands)
+
+
+def _with_arguments(command_line: str, arguments: Sequence[str]) -> str:
+    """Fill the placeholders, in their order, with the arguments that the user typed before any option."""
+    values = takewhile(lambda argument: not argument.startswith("-"), arguments)
+    names = re.findall(r"[A-Z]+", command_line)
+    return fill_placeholders(f"`{command_line}`", dict(zip(names, values, strict=False))).strip("`")
 
 
 def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:

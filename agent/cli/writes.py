@@ -22,8 +22,10 @@ from agent.cli.errors import ApiError
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, printable_line, short_digest
 from agent.cluster.diagnosis.impact.text import running_guest_lines
+from store.codes.hints import fill_placeholders
 from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
+from store.shell import shell_command
 from store.text_bounds import check_length
 from store.text_decoding import FreeTextLocator, InvalidText, position_prefix, read_text, strip_punctuation
 
@@ -148,8 +150,11 @@ def _require_digest(given: str, current: str) -> None:
         raise ConflictError(message, code="stale-digest")
 
 
-def parse_assignments(words: tuple[str, ...]) -> dict[str, str]:
-    """Parse `OPTION=VALUE` arguments. Names may be written with `_`. Raises `CliUsageError` for a malformed argument."""
+def parse_assignments(words: tuple[str, ...], unset_command: tuple[str, ...] = ()) -> dict[str, str]:
+    """Parse `OPTION=VALUE` arguments. Names may be written with `_`. Raises `CliUsageError` for a malformed argument.
+
+    `unset_command` has the arguments of `pathmesh` that remove an option from the entry, if the entry already exists.
+    """
     options: dict[str, str] = {}
     for word in words:
         name, equals, value = word.partition("=")
@@ -157,8 +162,10 @@ def parse_assignments(words: tuple[str, ...]) -> dict[str, str]:
         name = canonical_option_name(name)
         if not equals or not name:
             raise CliUsageError(f"{word!r} is not in the form OPTION=VALUE")
+        if not value and unset_command:
+            raise CliUsageError(f"{word!r} has no value. To remove the option, run `{shell_command('pathmesh', *unset_command, name)}`")
         if not value:
-            raise CliUsageError(f"{word!r} has no value (to remove an option, use `unset` or --delete)")
+            raise CliUsageError(f"{word!r} has no value. Specify one, or omit the option")
         if name in options:
             raise CliUsageError(f"option {name!r} is specified twice")
         options[name] = value
@@ -299,7 +306,8 @@ def locate_in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
     if line:
         location += f":{line}:{column}" if column else f":{line}"
         message = message.removeprefix(position_prefix(line, column)).removeprefix(position_prefix(line))
-    return {**problem, "key": location, "option": None, "message": message}
+    hint = fill_placeholders(str(problem.get("hint") or ""), {"FILE": source})
+    return {**problem, "key": location, "option": None, "message": message, "hint": hint}
 
 
 @contextmanager
@@ -310,6 +318,7 @@ def errors_with_filename(source: str) -> Iterator[None]:
     except ApiError as error:
         if error.status in _CONTENT_ERROR_STATUSES:
             error.message = f"{source_name(source)}: {error.message}"
+            error.hint = fill_placeholders(error.hint, {"FILE": source})
             error.problems = [locate_in_file(problem, source) if problem.get("line") else problem for problem in error.problems]
         raise
 

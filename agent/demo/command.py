@@ -1,5 +1,6 @@
 """The `pathmesh demo` commands."""
 
+import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -7,7 +8,8 @@ from pathlib import Path
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup, RootGroup, exit_with
-from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo, require_nodes, target_option
+from agent.cli.root import COMMAND_SECTIONS
+from agent.cli.running_demo import DIRECTORY_VARIABLE, SETUP_COMMANDS, find_demo, require_nodes, target_option
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 from store.shell import shell_command
@@ -24,9 +26,20 @@ class _DemoGroup(CommandGroup):
         is_known = word in (*self.commands, "help") or word.startswith("-")
         if not is_known and not ctx.resilient_parsing:
             commands = ", ".join(self.list_commands(ctx))
-            other = "To run another command on one of its nodes, use `pathmesh demo on NODE COMMAND`"
+            other = f"To run another command on one of its nodes, use `{_intended_command(args)}`"
             raise CliUsageError(f"no such command {word!r}; the demo has {commands}. {other}", ctx)
         return super().resolve_command(ctx, args)
+
+
+def _intended_command(words: list[str]) -> str:
+    """Return the `demo on` command for a command line that lacks the word `on`, and perhaps the node."""
+    node = "n1"
+    if re.fullmatch(r"n[0-9]+", words[0]):
+        node, *words = words
+    commands = {name for section in COMMAND_SECTIONS.values() for name in section} - SETUP_COMMANDS - {"demo"}
+    if not words or words[0] not in commands:
+        return "pathmesh demo on NODE COMMAND"
+    return shell_command("pathmesh", "demo", "on", node, *words)
 
 
 @click.group(cls=_DemoGroup, invoke_without_command=True)

@@ -16,6 +16,7 @@ from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Options
 from store.errors import UsageError, describe_bad_value, quote_for_message
 from store.section_config import MAX_VALUE_BYTES
+from store.shell import shell_command
 
 STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGE_TYPE_INFO))
 """The storage types that this version supports."""
@@ -75,7 +76,8 @@ def check_option(scope: Scope, name: str, value: str) -> str:
         return option.type.parse(value)
     except ValueError as error:
         message = f"{option.name} {describe_bad_value(value, option.type.text, error)}"
-        raise UsageError(message, code="bad-value", hint=option.note) from None
+        hint = f"Correct the value. `{shell_command('pathmesh', 'explain', option.name)}` describes the option"
+        raise UsageError(message, code="bad-value", hint=hint) from None
 
 
 def conf_value(option: Option, value: str) -> str:

@@ -23,6 +23,7 @@ _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
 _HOST_COMMAND_AND_NODE = re.compile(rf"{_HOST_COMMAND.pattern} on (?!th(?:e|is|at) )")
 """A host command that is meant for particular nodes, which may be only some of those that have the problem."""
+_VAGUE_PLACE = re.compile(r"(?<=` )(?:there|on that node)\b")
 
 
 def placeholders(hint: str) -> set[str]:
@@ -55,6 +56,20 @@ def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> 
         return _PLACEHOLDER.sub(replace_word, part[0])
 
     return _COMMAND_OR_NODE.sub(replace_part, hint)
+
+
+def fill_if_unique(hint: str, placeholder: str, candidates: Sequence[str]) -> str:
+    """Return the hint with the only candidate in place of the placeholder. Among several candidates, the reader chooses."""
+    if len(set(candidates)) != 1:
+        return hint
+    return fill_placeholders(hint, {placeholder: candidates[0]})
+
+
+def fill_place(hint: str, hosts: str) -> str:
+    """Return the hint with these hosts, if there are any, in place of "there" or "on that node" after a command."""
+    if not hosts:
+        return hint
+    return _VAGUE_PLACE.sub(lambda _: f"on {hosts}", hint)
 
 
 def fill_problem_ids(hint: str, ids: Sequence[str]) -> str:

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import threading
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -17,6 +17,7 @@ from types import SimpleNamespace, TracebackType
 from typing import Any, TypeVar
 
 import pytest
+from click.testing import CliRunner
 
 from agent.api.server import LocalServer
 from agent.base.settings.advertised import OwnAddress
@@ -51,6 +52,7 @@ from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
+from tests.agent.pasting import check_steps
 from tests.agent.problems_of import problems_of
 
 Result = TypeVar("Result")
@@ -476,3 +478,17 @@ def central_european_time() -> Iterator[None]:
         time.tzset()
         yield
     time.tzset()
+
+
+@pytest.fixture
+def checked_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Check the steps that each `pathmesh` command of the test prints, if it runs in this process."""
+    invoke = CliRunner.invoke
+
+    def invoke_and_check(runner: CliRunner, program: Any, arguments: Sequence[str], *args: Any, **kwargs: Any) -> Any:
+        result = invoke(runner, program, arguments, *args, **kwargs)
+        for output in (result.stdout_bytes, result.stderr_bytes or b""):
+            check_steps(arguments, output.decode(errors="replace"))
+        return result
+
+    monkeypatch.setattr(CliRunner, "invoke", invoke_and_check)

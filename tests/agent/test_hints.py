@@ -21,7 +21,7 @@ from store.health.matrix import Expectation, Freshness, RowInputs
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.pasting import commands_in, parse
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 WWID = "3600140500000000a0000000000000001"
 LUN_FILE = f'[[lun]]\nwwid = "{WWID}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = 67108864\n' + "".join(
@@ -130,3 +130,17 @@ def test_the_commands_of_a_hint_work_as_pasted(nodes, kind, name, code):
             assert names_host, hint
             if program == "multipathd" and words[0] != "show":
                 assert nodes["n2"].ask_host(" ".join(words)).strip() == "ok", hint
+
+
+@pytest.mark.parametrize("command", ["config apply", "config diff", "overrides set", "overrides check"])
+def test_the_advice_to_import_names_the_file(nodes, tmp_path, command):
+    file = tmp_path / "my multipath.conf"
+    file.write_text(f"multipaths {{\n multipath {{\n wwid {WWID}\n alias pool\n }}\n}}\n")
+    assert f"`pathmesh config import '{file}'`" in run(nodes["n1"], *command.split(), str(file)).output
+
+
+@pytest.mark.parametrize("mistake", ["lun set pool comment=", "defaults set prio=", "storage set vm nodes=", "lun set pool alias=a/b"])
+def test_the_step_for_a_wrong_value_works(nodes, mistake):
+    [_, *words], *_ = commands_in(run(nodes["n1"], *mistake.split()).output)
+    assert "--help" not in words
+    assert run(nodes["n1"], *words).exit_code == 0

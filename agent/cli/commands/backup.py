@@ -8,6 +8,7 @@ import msgspec
 from agent.cli.base import CliUsageError, Command
 from agent.cli.terminal.console import Console
 from store.errors import UsageError
+from store.shell import shell_command
 
 
 def _parse_backup_path(_: click.Context, __: click.Parameter, text: str) -> Path:
@@ -40,7 +41,7 @@ def backup(console: Console, file: Path) -> None:
         if error.code == NOT_A_MEMBER and console.socket and not console.config:
             error.hint = (
                 "This command reads the node's files, so it ignores --socket and PATHMESH_SOCKET. "
-                "Specify the settings file of that agent: `pathmesh --config SETTINGS backup FILE`"
+                f"Specify the settings file of that agent: `pathmesh --config SETTINGS backup {shell_command(file.absolute())}`"
             )
         raise
     size = file.stat().st_size

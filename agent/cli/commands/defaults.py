@@ -44,7 +44,7 @@ def set_options(console: Console, options: tuple[str, ...], write: WriteOptions)
     Example:
       pathmesh defaults set polling-interval=5 no_path_retry=12 --reason "vendor recommendation"
     """
-    _patch_defaults(console, write, parse_assignments(options), [])
+    _patch_defaults(console, write, parse_assignments(options, ("defaults", "unset")), [])
 
 
 @defaults.command("unset")

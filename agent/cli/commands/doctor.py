@@ -10,6 +10,7 @@ from agent.cli.errors import EXIT_FAILED, AgentUnreachable
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status_problems import listed_problem_lines
 from agent.cli.terminal.console import Console
+from store.codes.hints import fill_if_unique
 from store.errors import amount
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ def _show(console: Console, body: "DoctorJson") -> None:
     if others := body.get("other_problems"):
         console.info(f"`pathmesh status` lists {amount(others, 'problem')} of other nodes.")
     if problems and body["findings"]:
-        console.info("Run `pathmesh status ID` for the details of a problem.")
+        console.info(fill_if_unique("Run `pathmesh status ID` for the details of a problem.", "ID", [item["id"] for item in problems]))
 
 
 def _offline_findings(console: Console, error: AgentUnreachable) -> "list[DoctorFindingJson]":

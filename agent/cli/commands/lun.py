@@ -43,6 +43,7 @@ from agent.cli.writes import (
     write_options,
 )
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
+from store.codes.hints import fill_if_unique
 from store.errors import PathmeshError, abbreviate_list
 
 if TYPE_CHECKING:
@@ -277,8 +278,8 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
     finish_change(console, answer)
 
 
-def _option_values(assignments: tuple[str, ...], alias: str | None) -> dict[str, str]:
-    values = parse_assignments(assignments)
+def _option_values(assignments: tuple[str, ...], alias: str | None, unset_command: tuple[str, ...] = ()) -> dict[str, str]:
+    values = parse_assignments(assignments, unset_command)
     if alias is not None:
         if "alias" in values:
             raise CliUsageError("the alias is specified twice")
@@ -320,7 +321,7 @@ def set_options(
     Example:
       pathmesh lun set 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 comment="VM pool A"
     """
-    values = _option_values(more + options, alias)
+    values = _option_values(more + options, alias, ("lun", "unset", wwid))
     if not values:
         raise CliUsageError("nothing to do: specify OPTION=VALUE or --alias")
     _patch_lun(console, wwid, write, values, [])
@@ -400,8 +401,10 @@ def scan(console: Console) -> None:
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty=empty)
     if console.output != "tsv":
         console.lines([*no_map_lines(console, no_map, with_wwids=True), *port_gap_lines(console, gaps)])
-    if console.output != "tsv" and any(entry.get("retired") for entry in body["luns"]):
-        console.info("A retired LUN is back. Run `pathmesh lun retire WWID` again, and follow its advice on unmapping.")
+    retired = [entry["wwid"] for entry in body["luns"] if entry.get("retired")]
+    if console.output != "tsv" and retired:
+        hint = "A retired LUN is back. Run `pathmesh lun retire WWID` again, and follow its advice on unmapping."
+        console.info(fill_if_unique(hint, "WWID", retired))
 
 
 lun.add_command(accept)

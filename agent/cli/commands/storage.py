@@ -138,7 +138,8 @@ def set_options(console: Console, storage_id: str, options: tuple[str, ...], unw
         raise CliUsageError("nothing to do: specify OPTION=VALUE or --delete OPTION")
     client = console.client()
     path = section_path(STORAGES_ROUTE, storage_id)
-    to_set, to_delete = parse_assignments(options), [canonical_option_name(name) for name in unwanted]
+    to_set = parse_assignments(options, ("storage", "set", storage_id, "--delete"))
+    to_delete = [canonical_option_name(name) for name in unwanted]
     finish_change(console, write.send(client, "PATCH", path, digest_for(client, write, path), set=to_set, delete=to_delete))
 
 

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from agent.cli.client import AgentClient, Response
-from agent.cli.errors import ApiError, default_hint
+from agent.cli.errors import ApiError, SocketMissing, default_hint
 from agent.cli.terminal.output import TableCell, format_records, format_table, paint, printable, printable_line
 from agent.cli.terminal.problems import group_problems, problem_text
 from store.errors import PathmeshError
@@ -233,6 +233,10 @@ class Console:
         from agent.base.journald import is_journal, with_priority
 
         hint = default_hint(error)
+        if isinstance(error, SocketMissing) and not (self._socket or self._config):
+            from agent.cli.running_demo import with_demo_hint
+
+            hint = with_demo_hint(hint)
         text = f"pathmesh: {printable_line(error.message)}" + (f"\n  step: {printable_line(hint)}" if hint else "")
         text = self.pastable(text)
         _echo(with_priority("error", text) if is_journal() else text, err=True)

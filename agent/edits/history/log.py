@@ -381,10 +381,11 @@ class EditHistory:
     def _values_before(self, replica: Replica, signed: SignedEdit, past: KeyHistory) -> dict[str, Options | None]:
         edit = signed.edit
         if task := next((key for key in edit.changes if key.startswith(TASK_PREFIXES)), None):
+            cancel = shell_command("pathmesh", "task", "cancel", task.rpartition("/")[2])
             raise UsageError(
                 f"change {short_edit_id(edit.dot)} modifies {task}, but changes to tasks cannot be reverted",
                 code="not-revertible",
-                hint="Stop a task with `pathmesh task cancel ID`, or start a new one. Add a retired LUN again with `pathmesh lun add WWID`",
+                hint=f"Stop the task with `{cancel}`, or start a new one. Add a retired LUN again with `pathmesh lun add`",
             )
         keys = [key for key in edit.changes if key != TRIAL_KEY]
         if edit.changes and not keys:

@@ -81,8 +81,9 @@ def _json(period: _Period, own_name: str, now: float) -> UnobservedJson:
     nodes = sorted(period.nodes)
     names = abbreviate_list(nodes, _MAX_NAMED)
     message = _MESSAGES.get(period.reason, "{own} did not record").format(own=own_name, nodes=names)
-    if period.reason != GapReason.NO_MULTIPATHD and period.nodes - {own_name}:
-        message += f". To ask {names}, run `pathmesh incidents` there"
+    others = sorted(period.nodes - {own_name})
+    if period.reason != GapReason.NO_MULTIPATHD and others:
+        message += f". For that time, run `pathmesh incidents` on {abbreviate_list(others, _MAX_NAMED)}"
     return {
         "start": format_timestamp(min(period.start, now)) if period.start else None,
         "end": format_timestamp(min(period.end, now)) if period.end < math.inf else None,

@@ -18,6 +18,7 @@ from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
+from store.codes.hints import fill_if_unique
 from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRE_UNKNOWN, RETIRED_MAP_BACK
 from store.codes.table import hint_for
 from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_DONE_BEFORE_RESTORE
@@ -176,10 +177,12 @@ def build_report(
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)
-    if any(not lun["retired"] for lun in luns) and not summary.hint:
-        summary = summary._replace(hint="Run `pathmesh lun add WWID --alias NAME` to add a LUN")
+    new_luns = [lun["wwid"] for lun in luns if not lun["retired"]]
+    if new_luns and not summary.hint:
+        summary = summary._replace(hint=fill_if_unique("Run `pathmesh lun add WWID --alias NAME` to add a LUN", "WWID", new_luns))
     elif luns and not summary.hint:
-        summary = summary._replace(hint="The array still presents a retired LUN. Run `pathmesh lun retire WWID` again, then unmap it")
+        hint = "The array still presents a retired LUN. Run `pathmesh lun retire WWID` again, then unmap it"
+        summary = summary._replace(hint=fill_if_unique(hint, "WWID", [lun["wwid"] for lun in luns]))
     return {
         "id": entry.id,
         "operation": task.operation.value if task is not None else None,

@@ -91,7 +91,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     for title, removal in () if dead else needed_by:
         problems.append(finding_at("storage-depends", "", f"{title} depends on {task.name or task.wwid}", hint=f"First {removal}"))
     if len(task.ignored_nodes) == len(task.nodes):
-        hint = "Run `pathmesh lun retire` without --ignore-node to see why"
+        hint = "Repeat the command without --ignore-node to see why"
         problems.append(finding_at(RETIRE_UNKNOWN, "", "all nodes are ignored, so nothing is known about the LUN", hint=hint))
     if not dead and any(map(may_be_dead, inspections.values())) and not any(item.usable_paths for item in inspections.values()):
         problems = [with_dead_hint(task, item) if item.code in (RETIRE_UNKNOWN, "storage-depends") else item for item in problems]

@@ -101,7 +101,7 @@ def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Finding]:
                 array.name: array_value for array in arrays if (array_value := _shadowing_value(model, hosts, array, keyword, value))
             }
             if shadowing or (not arrays and model.level >= DEFAULTS_PER_LUN_LEVEL):
-                yield _shadowed_problem(name, value, shadowing, _workaround_hint(keyword, detected=_BY_ALUA in shadowing.values()))
+                yield _shadowed_problem(name, value, shadowing, _workaround_hint(keyword, value, detected=_BY_ALUA in shadowing.values()))
         elif precedence is Precedence.PORTS:
             message = f"{name} {value} applies to all remote ports of a host, including those of its boot disk"
             yield finding_at(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO)
@@ -140,7 +140,7 @@ def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint:
     return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING)
 
 
-def _workaround_hint(keyword: str, *, detected: bool) -> str:
+def _workaround_hint(keyword: str, value: str, *, detected: bool) -> str:
     """Return a hint on how to make the value take effect anyway."""
     if precedence_of(keyword) is not Precedence.ARRAYS:
         return (
@@ -148,7 +148,7 @@ def _workaround_hint(keyword: str, *, detected: bool) -> str:
             f"{DEFAULTS_PER_LUN_LEVEL}`. Add --dry-run to preview the changes"
         )
     if keyword in _PER_LUN and not detected:
-        command = shell_command("pathmesh", "lun", "set", "LUN", keyword.replace("_", "-") + "=VALUE")
+        command = shell_command("pathmesh", "lun", "set", "LUN", keyword.replace("_", "-") + f"={value}")
         return f"To override the array's value, run `{command}`"
     section = "To override the array's value, set the option in a device section of the overrides"
     return f"{section}, and disable the detection there" if detected else section

@@ -151,7 +151,9 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
     present = document.get(OVERRIDES, {}).get("text", "")
     if draft.override_sections and parse_conf(present)[1]:
         message = "the overrides in the file are skipped, because the existing overrides have errors"
-        draft.note("import-overrides", OVERRIDES, draft.override_sections[0], message, "Run `pathmesh overrides check`")
+        draft.note(
+            "import-overrides", OVERRIDES, draft.override_sections[0], message, "Run `pathmesh overrides show | pathmesh overrides check -`"
+        )
         draft.override_sections = []
     draft.override_sections, conflicts = missing_statements(draft.override_sections, present)
     for statement, reason in conflicts:
@@ -160,7 +162,7 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
             OVERRIDES,
             statement,
             f"{reason} (skipped)",
-            "To change the existing overrides, run `pathmesh overrides set`",
+            "To change the overrides, edit the output of `pathmesh overrides show`, and save it with `pathmesh overrides set`",
         )
     for _ in range(_MAX_ROUNDS):
         changes = _changes(draft, document)

@@ -33,7 +33,11 @@ class ImportedSections:
         if rest:
             message = f"sections that the file does not mention are kept: {abbreviate_list(rest, 3)}"
             yield finding_at(
-                "import-stays", "", message, hint="To replace the whole configuration, run `pathmesh config apply`", severity=Severity.INFO
+                "import-stays",
+                "",
+                message,
+                hint="To replace the whole configuration, run `pathmesh config apply FILE`",
+                severity=Severity.INFO,
             )
 
 

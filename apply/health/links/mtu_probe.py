@@ -30,6 +30,7 @@ PROBE_INTERVAL_SECONDS = 600.0
 FAILING_ROUNDS = 3
 MAX_ROUNDS = 4
 """One lost small ping must not hide a failure. A request may wait for a running probe, so two probes must fit into its 7 seconds."""
+NO_CONNECTION = "the session has no connection"
 NOT_SOFTWARE = "only software iSCSI can be probed"
 NO_SEGMENT_SIZE = "the kernel does not report the session's segment size"
 
@@ -81,7 +82,7 @@ class MtuProbe:
         if not session.is_software:
             return _Result(unchecked=NOT_SOFTWARE)
         if connection is None:
-            return _Result(unchecked="the session has no connection")
+            return _Result(unchecked=NO_CONNECTION)
         largest_packet = session.tcp.packet_bytes if session.tcp is not None else session.mtu
         if 0 < largest_packet <= STANDARD_MTU:
             return _Result(STANDARD)

@@ -608,7 +608,7 @@ def runner() -> CliRunner:
 
 
 @pytest.fixture
-def run(fake_agent: FakeAgent) -> Callable[..., Result]:
+def run(fake_agent: FakeAgent, checked_steps: None) -> Callable[..., Result]:
     """Run the command line in this process against the fake agent."""
 
     def invoke(*args: str, input: str | None = None, env: dict[str, str] | None = None) -> Result:

@@ -8,6 +8,7 @@ import pytest
 from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
 from agent.cli.errors import AgentUnreachable
+from agent.cluster.san.checks.dependence import WAIT
 from scripts.cluster.nodes import wait_for
 
 
@@ -42,6 +43,11 @@ def test_the_wait_ends_with_a_confirmed_yes_and_survives_a_restart_of_the_agent(
 def test_a_yes_that_a_new_poll_refutes_does_not_end_the_wait() -> None:
     result, taken, _ = wait(reply(), confirmed=reply("no"))
     assert (result["answer"], result["timed_out"], taken) == ("no", True, 9)
+
+
+def test_a_waiting_command_does_not_advise_its_own_option() -> None:
+    _, _, progress = wait(reply("unknown") | {"reasons": [f"a path is new. {WAIT}"]}, reply())
+    assert progress == ["a path is new. Wait"]
 
 
 def test_an_error_at_the_start_is_raised() -> None:

@@ -87,6 +87,16 @@ def test_only_the_option_selects_the_demo(new_demo, run, fake_agent):
     assert fake_agent.requests
 
 
+def test_a_missing_agent_leads_to_the_running_demo(new_demo, run, tmp_path, monkeypatch):
+    absent = str(tmp_path / "absent")
+    monkeypatch.setattr(Console, "_socket_path", lambda _: absent)
+    assert "--demo" not in run("status", env={"PATHMESH_SOCKET": None}).stderr
+    new_demo()
+    result = run("status", env={"PATHMESH_SOCKET": None})
+    assert result.exit_code == 3 and "step: A demo is running. To ask it, add --demo" in result.stderr
+    assert "--demo" not in run("status", "--socket", absent).stderr
+
+
 def test_the_error_of_a_stopped_node_names_the_commands_of_the_demo(new_demo, run):
     new_demo()
     for words, node in (("--demo status", "n1"), ("demo on n2 lun ls", "n2")):
@@ -153,17 +163,21 @@ def test_hints_stay_on_the_node_of_demo_on():
 
 
 @pytest.mark.parametrize("asked", [None, Path("/demo/n3")])
-@pytest.mark.parametrize(("place", "node"), [("on n2", "n2"), ("on n12.", "n12"), ("there", "NODE")])
+@pytest.mark.parametrize(
+    ("place", "node"), [("on n2", "n2"), ("on n12.", "n12"), ("(on n2)", "n2"), ("there", "NODE"), ("on that node", "NODE")]
+)
 def test_a_hint_for_another_node_does_not_ask_the_same_node_again(asked, place, node):
     console = Console()
     console.demo, console.demo_node = True, asked
     assert console.pastable(f"Run `pathmesh incidents` {place}") == f"Run `pathmesh demo on {node} incidents` {place}"
 
 
-@pytest.mark.parametrize("words", [("status",), ("n2", "status")])
-def test_an_unknown_command_of_the_demo_suggests_none_for_the_real_host(run, words):
-    result = run("demo", *words)
-    assert result.exit_code == 2 and "`pathmesh demo on NODE COMMAND`" in result.stderr and "pathmesh status" not in result.stderr
+@pytest.mark.parametrize(
+    ("words", "meant"), [("status", "n1 status"), ("n2 lun ls", "n2 lun ls"), ("n2", "NODE COMMAND"), ("init", "NODE COMMAND")]
+)
+def test_an_unknown_command_of_the_demo_suggests_none_for_the_real_host(run, words, meant):
+    result = run("demo", *words.split())
+    assert result.exit_code == 2 and f"`pathmesh demo on {meant}`" in result.stderr and "pathmesh status" not in result.stderr
 
 
 def test_demo_on_takes_a_command_with_the_name_of_the_program(new_demo, run):

@@ -12,7 +12,7 @@ from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.transports.site import running_site
 from tests.support.hanging_disk import hanging_records
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 WWID = "3600c0ff0001e0000aa00000001000000"
 
 

@@ -140,6 +140,7 @@ def test_bad_values_are_refused_in_one_line(scope, name, value):
     with pytest.raises(UsageError) as caught:
         check_option(Scope(scope), name, value)
     assert caught.value.code == "bad-value"
+    assert f"`pathmesh explain {name}`" in caught.value.hint
     assert caught.value.message.startswith(f"{name} cannot be ")
     assert "\n" not in caught.value.message
 

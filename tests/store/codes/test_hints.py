@@ -3,15 +3,16 @@
 import re
 import shlex
 import subprocess
+from pathlib import Path
 
 import click
 import pytest
 
 from store.codes.finding import finding
-from store.codes.hints import fill_placeholders, name_host
+from store.codes.hints import fill_if_unique, fill_placeholders, name_host
 from store.codes.host import DAEMON_DOWN
 from store.codes.table import CONDITIONS
-from tests.agent.pasting import parse
+from tests.agent.pasting import parse, step_faults
 
 PATHMESH_COMMANDS = sorted({line for entry in CONDITIONS.values() for line in re.findall(r"(?:`|&& )pathmesh ([^`]+)`", entry.hint)})
 
@@ -20,6 +21,17 @@ PATHMESH_COMMANDS = sorted({line for entry in CONDITIONS.values() for line in re
 def test_every_pathmesh_command_in_the_table_exists_with_its_options(line):
     parsed = parse(shlex.split(line))
     assert not isinstance(parsed, click.Group) or parsed.name in ("audit", "incidents")  # these groups also run on their own
+
+
+def test_every_literal_command_in_the_source_parses():
+    """This reaches the steps that no scenario prints."""
+    steps = set()
+    for package in ("agent", "apply", "gossip", "store"):
+        for file in (Path(__file__).parents[3] / package).rglob("*.py"):
+            without_docstrings = "".join(file.read_text().split('"""')[::2])
+            steps.update(re.findall(r'(?:[Rr]un )?`pathmesh [^`{"\n]+`', without_docstrings))
+    assert len(steps) > len(PATHMESH_COMMANDS)
+    assert [fault for step in sorted(steps) for fault in step_faults([], step) if fault.startswith("does not parse")] == []
 
 
 @pytest.mark.parametrize("line", ["lun acept LUN", "lun accept LUN --host NODE", "lun show"])
@@ -39,6 +51,11 @@ def test_placeholders_are_filled_in_commands_and_ordinary_text_is_kept():
 def test_a_name_reaches_the_command_unchanged(name):
     [command] = re.findall(r"`([^`]*)`", fill_placeholders("Run `printf %s MAP`", {"MAP": name, "NODE": "n1"}))
     assert subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=True).stdout == name
+
+
+@pytest.mark.parametrize(("ids", "shown"), [([], "ID"), (["a1"], "a1"), (["a1", "a1"], "a1"), (["a1", "b2"], "ID")])
+def test_only_a_unique_value_is_chosen_for_the_reader(ids, shown):
+    assert fill_if_unique("`pathmesh status ID`", "ID", ids) == f"`pathmesh status {shown}`"
 
 
 def test_a_host_command_names_its_hosts():

@@ -8,6 +8,7 @@ from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditPlaceJson, AuditReportJson
+from store.codes.hints import fill_if_unique
 from store.errors import abbreviate_list, amount
 
 RECORD_FIELDS = ("CODE", "STATUS", "ID", "NODES", "LUNS", "MESSAGE", "CONSEQUENCE", "CURE", "ACCEPTED")
@@ -134,14 +135,16 @@ def _advice_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         yield printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}")
     if not report["refreshed"]:
         yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
+    if report["cluster"] is None:
+        return
     faults = outline.faults(report, accepted=False)
-    if report["cluster"] is not None and any(fault.problem for fault in faults):
-        yield "Run `pathmesh status ID` for the symptoms and paths of a problem."
+    if ids := [fault.problem["id"] for fault in faults if fault.problem]:
+        yield fill_if_unique("Run `pathmesh status ID` for the symptoms and paths of a problem.", "ID", ids)
     warnings = (warning for fault in faults for warning in fault.warnings)
     with_id = (warning for warning in warnings if console.verbose or not ("fold" in warning or warning.get("is_repeat")))
-    if report["cluster"] is not None and any(warning["accept_command"] for warning in with_id):
+    if any(warning["accept_command"] for warning in with_id):
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
-    if report["cluster"] is not None and any(gap.ids for gap in outline.gaps(report, folded=not console.verbose)):
+    if any(gap.ids for gap in outline.gaps(report, folded=not console.verbose)):
         yield "If you know that a layer returns although it was not checked, run `pathmesh accept ID --reason TEXT`."
 
 

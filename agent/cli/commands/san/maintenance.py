@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command
+from agent.cli.commands.san.advised_options import with_whole_commands
 from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable, printable_line
@@ -54,7 +55,7 @@ def part_maintenance(console: Console, part: str, state: str, expires: int | Non
         check = _check(console, preview["part"])
         asks = check["answer"] != "yes" and not write.dry_run and is_interactive()
         if asks or not console.quiet:
-            _show_check(console, check)
+            _show_check(console, check, preview["part"])
         for warning in preview.get("warnings", ()):
             console.warn(warning)
         if asks:
@@ -83,16 +84,15 @@ def _check(console: Console, part: str) -> "VerdictJson":
     return check
 
 
-def _show_check(console: Console, check: "VerdictJson") -> None:
+def _show_check(console: Console, check: "VerdictJson", part: str) -> None:
     """Print the answer on standard error, so that scripts find the same standard output with and without it."""
     losses = check["would_lose"]
-    details = [reason for reason in check["reasons"] if reason != check["message"]]
+    message = with_whole_commands(check["message"], part)
+    details = [with_whole_commands(reason, part) for reason in check["reasons"] if reason != check["message"]]
     details += [f"{loss['name']} on {loss['node']} (guests: {describe_guests(loss['guests'])})" for loss in losses[:_MAX_LISTED_LUNS]]
     if len(losses) > _MAX_LISTED_LUNS:
         details.append(f"and {len(losses) - _MAX_LISTED_LUNS} more")
     details += [f"warning: {warning}" for warning in check["warnings"]]
-    click.echo(
-        printable_line(f"ok to stop? {_ANSWERS.get(check['answer'], 'cannot tell')}: {console.pastable(check['message'])}"), err=True
-    )
+    click.echo(printable_line(f"ok to stop? {_ANSWERS.get(check['answer'], 'cannot tell')}: {console.pastable(message)}"), err=True)
     for line in details:
         click.echo(f"  {printable_line(console.pastable(line))}", err=True)

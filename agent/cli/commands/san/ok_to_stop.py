@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
+from agent.cli.commands.san.advised_options import without_wait_option
 from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
 from agent.cli.errors import EXIT_FAILED, ApiError
@@ -132,4 +133,4 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     if body["answer"] == "yes":
         lines += [f"not checked: {printable_line(omission['message'])}" for omission in body.get("not_checked", ())]
         lines.append("The array's own check passed." if body.get("check") == "passed" else printable_line(body["scope"]))
-    console.lines(lines)
+    console.lines(map(without_wait_option, lines) if body.get("timed_out") else lines)

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import TYPE_CHECKING
 
+from agent.cli.commands.san.advised_options import without_wait_option
 from agent.cli.commands.san.restart_gate import RestartGate
 from agent.cli.errors import AgentUnreachable, ApiError
 
@@ -59,7 +60,7 @@ class StopInquiry:
                 progress(f"stopped waiting after {elapsed:.0f} s")
                 return body | {"timed_out": True}
             if waiting_for != shown or elapsed - shown_at >= PROGRESS_SECONDS:
-                progress(f"waiting ({elapsed:.0f} s): {waiting_for}")
+                progress(f"waiting ({elapsed:.0f} s): {without_wait_option(waiting_for)}")
                 shown, shown_at = waiting_for, elapsed
             steps = _show_new_steps(body, steps, progress)
             sleep(WAIT_POLL_SECONDS if max_wait is None else min(WAIT_POLL_SECONDS, max_wait - elapsed))

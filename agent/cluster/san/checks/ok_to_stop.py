@@ -22,6 +22,7 @@ from agent.cluster.san.gaps import REMEDIES
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, SanNode, SanPath
+from store.codes.hints import fill_place
 from store.errors import amount, list_nodes
 from store.limits import limit
 from store.shell import shell_command
@@ -157,7 +158,7 @@ class _Check:
         doubts = [*(Doubt(gap, REMEDIES[gap]) for gap in node.gaps), *self._question.doubts.get(node.name, ())]
         if node.name not in self._question.ages and not doubts:
             doubts.append(Doubt("does not report for how long its paths have worked", WAIT))
-        return [doubt._replace(why=f"{node.name} {doubt.why}") for doubt in doubts]
+        return [doubt._replace(why=f"{node.name} {doubt.why}", remedy=fill_place(doubt.remedy, node.name)) for doubt in doubts]
 
     def _pathless_doubts(self, node: SanNode) -> Iterator[Doubt]:
         exposures = self._paths.exposures

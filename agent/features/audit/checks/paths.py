@@ -24,7 +24,7 @@ from apply.cells.audit.paths import (
     PathFacts,
     ProbedLink,
 )
-from apply.health.links.mtu_probe import NO_SEGMENT_SIZE, NOT_SOFTWARE
+from apply.health.links.mtu_probe import NO_CONNECTION, NO_SEGMENT_SIZE, NOT_SOFTWARE
 from apply.host.identity.transports import Medium, is_nvme, medium_of
 from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
 from store.codes.entry import Effect
@@ -37,6 +37,12 @@ _ALLOW_PROBES = (
 _LET_AGENT_RUN = "Let an agent run for a few minutes, and repeat the audit without `--local`"
 _READ_SWITCH = f"{steps.BEYOND_THE_AUDIT}. Read the error counters of the switch port"
 _PING_PATHS = f"{steps.BEYOND_THE_AUDIT}. Test each path over IP with `ping -M do` and full-size packets"
+_PROBE_STEPS = {
+    NO_CONNECTION: "Restore the connection to the portal, and repeat the audit",
+    NOT_SOFTWARE: _PING_PATHS,
+    NO_SEGMENT_SIZE: _PING_PATHS,
+}
+"""The steps for the paths that would not be probed even if pings were allowed."""
 _JUMBO_MTU = 9000
 """Larger MTUs count as equal to this one. Drivers and admins add different allowances for headers, such as 9014 and 9216."""
 _PING_HEADER_BYTES_IPV4, _PING_HEADER_BYTES_IPV6 = 28, 48
@@ -60,7 +66,8 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
                 failures.append((node, link))
             elif link.unchecked:
                 is_limit = link.unchecked in (NOT_SOFTWARE, NO_SEGMENT_SIZE)
-                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}", settle=_ALLOW_PROBES, is_limit=is_limit)
+                step = _PROBE_STEPS.get(link.unchecked, _ALLOW_PROBES)
+                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}", settle=step, is_limit=is_limit)
         if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
             yield Examined(node, probed)
         if not facts.simulated and any(is_nvme(port.id) for port in evidence.cells.port_facts(node).array_ports):

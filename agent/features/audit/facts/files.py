@@ -26,6 +26,7 @@ from store.threads import run_in_thread
 MAX_FAULTS = 12
 """How many faults a host reports for each check. With `_MAX_TEXT_CHARS`, this keeps the facts within one cell."""
 _MAX_TEXT_CHARS = 500
+_EDIT_OVERRIDES = "For that, edit the output of `pathmesh overrides show`, and save it with `pathmesh overrides set`"
 _RELOAD = f"Then {RECONFIGURE}, while all paths are up"
 
 
@@ -82,7 +83,7 @@ def _missed_settings(texts: Mapping[str, str], daemon: DaemonSnapshot, *, has_er
             misses += missed_wwids(root, daemon.lun_paths, files.luns())
             unused = unloaded if is_generated_by_proxmox(path) else [*unloaded, *hidden]
             misses += [miss for miss in unused[: MAX_FAULTS + 1] if _contains(root, miss.statement)]
-        ending = "Use `pathmesh overrides edit` for that" if _is_managed(path) else correction_hint(path) or _RELOAD
+        ending = _EDIT_OVERRIDES if _is_managed(path) else correction_hint(path) or _RELOAD
         for miss in misses:
             yield FileFault(miss.message, f"{path}, line {miss.statement.line}: {miss.message}", f"{miss.hint}. {ending}")
 

@@ -14,6 +14,7 @@ FIX_WARNING = "Fix the reported faults, and repeat the audit"
 
 WAIT = "Repeat the audit in a few minutes"
 WAIT_FOR_STATE = f"{WAIT}. If the state remains, run `pathmesh doctor` on that node"
+AFTER_MAINTENANCE = "Repeat the audit after the node's maintenance"
 WITH_ALL_PATHS = "Repeat the audit while all paths are up"
 RESTORE_PATHS = "Restore the LUN's paths, or remove the LUN"
 ADD_PATHS = "Add the missing paths to the map, and repeat the audit"

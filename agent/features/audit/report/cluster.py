@@ -123,7 +123,7 @@ def _run_checks(evidence: AuditEvidence, status: Evidence, san: AuditJson, in_ma
     for gap in audit_of(evidence.san).gaps:
         outcomes[of_san] = outcomes[of_san].with_gap(gap.why, gap.remedy)
     if in_maintenance:  # the weaknesses of the SAN never cover such a node
-        outcomes[of_san] = outcomes[of_san].with_gap(_IN_MAINTENANCE.why, _IN_MAINTENANCE.remedy, Place((in_maintenance,), ()))
+        outcomes[of_san] = outcomes[of_san].with_gap(_IN_MAINTENANCE.why, steps.AFTER_MAINTENANCE, Place((in_maintenance,), ()))
     return ClusterAudit(outcomes, evidence, san, ProblemLinks(problems_including(status, in_maintenance), outcomes))
 
 

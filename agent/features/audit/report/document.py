@@ -22,6 +22,7 @@ from store.codes.advice import text_of
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
+from store.codes.hints import fill_place
 from store.codes.table import CONDITIONS
 from store.errors import abbreviate_list, list_nodes
 from store.shell import shell_command
@@ -161,7 +162,7 @@ def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJs
     for text, places in outcome.not_checked.items():
         place = _place_json(places, evidence)
         gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
-        gaps[text]["cure"] = outcome.steps[text]
+        gaps[text]["cure"] = fill_place(outcome.steps[text], abbreviate_list(place["nodes"], _MAX_LISTED_NODES))
         if text in outcome.limits:
             gaps[text]["is_limit"] = True
     if NEEDS_CLUSTER in gaps:

@@ -15,6 +15,6 @@ def test_a_socket_without_a_settings_file_leads_to_a_hint_at_config(
     monkeypatch.setattr(Console, "settings", lambda _: settings)
     result = run("backup", file)
     assert result.exit_code == 1 and "does not belong to a cluster" in result.stderr
-    assert "`pathmesh --config SETTINGS backup FILE`" in result.stderr and "pathmesh init" not in result.stderr
+    assert f"`pathmesh --config SETTINGS backup {file}`" in result.stderr and "pathmesh init" not in result.stderr
     assert "`pathmesh init`" in run("backup", file, env={"PATHMESH_SOCKET": None}).stderr
     assert "`pathmesh init`" in run("--config", str(tmp_path / "pathmesh.toml"), "backup", file).stderr

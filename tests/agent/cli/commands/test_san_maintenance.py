@@ -6,6 +6,8 @@ from typing import Any
 import pytest
 
 from agent.cli.commands.san import maintenance
+from agent.cluster.san.checks.dependence import WAIT
+from agent.cluster.san.gaps import REMEDIES, Gap
 
 ROUTE, CHECK = "/v1/san/maintenance", "/v1/san/ok-to-stop?parts=C0&confirm=true"
 STARTED = {"part": "C0", "maintenance": {"expires": None}, "edit": "a:1", "dry_run": False}
@@ -23,6 +25,11 @@ def test_a_script_starts_the_maintenance_whatever_the_answer(run: Any, fake_agen
     fake_agent.answers |= answers
     result = run("san", "maintenance", "C0", "on", "--json")
     assert result.exit_code == 0 and text in result.stderr and json.loads(result.stdout).items() >= STARTED.items()
+
+
+def test_the_advice_to_wait_names_the_command_that_can_wait(run: Any, fake_agent: Any) -> None:
+    fake_agent.answers[CHECK] = NO | {"message": WAIT, "reasons": [REMEDIES[Gap.UNKNOWN_USERS]]}
+    assert run("san", "maintenance", "C0", "on").stderr.count("`pathmesh san ok-to-stop C0 --wait`") == 2
 
 
 @pytest.mark.parametrize(("answer", "typed", "starts"), [("no", "\n", False), ("unknown", "y\n", True), ("yes", "", True)])

@@ -11,7 +11,7 @@ from tests.agent.cluster.problems.test_one_list import running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.features.incidents.night import running_night
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 
 def harms(problem):

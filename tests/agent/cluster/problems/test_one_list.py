@@ -20,7 +20,7 @@ from tests.agent.cluster.san.setups.hosts import Hosts, User
 from tests.agent.features.incidents.night import Night
 from tests.agent.problems_of import alert_collector
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 LUN = "vm-02"
 NEW_CODE = Code("lun-too-warm")

@@ -22,7 +22,7 @@ from tests.agent.cluster.san.setups.hosts import Hosts, User
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.incidents.night import Night
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 
 @dataclass

@@ -18,7 +18,7 @@ from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_
 from tests.agent.cluster.san.setups.hosts import Hosts
 from tests.agent.features.incidents.night import Night, running_night
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 SETTLED = 6 * POLL_SECONDS
 """Longer than a LUN stays `recovering`."""

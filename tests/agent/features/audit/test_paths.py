@@ -64,6 +64,12 @@ def test_an_unanswered_probe_is_not_checked():
     assert (type(gap), gap.reason) == (NotChecked, "the path to 10.0.2.10:3260: no answer")
 
 
+def test_a_session_without_a_connection_needs_no_pings():
+    link = msgspec.structs.replace(facts("").links[0], unchecked="the session has no connection")
+    [gap] = results(n1=[PathFacts([link])])
+    assert gap.settle.startswith("Restore the connection")
+
+
 @pytest.mark.parametrize(
     ("mtus", "nodes"), [((9000, 9000, 9216), []), ((1500, 1500), []), ((9000, 1500), ["n2"]), ((9000, 1500, 1500), ["n1"])]
 )

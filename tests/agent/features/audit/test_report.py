@@ -255,6 +255,7 @@ def test_the_command_waits_for_slow_nodes_and_says_once_that_one_is_late(cluster
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("checked_steps")
 def test_strict_examines_this_host_in_maintenance(cluster, monkeypatch):
     cluster.run("node", "maintenance", "n1", "on", "--reason", "reboot")
     cluster.run("audit", "--strict")
@@ -267,4 +268,4 @@ def test_strict_examines_this_host_in_maintenance(cluster, monkeypatch):
     monkeypatch.setattr("agent.features.audit.report.cluster.CHECKS", (*CHECKS, unchecked))
     result = cluster.run("audit", "--strict", "--json", check=False)
     assert (result.returncode, json.loads(result.stdout)["strict"]) == (1, {"node": "n1", "not_checked": [MAP_NOT_PERSISTENT]})
-    cluster.run("audit", "--strict", on="n2")
+    assert "`pathmesh audit --strict` on n1" in cluster.run("audit", "--strict", on="n2").stdout

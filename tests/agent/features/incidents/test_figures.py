@@ -135,7 +135,7 @@ def test_the_time_of_a_silent_node_is_unobserved_for_its_guests():
         for _ in range(2):  # the second time from the archive
             answer = night.json("incidents", "--since=100s", "--guest=103")
             assert (answer["incidents"], figures(answer["unobserved"][:1], "reason", "nodes")) == ([], [("node-unreachable", ["n3"])])
-            assert "To ask n3" in night.cluster.run("guest", "show", "103").stdout
+            assert "`pathmesh incidents` on n3" in night.cluster.run("guest", "show", "103").stdout
             for option in ("--guest=102", "--node=n2"):
                 assert "node-unreachable" not in night.unobserved(option) and night.whats(option) == []
             assert night.whats() == ["node n3 unreachable"] and night.totals().keys() == {"node n3"}

@@ -9,7 +9,7 @@ from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes, virtual_nodes
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 
 class UnusedSan(SimulatedSan):

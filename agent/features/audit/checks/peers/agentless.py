@@ -22,5 +22,5 @@ def nodes_without_agent(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             names = ", ".join(storage.without_agent)
             text = f"the Proxmox VE storage {storage.id} is enabled for {names}, where no agent runs"
-            cure = f"Install Pathmesh on {names}, and run `pathmesh join` there. {restriction_hint([storage])}"
+            cure = f"Install Pathmesh on {names}, and run `pathmesh join -` there. {restriction_hint([storage])}"
             yield Warn(node.name, text, cure, luns=storage.luns, key=storage.id)

@@ -13,12 +13,13 @@ from apply.cells.audit.names import NameFacts
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.host.kernel.nvme_records import controller_works
 from apply.volumes.boot.entries import device_path
+from store.codes.hints import fill_placeholders
 from store.errors import abbreviate_list
 from store.health.cells import NVME_SUBSYSTEM
 
 _LINK = re.compile(r"/dev/disk/by-id/nvme-(.+?)(?:-part[0-9]+)?")
 _LACKS = "the node is connected to the subsystem, but lacks a namespace that another node has"
-MAP_IT = "map the namespace to the node's host NQN on the array. `pathmesh lun show WWID` has that name, and the command that scans"
+MAP_IT = "map the namespace to the node's host NQN on the array. `pathmesh lun show LUN` has that name, and the command that scans"
 UNMASK = "The node is connected to further controllers. On the array, present the namespace to this host through all of them"
 
 
@@ -48,7 +49,7 @@ def _absences(evidence: AuditEvidence, node: str, absent: set[str]) -> Iterator[
         problem = f"{_LACKS}, and that is named in {abbreviate_list(sorted(users[wwid]), 3)}"
         yield Warn(node, problem, f"If the node should use it, {MAP_IT}", [wwid])
     if others := sorted(absent.difference(users)):
-        yield Note(node, f"{_LACKS}. If the node should have it, {MAP_IT}", others)
+        yield Note(node, f"{_LACKS}. If the node should have it, {fill_placeholders(MAP_IT, {'LUN': others[0]})}", others)
 
 
 def _luns_of_link(evidence: AuditEvidence, link: str) -> set[str]:
