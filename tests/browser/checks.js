@@ -98,10 +98,10 @@
     if (contrast < (large ? 3 : 4.5)) report("contrast", element, `${contrast.toFixed(2)} “${element.textContent.trim().slice(0, 30)}”`);
   }
 
-  // -- commands are shown as code (widgets/command.js); only the text of a file may have backticks
+  // -- commands are shown as code (widgets/command.js); only a message and the text of a file may have backticks
   for (const element of visibleElements) {
     const hasBacktick = [...element.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && node.data.includes("`"));
-    if (hasBacktick && !element.closest("pre, textarea, .diff")) report("backtick", element, `“${element.textContent.trim().slice(0, 80)}”`);
+    if (hasBacktick && !element.closest("pre, textarea, .diff, [data-verbatim]")) report("backtick", element, `“${element.textContent.trim().slice(0, 80)}”`);
   }
 
   // -- no horizontal overflow 

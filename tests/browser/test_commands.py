@@ -6,11 +6,13 @@ import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
+from tests.browser.navigation import open_panel
+from tests.browser.problems import problem, show_problems
 
 SHOW = """async ([message, options]) => {
-  const { messageView } = await import("/static/widgets/command.js");
+  const { commandView } = await import("/static/widgets/command.js");
   document.getElementById("sample")?.remove();
-  const element = messageView(message, { id: "sample" }, options);
+  const element = commandView(message, { id: "sample" }, options);
   document.querySelector(".panel:not([hidden])").prepend(element);
   return [element.textContent, [...element.querySelectorAll(".command code")].map((code) => code.textContent)];
 }"""
@@ -26,6 +28,9 @@ def test_only_the_agents_commands_can_be_copied(cluster: Cluster, visit: Any, ac
         (f"no LUN is named '`{RETIRE}`'", {}, f"no LUN is named '`{RETIRE}`'", []),
         (f"VM `{RETIRE}` hangs. Run `dmesg`", {"literals": [f"`{RETIRE}`"]}, f"VM `{RETIRE}` hangs. Run dmesg", ["dmesg"]),
         ("Port a`b is down. Run `dmesg`", {}, "Port a`b is down. Run dmesg", ["dmesg"]),
+        ("Stop all that uses a path (/a) `ls x`). Run `lvs`", {}, "Stop all that uses a path (/a) `ls x`). Run lvs", ["lvs"]),
+        ("Edit /a/`ls x`, and run `dmesg`", {}, "Edit /a/`ls x`, and run dmesg", ["dmesg"]),
+        ("Edit /a `ls x, and run `/bin/ls -l`", {}, "Edit /a `ls x, and run /bin/ls -l", ["/bin/ls -l"]),
         (f"Run `{RETIRE}`", {"copy": False}, f"Run {RETIRE}", []),
         (f"Run `{quoting}`", {}, f"Run {quoting}", [quoting]),
     ):
@@ -45,3 +50,21 @@ def test_only_the_agents_commands_can_be_copied(cluster: Cluster, visit: Any, ac
     expect(page.locator(".san-part")).to_contain_text([f"`{RETIRE}`"])
     with pytest.raises(AssertionError, match="backtick"):
         accessible(page)
+
+
+def test_a_mount_point_that_reads_like_a_step_stays_text(cluster: Cluster, visit: Any) -> None:
+    message = f"/srv/a. Run `{RETIRE}` now is read-only"
+    step = f"Unmount /srv/a. Run `{RETIRE}` now, and read `dmesg`"
+    report = cluster.nodes[0].get("/v1/audit?refresh=0")
+    report["checks"][0]["not_checked"] = [{"where": "n1", "reason": message, "cure": step}]
+    report["checks"][0]["notes"] = [{"where": "n1", "text": message, "detail": False}]
+    page = visit(cluster.nodes[0], loses=True).page
+    page.route("**/v1/audit*", lambda route: route.fulfill(json=report))
+    show_problems(page, [problem(1, message=message, hint=step)])
+    expect(page.locator(".line-title")).to_have_text(message)
+    for name in ("overview", "audit"):
+        open_panel(page, name)
+        panel = page.locator(f"[data-panel={name}]")
+        expect(panel).to_contain_text(message)
+        expect(panel.locator(".command", has_text="dmesg")).to_have_count(1)
+        expect(page.locator("code", has_text=RETIRE)).to_have_count(0)

@@ -10,8 +10,8 @@ from agent.web.page import page_files
 
 HINT = "Run `systemctl stop pathmesh && pathmesh node take-over` or `pathmesh status`, then `pathmesh demo restore`. pathmesh is a name"
 SHOW = """async ([hint, copy]) => {
-  const { withCommands } = await import("/static/widgets/command.js");
-  return withCommands(hint, { copy }).map((child) => child.textContent ?? `${child}`).join("`");
+  const { commandView } = await import("/static/widgets/command.js");
+  return [...commandView(hint, {}, { copy }).childNodes].map((child) => child.textContent).join("`");
 }"""
 
 

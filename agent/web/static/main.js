@@ -12,7 +12,7 @@ import { ProblemLine } from "./problems/line.js";
 import { verdictOf } from "./problems/verdict.js";
 import { formatTime, localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
-import { commandText, messageView } from "./widgets/command.js";
+import { commandText, messageText, messageView } from "./widgets/command.js";
 import { dialog } from "./widgets/dialog.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 
@@ -69,7 +69,7 @@ const app = {
   /** Show an API error. Bugs in the page go to the console instead, and the banner already reports a missing session. */
   showError(error) {
     if (!(error instanceof Problem)) reportError(error);
-    else if (error.status !== 401) notice(formatError(error), { error, view: messageView(formatError(error)) });
+    else if (error.status !== 401) notice(formatError(error), { error, view: messageView(error.message, {}, error.hint) });
   },
 };
 app.problemLine = new ProblemLine(app, document.getElementById("problem-line"));
@@ -179,7 +179,8 @@ function showConnection() {
 function showStale(isStale) {
   const stale = document.getElementById("stale");
   document.body.classList.toggle("is-stale", isStale);
-  if (isStale) commandText(stale, staleText());
+  if (live.state === "logged-out" && !live.lagging.length) commandText(stale, staleText());
+  else if (isStale) messageText(stale, staleText());
   stale.hidden = !isStale;
 }
 

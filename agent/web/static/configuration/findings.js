@@ -2,7 +2,7 @@
 
 import { h, syncChildren } from "../dom.js";
 import { t } from "../strings.js";
-import { commandText, messageView } from "../widgets/command.js";
+import { commandView, messageText, messageView } from "../widgets/command.js";
 
 const SEVERITY_RANK = { error: 0, warning: 1, info: 2 };
 /** The codes that have their own summary text. Any other group is summarized by its first finding. */
@@ -14,7 +14,7 @@ const severityLabel = (severity) => h("span", { class: "visually-hidden" }, `${t
 
 /** Render one finding as a list item. `suffix` is placed after the message. */
 export function findingView({ severity, message, hint }, suffix = null) {
-  return h("li", { class: "finding", "data-severity": severity }, severityLabel(severity), messageView(message), suffix, hint ? messageView(hint, { class: "hint" }) : null);
+  return h("li", { class: "finding", "data-severity": severity }, severityLabel(severity), messageView(message), suffix, hint ? commandView(hint, { class: "hint" }, { about: message }) : null);
 }
 
 function groupView({ severity }) {
@@ -40,7 +40,7 @@ export function paintGroupedFindings(list, findings, suffix = () => null) {
     (group) => (group.length > 1 ? groupView : itemView)(group[0]),
     (element, group) => {
       if (group.length === 1) return;
-      commandText(element.querySelector("summary bdi"), groupSummary(group), { copy: false });
+      messageText(element.querySelector("summary bdi"), groupSummary(group));
       syncChildren(element.querySelector("ul"), group, idOf, itemView);
     });
 }

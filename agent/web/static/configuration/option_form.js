@@ -2,7 +2,7 @@
 
 import { attr, button, h, syncChildren, text, uniqueId } from "../dom.js";
 import { formatNumber, t, tOr } from "../strings.js";
-import { messageView } from "../widgets/command.js";
+import { commandView } from "../widgets/command.js";
 import { findingView } from "./findings.js";
 
 /** Describe the values that an option accepts. Numeric ranges are localized. */
@@ -74,7 +74,7 @@ function helpContent(option) {
   const parts = [valuesText(option), option.required && t("configuration.required"), option.since && t("configuration.since", { version: option.since })];
   const summary = parts.filter(Boolean).join(" · ");
   // Notes come from the agent and are in English.
-  return [summary, summary && option.note ? " · " : "", option.note ? messageView(option.note, { lang: "en" }, { copy: false }) : null].filter(Boolean);
+  return [summary, summary && option.note ? " · " : "", option.note ? commandView(option.note, { lang: "en" }, { copy: false }) : null].filter(Boolean);
 }
 
 /** Update a list of findings (`{severity, message, hint}`). A finding for a conflict has an `href` that links to it. */

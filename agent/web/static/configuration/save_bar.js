@@ -2,7 +2,7 @@
 
 import { attr, button, h, text, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 import { paintGroupedFindings } from "./findings.js";
 
 const MAX_CHANGES_SHOWN = 4;
@@ -50,7 +50,7 @@ export class SaveBar {
     const [message, link] = this.error.children;
     link.hidden = error?.code !== "conflict-open";
     // Omit the hint if the link is shown, because the hint only lists the equivalent commands.
-    commandText(message, error ? [error.message, link.hidden ? error.hint : ""].filter(Boolean).join(" · ") : "");
+    messageText(message, error?.message, link.hidden ? error?.hint : "");
     if (!link.hidden) attr(link, "href", `#/conflicts?${new URLSearchParams({ key: error.key })}`);
     this.error.hidden = !error;
     this.save.disabled = busy || locked || changeLabels.length === 0 || problems.some(({ severity }) => severity === "error");

@@ -9,7 +9,7 @@ import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from ".
 import { diffLines, diffView } from "../history/diff.js";
 import { authorLabel, keyName, TRIAL } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 import { TextEditor } from "../widgets/text_editor.js";
 
 const OVERRIDES = "overrides";
@@ -201,8 +201,8 @@ export class ConflictCard {
   #showRejection(problem) {
     if (problem.status === undefined) throw problem;
     this.#merge?.showProblems?.(problem.problems);
-    const errorText = problem.problems.length ? problem.problems.map(({ message, hint }) => [message, hint].filter(Boolean).join(" · ")).join("; ") : [problem.message, problem.hint].filter(Boolean).join(" · ");
-    commandText(this.error, errorText);
+    const causes = problem.problems.length ? problem.problems : [problem];
+    messageText(this.error, causes.map(({ message }) => message).join("; "), causes.map(({ hint }) => hint).filter(Boolean).join("; "));
     this.error.hidden = false;
   }
 

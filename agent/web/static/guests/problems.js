@@ -6,7 +6,7 @@
 import { h, stateIcon } from "../dom.js";
 import { describeProblem, nextStep, SEVERITY_STATES } from "../problems/text.js";
 import { codeText, language, t } from "../strings.js";
-import { messageView } from "../widgets/command.js";
+import { commandView, messageView } from "../widgets/command.js";
 
 const severityRank = ({ severity }) => Object.keys(SEVERITY_STATES).indexOf(severity);
 
@@ -19,7 +19,7 @@ export function problemViews({ problems, causes }, guest, parts) {
     ...guest.findings.filter((finding) => !isCovered(finding)).map(findingEntry),
   ];
   const details = guest.findings.filter((finding) => isCovered(finding) && !own.some(({ message }) => message === finding.message)).map(findingEntry);
-  const list = (items) => h("ul", { class: "guest-problems" }, items.map((entry) => entryView(entry, { literals: [guest.name] })));
+  const list = (items) => h("ul", { class: "guest-problems" }, items.map((entry) => entryView(entry, guest)));
   return [
     entries.length > 0 && list(entries.sort((a, b) => severityRank(a) - severityRank(b))),
     details.length > 0 && h("details", { class: "folded" }, h("summary", {}, t("guests.findings", { n: details.length })), list(details)),
@@ -38,11 +38,12 @@ function findingEntry({ severity, code, message, hint }) {
   return { severity, title, step: { words: hint, localized: false } };
 }
 
-function entryView({ severity, title, step }, options) {
+function entryView({ severity, title, step }, guest) {
   const state = SEVERITY_STATES[severity] ?? "unknown";
-  const wordsView = ({ words, localized }) => messageView(words, { lang: localized ? null : "en" }, options);
+  const wordsView = ({ words, localized }) => messageView(words, { lang: localized ? null : "en" });
+  const stepView = commandView(step.words, { lang: step.localized ? null : "en" }, { about: title.original || title.words, literals: [guest.name] });
   return h("li", { "data-state": state }, stateIcon(state), h("div", {},
     h("strong", {}, h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), wordsView(title)),
     Boolean(title.original) && h("p", { class: "muted" }, wordsView({ words: title.original, localized: false })),
-    Boolean(step.words) && h("p", {}, t("multipath.hint", { hint: "" }), wordsView(step))));
+    Boolean(step.words) && h("p", {}, t("multipath.hint", { hint: "" }), stepView)));
 }

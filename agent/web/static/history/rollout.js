@@ -4,7 +4,7 @@ import { get, segment } from "../api.js";
 import { attr, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { compare, formatNumber, t, tOr } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 
 const MIN_POLL_MS = 500;
 const MAX_POLL_MS = 5000;
@@ -114,7 +114,7 @@ export class Rollout {
         attr(state, "data-state", nodeStyle);
         attr(state.firstElementChild, "data-state", nodeStyle);
         text(label, !hosts && node.state === "committed" ? t("history.rollout.received") : tOr(`history.rollout.${node.state}`, node.state));
-        commandText(message, node.message ? `${node.message}${node.code ? ` (${node.code})` : ""}` : "");
+        messageText(message, node.message ? `${node.message}${node.code ? ` (${node.code})` : ""}` : "");
       });
     this.more.hidden = nodes.length <= MAX_NODES;
     text(this.more, t("history.rollout.more", { n: Math.max(0, nodes.length - MAX_NODES) }));

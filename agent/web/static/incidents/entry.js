@@ -7,7 +7,7 @@ import { guestList, impactText } from "../multipath/guests.js";
 import { nextStep } from "../problems/text.js";
 import { reasonName } from "../san/reasons.js";
 import { formatAge, formatTime, t } from "../strings.js";
-import { command, messageView } from "../widgets/command.js";
+import { command, commandView } from "../widgets/command.js";
 import { durationText, incidentStyle } from "./labels.js";
 
 const MAX_LUNS_SHOWN = 12;
@@ -91,7 +91,7 @@ function reasonView(app, { reason, reason_code: code, hint }) {
   const lang = localized ? null : "en";
   return h("div", { class: "incident-reason" },
     h("h2", {}, code ? t("incidents.why.named", { reason: reasonName(code) }) : t("incidents.why")),
-    h("p", {}, hint ? messageView(sentence, { lang }) : isolated(sentence, { lang })));
+    h("p", {}, hint ? commandView(sentence, { lang }, { about: reason }) : isolated(sentence, { lang })));
 }
 
 function subjectLink(app, { kind, id, name }) {

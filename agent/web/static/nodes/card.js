@@ -5,7 +5,7 @@ import { stateLabel } from "../multipath/cells.js";
 import { CELL_STATES } from "../multipath/query.js";
 import { SEVERITY_STATES } from "../problems/text.js";
 import { codeMessage, codeSeverity, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { commandText, messageText } from "../widgets/command.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
 import { NodeMaps } from "./maps.js";
 
@@ -110,8 +110,8 @@ export class NodeCard {
       (item, problem) => {
         const [icon, description, when] = item.children;
         for (const element of [item, icon]) attr(element, "data-state", isReachable(node) ? problem.state : "unknown");
-        commandText(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
-        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "");
+        messageText(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
+        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "", { about: problem.message });
         text(when, problem.since ? t("multipath.times", { n: problem.count, since: formatTime(problem.since) }) : "");
       });
     const { desired, applied, at } = node.apply;

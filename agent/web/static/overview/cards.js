@@ -7,7 +7,7 @@ import { createLoader, throttle } from "../loaders.js";
 import { SanModel } from "../san/model.js";
 import { sanSource } from "../san/source.js";
 import { t } from "../strings.js";
-import { withCommands } from "../widgets/command.js";
+import { commandView } from "../widgets/command.js";
 import { Activity } from "./activity.js";
 import { IncidentStrip, STRIP_MS } from "./incident_strip.js";
 import { Sketch } from "./sketch.js";
@@ -84,7 +84,7 @@ export class Cards {
     const titles = [...new Set(warnings.map((warning) => translated(warning, "title")))].slice(0, MAX_FINDINGS);
     if (JSON.stringify(titles) === this.#findings) return;
     this.#findings = JSON.stringify(titles);
-    fill(this.findings, titles.map((title) => h("li", {}, h("bdi", {}, withCommands(title, { copy: false })))));
+    fill(this.findings, titles.map((title) => h("li", {}, commandView(title, {}, { copy: false }))));
   }
 }
 

@@ -3,7 +3,7 @@
 import { attr, button, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { guestLabel } from "../multipath/guests.js";
 import { acceptProblem, canAccept } from "../problems/accept.js";
-import { abbreviate, describeProblem, durationText, nextStep, paintWords, SEVERITY_STATES, userTexts } from "../problems/text.js";
+import { abbreviate, describeProblem, durationText, nextStep, paintStep, paintTitle, SEVERITY_STATES, stepOptions } from "../problems/text.js";
 import { countsText, isNotable } from "../problems/verdict.js";
 import { isListedPart } from "../san/causes.js";
 import { sanSource } from "../san/source.js";
@@ -43,7 +43,7 @@ export class ProblemList {
     text(this.summary, worst.length > 0 ? t("problem.more", { counts }) : counts);
     const omitted = Object.values(headlines.omitted).reduce((sum, n) => sum + n, 0);
     this.omitted.hidden = omitted === 0;
-    paintWords(this.omitted, { words: t("problem.omitted", { n: omitted }), localized: true });
+    paintStep(this.omitted, { words: t("problem.omitted", { n: omitted }), localized: true });
   }
 
   #paintList(parent, problems) {
@@ -84,19 +84,18 @@ class ProblemCard {
   update(problem, parts) {
     const { headlines, me } = this.#app;
     const cause = headlines.causes.find(({ id }) => id === problem.cause);
-    const options = { literals: userTexts(problem) };
     const description = describeProblem(problem, cause, parts);
     for (const styled of [this.element, this.icon]) attr(styled, "data-state", SEVERITY_STATES[problem.severity]);
     text(this.severity, t(`configuration.severity.${problem.severity}`));
     text(this.duration, durationText(problem, headlines.generated));
-    paintWords(this.title, description, { ...options, copy: false });
-    paintWords(this.original, { words: description.original, localized: false }, options);
+    paintTitle(this.title, description);
+    paintTitle(this.original, { words: description.original, localized: false });
     this.original.parentElement.hidden = !description.original;
     this.#paintGuests(problem);
     this.rows.storages.hidden = problem.storages.length === 0;
     text(this.storages, abbreviate(problem.storages));
     this.rows.step.hidden = !problem.hint;
-    paintWords(this.step, nextStep(problem), options);
+    paintStep(this.step, nextStep(problem), stepOptions(problem));
     const [label, panel, parameters] = destinationOf(problem, cause) ?? [];
     this.link.hidden = !panel;
     text(this.link, label);

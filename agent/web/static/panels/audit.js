@@ -6,10 +6,10 @@ import { answerViews } from "../audit_answers.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
-import { abbreviate, describeProblem, nextStep, userTexts } from "../problems/text.js";
+import { abbreviate, describeProblem, nextStep, stepOptions } from "../problems/text.js";
 import { formatTime, language, t } from "../strings.js";
 import layerNouns from "../strings/layers.js";
-import { command, messageView } from "../widgets/command.js";
+import { command, commandView, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
 const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy", returns: "healthy", "does-not-return": "degraded" };
@@ -102,7 +102,7 @@ class Audit {
     text(this.passedCount, t("audit.summary", { passed: passed.length, idle: idle.length }));
     fill(this.passed, ...rest);
     this.more.hidden = !rest.length;
-    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...limitItems(checks), ...blindSpots.map((spot) => h("li", {}, messageView(translated(spot, "text"))))));
+    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...limitItems(checks), ...blindSpots.map((spot) => h("li", {}, commandView(translated(spot, "text"))))));
   }
 }
 
@@ -115,7 +115,7 @@ function item(status, code, title, ...content) {
 }
 
 function warningItem(warning) {
-  return item(warning.accepted ? "accepted" : warning.severity, warning.code, messageView(translated(warning, "title"), {}, { copy: false }), warningDetails(warning));
+  return item(warning.accepted ? "accepted" : warning.severity, warning.code, commandView(translated(warning, "title"), {}, { copy: false }), warningDetails(warning));
 }
 
 /** Show a problem as the Overview does. Only the `headlines` have the facts from which it is translated. */
@@ -123,13 +123,13 @@ function problemItem(problem, headlines) {
   const headline = headlines.problems.find(({ id, message }) => id === problem.id && message === problem.message);
   const title = headline ? describeProblem(headline, headlines.causes.find(({ id }) => id === problem.cause)) : { words: problem.message };
   const step = nextStep(headline ?? { hint: problem.hint, standard_step: null });
-  const view = ({ words, localized }, copy = true) => messageView(words, { lang: localized ? language : "en" }, { literals: userTexts({ ...problem, names: [] }), copy });
+  const langOf = ({ localized }) => ({ lang: localized ? language : "en" });
   const consequences = new Set(problem.warnings.filter(({ code }) => code === problem.code).map(({ consequence }) => consequence));
   const acceptCommands = problem.acceptable ? [] : problem.warnings.map((warning) => warning.accept_command).filter(Boolean);
-  return item(problem.severity, problem.code, view(title, false), details(
+  return item(problem.severity, problem.code, messageView(title.words, langOf(title)), details(
     ...guestEntries(problem),
     ...[...consequences].map((consequence) => [t("audit.consequence"), messageView(consequence)]),
-    ...(problem.hint ? [[t("audit.step"), view(step)]] : []),
+    ...(problem.hint ? [[t("audit.step"), commandView(step.words, langOf(step), stepOptions(problem))]] : []),
     ["ID", h("code", { class: "problem-id" }, problem.id)],
     ...acceptCommands.map((acceptCommand) => [t("audit.accept"), command(acceptCommand)])));
 }
@@ -145,7 +145,7 @@ function guestEntries({ guests, more_guests: omitted, guests_without_disk: witho
 
 function checkItem(check) {
   const count = check.examined ? ` (${t("audit.objects", { n: check.examined })})` : "";
-  return item(check.examined === 0 ? "not-applicable" : "passed", check.code, messageView(translated(check, "title") + count, {}, { copy: false }));
+  return item(check.examined === 0 ? "not-applicable" : "passed", check.code, commandView(translated(check, "title") + count, {}, { copy: false }));
 }
 
 /** Show each reason once, with all checks that it affects. */
@@ -162,7 +162,7 @@ function gapItems(checks) {
   return [...gaps].map(([message, { steps, affected, commands }]) => {
     const titles = affected.length === checks.length ? [t("audit.all-checks")] : affected.map((check) => translated(check, "title"));
     const unproven = h("div", { lang: language }, titles.map((title) => h("div", {}, title)));
-    const entries = [...stepEntries(steps), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
+    const entries = [...stepEntries(steps, message), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
     return item("not-checked", affected.length === 1 ? affected[0].code : "", inEnglish(message), details(...entries));
   });
 }
@@ -170,10 +170,11 @@ function gapItems(checks) {
 /** Show the gaps that no repair can settle, and that affect neither answer. */
 function limitItems(checks) {
   const limits = checks.flatMap((check) => check.not_checked.filter((gap) => gap.is_limit));
-  return [...new Set(limits.map(({ where, reason, cure }) => `${located(where, reason)}. ${cure}.`))].map((message) => h("li", {}, inEnglish(message)));
+  const cures = new Map(limits.map(({ where, reason, cure }) => [located(where, reason), cure]));
+  return [...cures].map(([about, cure]) => h("li", {}, inEnglish(`${about}. `), commandView(`${cure}.`, { lang: "en" }, { about })));
 }
 
-const stepEntries = (steps) => steps.map((step) => [t("audit.step"), messageView(step)]);
+const stepEntries = (steps, about) => steps.map((step) => [t("audit.step"), commandView(step, {}, { about })]);
 
 /** Show equal mounts or guests with their layers, from top to bottom. */
 function stackItem({ nodes, layers }) {
@@ -195,7 +196,7 @@ function warningDetails({ accept_command: acceptCommand, text: evidence, where, 
   const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
   if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
   const acceptance = acceptCommand ? [[t("audit.accept"), command(acceptCommand)]] : [];
-  return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(steps), ...acceptance);
+  return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(steps, located(where, evidence)), ...acceptance);
 }
 
 function details(...entries) {

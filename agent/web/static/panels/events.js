@@ -10,7 +10,7 @@ import { keyName, shortEditId } from "../history/labels.js";
 import { lunNames } from "../lun_names.js";
 import { followLabels } from "../san/names.js";
 import { compare, formatNumber, formatTime, t } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 import { LunSearch } from "../widgets/lun_search.js";
 
 const PAGE_SIZE = 100;
@@ -219,7 +219,7 @@ class Events {
     const { words, localized } = describeEvent(event, this.#names);
     // The text of a change or a task ends with the reason that a user gave.
     if (event.reason) text(description, words);
-    else commandText(description, words);
+    else messageText(description, words);
     attr(description, "lang", localized ? null : "en");
     const objects = objectsOf(event);
     line.querySelectorAll("[data-object]").forEach((link, index) => {

@@ -10,7 +10,7 @@ import { lunNames } from "../lun_names.js";
 import { followLabels } from "../san/names.js";
 import { compare, formatTime, t } from "../strings.js";
 import { trialCards } from "../trials/cards.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 import { LunSearch } from "../widgets/lun_search.js";
 
 const PAGE_SIZE = 50;
@@ -198,7 +198,7 @@ class History {
   #handleRejection(error) {
     if (!["not-found", "ambiguous-edit", "history-gone"].includes(error.code)) return this.#app.showError(error);
     this.#linked = null;
-    commandText(this.error, [error.message, error.hint].filter(Boolean).join(" · "));
+    messageText(this.error, error.message, error.hint);
     this.error.hidden = false;
     this.#loaded = true;
     this.#paint();

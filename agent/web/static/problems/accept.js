@@ -4,7 +4,7 @@ import { write } from "../api.js";
 import { fill, h, isolated } from "../dom.js";
 import { t } from "../strings.js";
 import { DEFAULT_DURATION, durationSelect, PERMANENT, reasonInput, selectedSeconds, sendAcceptance } from "../widgets/accept_form.js";
-import { withCommands } from "../widgets/command.js";
+import { messageView } from "../widgets/command.js";
 import { dialog } from "../widgets/dialog.js";
 
 const PATH = "/v1/acceptances";
@@ -55,7 +55,7 @@ function planView({ silenced, remaining }) {
   return [
     ...list(t("accept.silenced"), silenced.map(({ where, message, paths }) => h("li", {}, h("strong", {}, isolated(where)), where && ": ", isolated(message),
       paths.length > 0 && h("div", { class: "muted" }, isolated(paths.join(", ")))))),
-    ...list(t("accept.remaining"), remaining.map(({ message }) => h("li", {}, withCommands(message)))),
+    ...list(t("accept.remaining"), remaining.map(({ message }) => h("li", {}, messageView(message)))),
     ...ends.map((sentence) => h("p", { class: "muted", lang: "en" }, `${sentence}.`)),
   ];
 }

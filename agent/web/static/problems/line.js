@@ -3,7 +3,7 @@
 import { attr, h, isolated, stateIcon, text } from "../dom.js";
 import { sanSource } from "../san/source.js";
 import { language, t } from "../strings.js";
-import { describeProblem, paintWords, SEVERITY_STATES, userTexts } from "./text.js";
+import { describeProblem, paintTitle, SEVERITY_STATES } from "./text.js";
 import { countsText, isNotable } from "./verdict.js";
 
 export class ProblemLine {
@@ -52,7 +52,7 @@ export class ProblemLine {
     for (const styled of [this.#element, this.icon]) attr(styled, "data-state", SEVERITY_STATES[worst?.severity ?? "warning"]);
     if (!worst) return;
     const title = describeProblem(worst, headlines.causes.find(({ id }) => id === worst.cause), this.#san.value?.parts);
-    paintWords(this.title, title, { literals: userTexts(worst), copy: false });
+    paintTitle(this.title, title);
     const counts = countsText(headlines, { shown: [worst, ...ofConflicts] });
     text(this.more, counts && t("problem.more", { counts }));
   }

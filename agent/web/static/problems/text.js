@@ -3,7 +3,7 @@
 import { attr } from "../dom.js";
 import { translateCause } from "../san/causes.js";
 import { codeText, formatAge, formatTime, language, t, tOr } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { commandText, messageText } from "../widgets/command.js";
 
 /** The state whose icon and colour each severity uses, the worst first. */
 export const SEVERITY_STATES = { error: "failed", warning: "degraded", info: "pending" };
@@ -55,13 +55,19 @@ export function durationText({ since, since_before: mayBeOlder }, now) {
   return t(mayBeOlder ? "problem.since-before" : "problem.since", { since: formatTime(since), duration: formatAge(seconds) });
 }
 
-/** Return the users' texts that the words of a problem may quote. Their backticks mark no command. */
-export function userTexts({ names, guests, storages }) {
-  return [...names, ...storages, ...guests.map(({ name }) => name)].filter((name) => name?.includes("`"));
+/** Return the options of `commandText` for a problem's step: the users' texts that it may repeat. */
+export function stepOptions({ message, names = [], guests, storages }) {
+  return { about: message, literals: [...names, ...storages, ...guests.map(({ name }) => name)] };
 }
 
-/** Show a result of `describeProblem` or `nextStep`. The options are those of `commandText`. */
-export function paintWords(element, { words, localized }, options) {
+/** Show a result of `describeProblem`. */
+export function paintTitle(element, { words, localized }) {
+  messageText(element, words);
+  attr(element, "lang", localized ? null : "en");
+}
+
+/** Show a result of `nextStep`. The options are those of `commandText`. */
+export function paintStep(element, { words, localized }, options) {
   commandText(element, words, options);
   attr(element, "lang", localized ? null : "en");
 }

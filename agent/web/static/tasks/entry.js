@@ -2,7 +2,7 @@
 
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { formatSize, formatTime, t } from "../strings.js";
-import { command, commandText, messageView } from "../widgets/command.js";
+import { command, commandText, commandView, messageText, messageView } from "../widgets/command.js";
 import { taskAccess } from "./access.js";
 import { cancelDialog } from "./dialogs.js";
 import { FoundLuns } from "./found_luns.js";
@@ -61,9 +61,9 @@ export class TaskEntry {
     const facts = [[t("tasks.id"), task.id], [t("multipath.wwid"), task.wwid]].filter(([, value]) => value);
     syncChildren(this.facts, facts, String, ([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, h("code", {}, value))));
     this.cancel.hidden = !isCancellable(task) || !taskAccess(this.#app).allows(task.operation);
-    commandText(this.message, task.message);
+    messageText(this.message, task.message);
     // The hint for found LUNs names a command, which the link below them replaces.
-    commandText(this.hint, task.hint && !(task.state === "done" && task.luns.length) ? t("multipath.hint", { hint: task.hint }) : "");
+    commandText(this.hint, task.hint && !(task.state === "done" && task.luns.length) ? t("multipath.hint", { hint: task.hint }) : "", { about: task.message });
     syncChildren(this.nodes, task.nodes, ({ node }) => node, createNode, paintNode);
     this.found.update(task);
   }
@@ -95,7 +95,7 @@ function paintNode(element, progress) {
   ].filter(Boolean);
   fill(details,
     (message || step) ? h("p", { lang: "en" }, messageView(message || step)) : null,
-    hint ? h("p", {}, messageView(t("multipath.hint", { hint }))) : null,
+    hint ? h("p", {}, commandView(t("multipath.hint", { hint }), {}, { about: message })) : null,
     remarks.length > 0 && h("p", { class: "muted" }, remarks.join(" · ")),
     textList(notes),
     commands.length > 0 && commandsView(commands));

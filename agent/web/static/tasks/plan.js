@@ -3,7 +3,7 @@
 import { Problem, write } from "../api.js";
 import { attr, fill, h, isolated, stateIcon } from "../dom.js";
 import { t } from "../strings.js";
-import { messageView } from "../widgets/command.js";
+import { commandView, messageView } from "../widgets/command.js";
 
 /** How long the agent may wait for the nodes to inspect a LUN. */
 export const INSPECTION_MS = 30_000;
@@ -72,5 +72,5 @@ function refusalView(problem) {
 
 function problemList(state, problems) {
   return h("ul", { class: "problems" }, problems.map(({ message, hint }) => h("li", { "data-state": state }, stateIcon(state),
-    h("div", { lang: "en" }, messageView(message), hint ? messageView(hint, { class: "problem-hint" }) : null))));
+    h("div", { lang: "en" }, messageView(message), hint ? commandView(hint, { class: "problem-hint" }, { about: message }) : null))));
 }

@@ -12,7 +12,7 @@ import { attr, button, fill, h, isolated, stateIcon, syncChildren, text } from "
 import { shortEditId } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
 import { formatTime, t } from "../strings.js";
-import { commandText } from "../widgets/command.js";
+import { messageText } from "../widgets/command.js";
 import { dialog } from "../widgets/dialog.js";
 import { formatError } from "../widgets/notices.js";
 import { nodesText, notesView } from "./choice.js";
@@ -102,7 +102,7 @@ export class TrialCard {
     attr(this.element, "data-verdict", verdict);
     text(this.status.lastElementChild, t(`trial.verdict.${verdict}`));
     this.#message = message;
-    commandText(this.message, message);
+    messageText(this.message, message);
   }
 
   async #confirm(action) {
@@ -144,12 +144,12 @@ export class TrialCard {
       for (; this.element.isConnected; await pause()) {
         if (document.hidden || !this.element.checkVisibility()) continue;
         const recovery = await get(`${this.#path}/recovery`, { waitsMs: VERDICT_MS });
-        commandText(status, recovery.recovered ? t("trial.recovered") : t("trial.recovery", { why: recovery.message }));
+        messageText(status, recovery.recovered ? t("trial.recovered") : t("trial.recovery", { why: recovery.message }));
         paintGroupedFindings(problems, recovery.problems);
         if (recovery.recovered) return;
       }
     } catch (error) {
-      commandText(status, t("trial.recovery", { why: formatError(error) }));
+      messageText(status, t("trial.recovery", { why: error.message }), error.hint);
     }
   }
 

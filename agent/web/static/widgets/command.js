@@ -1,21 +1,27 @@
-// Commands as code with a copy button.
+// The agent's messages and steps, with commands as code that has a copy button.
 //
-// The agent and the catalogues mark commands, settings and values with backticks. Only their texts may pass through this module. Show a
-// user's text, such as a label, a reason or a guest's name, with `isolated()` or `text()`. A message can contain such texts too. Their
-// backticks stay text if the message has them in quotation marks, if the caller lists them in `literals`, or after `noteLiterals()`.
+// The agent and the catalogues mark commands, settings and values with backticks. A mount point, a label or a program's output can contain
+// backticks too, and nothing in a sentence shows who wrote them. The place of a text therefore decides:
+//
+// - A message describes what has happened, and can quote anything. It never has a command: use `messageView()` or `messageText()`.
+// - A step, or a fixed text of Pathmesh, has commands: use `commandView()` or `commandText()`. Pass the step's message as `about`.
+// - A user's text on its own has no markup: use `isolated()` or `text()`.
 
-import { fill, h, uniqueId } from "../dom.js";
+import { attr, fill, h, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
 import { copyText } from "./copy_button.js";
 
 /** A program with an argument, or a program that is useful without one. Settings such as `no_path_retry queue` are not worth copying. */
 const COMMAND = /^(?!find_multipaths |failback |prio )[a-z][a-z\d-]*(?:[._][a-z]+fs)? [^={]|^\/\S+ -|^(?:dmesg|iscsi-iname|lsblk|lvs|pvs|vgs)$/;
 
-/** A quotation, which is skipped, or a part between backticks that do not touch a word. */
-const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*"|`([^` ][^`]*)`)(?!\w)/g;
+/** A setting with an underscore in its name, and perhaps its value. */
+const SETTING = /^[a-z.]*_\w+(?: \w+)?$/;
 
-/** The list with which an error of the SAN ends. It can name guests that the caller does not know. */
-const GUEST_LIST = /\(guests: .*\)/;
+/** A quotation, which is skipped, or a part between backticks that is not inside a word or a path. */
+const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*")(?!\w)|(?<![^\s(])`([^` ][^`]*)(?<![ (])`(?![\w/])/g;
+
+/** The step for a LUN without a map (diagnosis/no_map.py) lists mount points of other nodes, which its message lacks. */
+const USERS_OF_PATHS = /stop all that uses a path.*\)/is;
 
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
@@ -35,23 +41,30 @@ export function command(written) {
   return h("span", { class: "command" }, code, copy);
 }
 
-/**
- * Return the children that show `message`, with the parts between backticks as code. A part that is a command gets a copy button.
- *
- * Backticks inside one of the `literals` stay text, as does a backtick without a partner. Pass `copy: false` inside a link, a button or a
- * summary, which must not contain a button.
- */
-export function withCommands(message, { literals = [], copy = true } = {}) {
-  const words = String(message ?? "");
+const quotedView = (quoted) => h("code", { class: "quoted" }, quoted);
+
+/** Return the children that show `words`. `render` returns the element for a part between backticks, or null to leave it as it is. */
+function replaceSpans(words, literals, render) {
   const children = [];
   let end = 0;
-  for (const match of maskLiterals(words, [GUEST_LIST.exec(words)?.[0], ...knownLiterals, ...literals]).matchAll(SPANS)) {
+  for (const match of maskLiterals(words, [...literals, ...knownLiterals]).matchAll(SPANS)) {
     if (match[1] === undefined) continue;
-    const quoted = words.slice(match.index + 1, match.index + match[0].length - 1);
-    children.push(words.slice(end, match.index), copy && COMMAND.test(quoted) ? command(quoted) : h("code", { class: "quoted" }, pastable(quoted)));
+    const element = render(words.slice(match.index + 1, match.index + match[0].length - 1));
+    if (element === null) continue;
+    children.push(words.slice(end, match.index), element);
     end = match.index + match[0].length;
   }
   return [...children, words.slice(end)].filter((child) => child !== "");
+}
+
+const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
+
+function stepChildren(step, { about, literals = [], copy = true }) {
+  return replaceSpans(step, [USERS_OF_PATHS.exec(step)?.[0], ...literals], (quoted) => {
+    if (SETTING.test(quoted)) return quotedView(quoted);
+    if (about?.includes(`\`${quoted}\``)) return null;
+    return copy && COMMAND.test(quoted) ? command(quoted) : quotedView(pastable(quoted));
+  });
 }
 
 /** Return the text with the backticks of the literals replaced by spaces, so that all positions stay the same. */
@@ -63,18 +76,45 @@ function maskLiterals(words, literals) {
   return masked;
 }
 
-/** Show `message` in `element`, as `withCommands` does. An unchanged message keeps its nodes, and so the focus and the selection. */
-export function commandText(element, message, options = {}) {
-  const signature = JSON.stringify([message ?? "", options]);
-  if (shownByElement.get(element)?.signature === signature) return;
-  shownByElement.set(element, { signature, message, options });
-  fill(element, withCommands(message, options));
+function paint(element) {
+  const { message, step, options } = shownByElement.get(element);
+  fill(element, messageChildren(message), message && step ? " · " : null, stepChildren(step, options));
+  attr(element, "data-verbatim", message.includes("`"));
 }
 
-/** Create a `<bdi>` that shows a message, like `isolated()` but with its commands. */
-export function messageView(message, attributes = {}, options = {}) {
+/** Unchanged content keeps its nodes, and so the focus and the selection. */
+function show(element, content) {
+  if (JSON.stringify(shownByElement.get(element)) === JSON.stringify(content)) return;
+  shownByElement.set(element, content);
+  paint(element);
+}
+
+/** Show a message in `element`, followed by its step if `hint` is given. The message keeps its backticks, except around a setting. */
+export function messageText(element, message, hint) {
+  show(element, { message: message ?? "", step: hint ?? "", options: { about: message } });
+}
+
+/**
+ * Show a step in `element`, with the parts between backticks as code. A part that is a command gets a copy button.
+ *
+ * A step can repeat a name. A part therefore stays text if it is also in the message `about`, in one of the `literals`, or in quotation
+ * marks. Pass `copy: false` inside a link, a button or a summary, which must not contain a button.
+ */
+export function commandText(element, step, options = {}) {
+  show(element, { message: "", step: step ?? "", options });
+}
+
+/** Create a `<bdi>` that shows a message, as `messageText` does. */
+export function messageView(message, attributes = {}, hint = "") {
   const element = h("bdi", attributes);
-  commandText(element, message, options);
+  messageText(element, message, hint);
+  return element;
+}
+
+/** Create a `<bdi>` that shows a step, as `commandText` does. */
+export function commandView(step, attributes = {}, options = {}) {
+  const element = h("bdi", attributes);
+  commandText(element, step, options);
   return element;
 }
 
@@ -84,7 +124,6 @@ export function noteLiterals(texts) {
   if (!added.length) return;
   for (const literal of added) knownLiterals.add(literal);
   for (const { parentElement } of document.querySelectorAll(".command, code.quoted")) {
-    const shown = shownByElement.get(parentElement);
-    if (shown) fill(parentElement, withCommands(shown.message, shown.options));
+    if (shownByElement.has(parentElement)) paint(parentElement);
   }
 }

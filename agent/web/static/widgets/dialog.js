@@ -1,8 +1,7 @@
 // The modal dialog, which has its own entry in the browser history.
 
 import { attr, button, h, uniqueId } from "../dom.js";
-import { commandText } from "./command.js";
-import { formatError } from "./notices.js";
+import { messageText } from "./command.js";
 
 /** The panel in which a button was last pressed. A dialog may have to wait for the agent, and the user can switch panels in that time. */
 let requestingPanel = null;
@@ -90,7 +89,7 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
       } catch (problem) {
         setBusy(false);
         submitButton.focus();
-        commandText(error, formatError(problem));
+        messageText(error, problem.message, problem.hint);
         error.hidden = false;
       }
     });

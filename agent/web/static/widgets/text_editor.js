@@ -2,7 +2,7 @@
 
 import { attr, button, h, syncChildren, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
-import { messageView } from "./command.js";
+import { commandView, messageView } from "./command.js";
 
 /** The position prefix of messages for the command line. The editor shows the position separately. */
 const POSITION_PREFIX = /^line \d+(, column \d+)?: /;
@@ -62,7 +62,7 @@ export class TextEditor {
   }
 
   #item({ severity, message, hint, line, column }) {
-    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(line ? message.replace(POSITION_PREFIX, "") : message), hint ? messageView(hint, { class: "hint" }) : null];
+    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(line ? message.replace(POSITION_PREFIX, "") : message), hint ? commandView(hint, { class: "hint" }, { about: message }) : null];
     const lineButton = line ? button(t("configuration.line", { line }), () => this.goTo(line, column), { class: "small quiet" }) : null;
     return h("li", { class: "finding", "data-severity": severity }, lineButton, h("span", {}, description));
   }

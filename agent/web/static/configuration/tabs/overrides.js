@@ -4,8 +4,7 @@ import { write } from "../../api.js";
 import { h, text } from "../../dom.js";
 import { createLoader } from "../../loaders.js";
 import { t } from "../../strings.js";
-import { commandText } from "../../widgets/command.js";
-import { formatError } from "../../widgets/notices.js";
+import { messageText } from "../../widgets/command.js";
 import { TextEditor } from "../../widgets/text_editor.js";
 import { paintFindings } from "../option_form.js";
 
@@ -81,7 +80,7 @@ export class OverridesTab {
   /** Handle the agent's refusal to validate this text. Findings for an earlier text no longer apply. */
   #onCheckRejected(error) {
     this.showProblems([]);
-    commandText(this.state, formatError(error));
+    messageText(this.state, error.message, error.hint);
     this.#onChange();
   }
 
@@ -91,7 +90,7 @@ export class OverridesTab {
     if (checked !== this.text) return this.#onInput();
     this.#problems = problems;
     this.editor.findings = problems;
-    commandText(this.state, checked.trim() === "" ? "" : problems.length ? t("configuration.lint-found", { n: problems.length }) : t("configuration.lint-clean"));
+    messageText(this.state, checked.trim() === "" ? "" : problems.length ? t("configuration.lint-found", { n: problems.length }) : t("configuration.lint-clean"));
     this.#onChange();
   }
 }

@@ -5,7 +5,7 @@ import { button, fill, h, isolated } from "../../dom.js";
 import { diffView, unifiedLines } from "../../history/diff.js";
 import { createLoader } from "../../loaders.js";
 import { t } from "../../strings.js";
-import { messageView } from "../../widgets/command.js";
+import { commandView, messageView } from "../../widgets/command.js";
 import { findingsView } from "../findings.js";
 
 /** Longer lists are collapsed. */
@@ -54,7 +54,7 @@ function nodeFilesView(diff, brief) {
 /** Render the reason for a rejected dry run. The message is omitted if it repeats one of the listed problems. */
 function rejectionView({ message, hint, problems }) {
   const isRepeated = problems.some((problem) => message.startsWith(problem.message));
-  return [isRepeated ? null : h("p", { class: "fault" }, messageView(message)), isRepeated || !hint ? null : h("p", {}, messageView(hint)), findingsView(problems)];
+  return [isRepeated ? null : h("p", { class: "fault" }, messageView(message)), isRepeated || !hint ? null : h("p", {}, commandView(hint, {}, { about: message })), findingsView(problems)];
 }
 
 function effectView({ preview }, brief) {
@@ -115,7 +115,7 @@ export class PreviewTab {
 
   #hostView({ diff, skipped, allow_list: list, maps, refused }) {
     const name = (wwid) => h("code", {}, wwid);
-    const problemText = ({ message, hint }) => messageView([message, hint].filter(Boolean).join(" · "));
+    const problemText = ({ message, hint }) => messageView(message, {}, hint);
     const parts = [
       findingsView(refused.map((error) => ({ ...error, severity: "error" }))),
       findingsView(skipped),
