@@ -91,11 +91,21 @@ def test_from_a_guest_to_the_incident_of_last_night(
     expect(page.locator(".incidents .panel-head")).to_contain_text("check the spelling")
 
 
+def test_the_chart_of_a_new_node_starts_with_its_records(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], "#/incidents").page
+    hatching = page.locator(".timeline-backdrop .unobserved").first
+    percent = "(element) => parseFloat(element.style.getPropertyValue('--to'))"
+    assert 0 < hatching.evaluate(percent) < 20
+    page.get_by_role("button", name="Day", exact=True, pressed=False).click()
+    expect(page.locator(".ranges [aria-pressed=true]")).to_have_text("Day")
+    assert hatching.evaluate(percent) > 80
+
+
 @pytest.mark.nightly
 def test_no_axis_label_is_clipped_when_the_screen_narrows(site: tuple[Cluster, SimulatedSan], visit: Any) -> None:
     page = visit(site[0].nodes[0], loses=True, timezone_id="UTC").page
     ticks_near_both_edges = {"since": "2026-03-01T09:57:00Z", "until": "2026-03-01T11:03:00Z"}
-    page.route("**/v1/incidents?*", lambda route: route.fulfill(json=route.fetch().json() | ticks_near_both_edges))
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(json=route.fetch().json() | ticks_near_both_edges | {"unobserved": []}))
     page.locator("#nav a", has_text="Incidents").click()
     expect(page.locator(".timeline-axis > span")).to_have_count(7)
     page.set_viewport_size(PHONE["viewport"])

@@ -6,12 +6,17 @@ import { attr, escapeInvisible, fill, h, isolated, stateIcon, syncChildren, text
 import { compare, formatDate, formatTime, t } from "../strings.js";
 import { durationText, incidentStyle } from "./labels.js";
 
-const HOUR_MS = 3600_000;
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 const CLOCK = { hour: "2-digit", minute: "2-digit" };
 /** For each length of the range, the format of the ticks and the local time of a tick, counted from the start of the first day. */
 const AXES = [
-  [2 * HOUR_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 0, 10 * n)],
+  [8 * MINUTE_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 0, n)],
+  [30 * MINUTE_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 0, 5 * n)],
+  [80 * MINUTE_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 0, 10 * n)],
+  [4 * HOUR_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 0, 30 * n)],
+  [8 * HOUR_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, n)],
   [2 * DAY_MS, CLOCK, (year, month, day, n) => new Date(year, month, day, 3 * n)],
   [8 * DAY_MS, { weekday: "short", day: "numeric" }, (year, month, day, n) => new Date(year, month, day + n)],
   [32 * DAY_MS, { day: "numeric", month: "short" }, (year, month, day, n) => new Date(year, month, day + 5 * n)],

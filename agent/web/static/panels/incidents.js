@@ -10,6 +10,9 @@ import { formatTime, t } from "../strings.js";
 
 const HOUR_MS = 3600_000;
 const RANGE_HOURS = { hour: 1, day: 24, week: 7 * 24, month: 30 * 24, year: 365 * 24 };
+const DEFAULT_RANGE = "day";
+/** A chart that starts with the records keeps some hatching, which shows that the time before is unknown. */
+const HATCHED_SHARE = 0.1;
 const FILTERS = ["guest", "lun", "node", "part"];
 const MAX_INCIDENTS = 1000;
 const MAX_GAPS_SHOWN = 3;
@@ -24,7 +27,7 @@ export function mount(root, app) {
 
 class Incidents {
   #app;
-  /** The URL parameters: `range`, `until` (empty for now), the filter `by` and its text `q`, and the `id` of the expanded incident. */
+  /** The URL parameters: `range` (empty until the user chooses one), `until` (empty for now), the filter `by` and its text `q`, and the `id` of the expanded incident. */
   #query = {};
   #response = null;
   #entries = new WeakMap();
@@ -44,7 +47,7 @@ class Incidents {
   show({ range, until = "", by, q = "", id = "" }) {
     this.#visible = true;
     this.search.value = q;
-    this.#setQuery({ range: Object.hasOwn(RANGE_HOURS, range) ? range : "day", until: Date.parse(until) > 0 ? until : "", by: FILTERS.includes(by) ? by : FILTERS[0], q, id });
+    this.#setQuery({ range: Object.hasOwn(RANGE_HOURS, range) ? range : "", until: Date.parse(until) > 0 ? until : "", by: FILTERS.includes(by) ? by : FILTERS[0], q, id });
   }
 
   hide() {
@@ -77,7 +80,6 @@ class Incidents {
     this.#app.setParameters(this.#query);
     this.by.value = this.#query.by;
     this.later.disabled = this.#query.until === "";
-    for (const control of this.ranges) attr(control, "aria-pressed", String(control.dataset.range === this.#query.range));
     text(this.summary, t("multipath.loading"));
     this.#load();
   }
@@ -125,7 +127,10 @@ class Incidents {
   #paint() {
     const { incidents, unobserved } = this.#response;
     const updates = [];
-    this.timeline.update(this.#response, this.#query.id);
+    const fittedStart = this.#query.range || this.#query.until ? null : startOfShortRecord(this.#response);
+    const shownRange = fittedStart ? null : this.#query.range || DEFAULT_RANGE;
+    for (const control of this.ranges) attr(control, "aria-pressed", String(control.dataset.range === shownRange));
+    this.timeline.update({ ...this.#response, since: fittedStart ?? this.#response.since }, this.#query.id);
     const gaps = unobserved.slice(-MAX_GAPS_SHOWN).reverse().map(unobservedText);
     if (unobserved.length > gaps.length) gaps.push(t("search.more", { n: unobserved.length - gaps.length }));
     fill(this.gaps, gaps.map((gap) => h("li", {}, gap)));
@@ -138,7 +143,16 @@ class Incidents {
   }
 }
 
-const lengthMs = (range) => RANGE_HOURS[range] * HOUR_MS;
+const lengthMs = (range) => RANGE_HOURS[range || DEFAULT_RANGE] * HOUR_MS;
+
+/** Return the time at which the chart of a new node starts, or null if the node's records cover the response. */
+function startOfShortRecord({ since, until, incidents, unobserved }) {
+  const gap = unobserved.find(({ reason, start, end }) => reason === "not-recorded" && end && (!start || Date.parse(start) <= Date.parse(since)));
+  if (!gap) return null;
+  const firstMs = Math.min(Date.parse(gap.end), ...incidents.map(({ start }) => Date.parse(start)));
+  const startMs = firstMs - HATCHED_SHARE * (Date.parse(until) - firstMs);
+  return startMs > Date.parse(since) && startMs < Date.parse(until) ? new Date(startMs).toISOString() : null;
+}
 
 /** Return the URL parameter for the end of a range. A range that ends close to the present follows the present. */
 const untilParameter = (endMs, range) => (endMs > Date.now() - lengthMs(range) / 4 ? "" : new Date(endMs).toISOString());
