@@ -2,7 +2,7 @@
 
 from playwright.sync_api import Page
 
-TAB_OF = {"audit": "nodes", "events": "incidents", "history": "configuration", "conflicts": "configuration", "tasks": "configuration"}
+TAB_OF = {"events": "incidents", "conflicts": "history", "tasks": "history"}
 """The panels that share the tab of another one."""
 
 

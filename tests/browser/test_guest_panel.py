@@ -52,7 +52,8 @@ def test_a_dead_lun_and_a_failed_port(site: tuple[Cluster, SimulatedSan], visit:
     page.locator(".way-box").get_by_role("link", name="CT0.FC0").click()
     expect(page.locator(".san-facts")).to_contain_text(LEFT_FABRIC)
     marked = page.locator(".san-diagram .san-part:not([data-state=healthy])")
-    expect(marked).to_have_text([re.compile(f"CT0.FC0.*{LEFT_FABRIC}"), re.compile(f"no path.*{REFUSED}")], timeout=SLOW_MS)
+    broken = ["CT0 .*degraded", f"CT0.FC0.*{LEFT_FABRIC}", f"no path.*{REFUSED}"]
+    expect(marked).to_have_text([re.compile(pattern) for pattern in broken], timeout=SLOW_MS)
     expect(page.locator(".san-diagram .san-canvas .wire:not([data-state=healthy])")).to_have_count(1, timeout=SLOW_MS)
     go(page, "#/multipath?q=vm-02")
     page.locator("button.lun", has_text="vm-02").click()

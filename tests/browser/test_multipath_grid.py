@@ -57,7 +57,7 @@ def test_flags_of_healthy_cells_are_marked_and_described(open_altered: Any, acce
     expect(row(page, LUN_B).locator(".flag")).to_have_text("!")
     assert "data at risk" in str(row(page, LUN_B).locator("button.lun").get_attribute("aria-label"))
     assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-b", "vmpool-a"], "a risk to data takes precedence"
-    assert "2 with problems (!)" in page.inner_text(".panel-head")
+    assert "2 marked with “!”" in page.inner_text(".panel-head")
     accessible(page)
     axe(page, "flags and what was last known")
 

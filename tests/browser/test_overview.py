@@ -18,6 +18,8 @@ SLOW_MS = 30_000
 DESKTOP = {"viewport": {"width": 1280, "height": 720}}
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
 WINDOW = {"kind": "node", "id": "n2", "title": "node n2", "reason": "<b>new</b> `hba`", "since": "2026-01-05T10:00:00Z", "expires": None}
+COLORS = """(parts) => Object.fromEntries(
+  parts.map((part) => [part.dataset.part, (part.closest("tr") ?? part).querySelector("[data-state]").dataset.state]))"""
 
 
 def tile(page: Page, name: str) -> Locator:
@@ -81,6 +83,12 @@ def test_the_first_screen_shows_the_guest_without_a_disk_and_leads_to_the_failed
     for page in (desktop, phone):
         page.get_by_role("link", name="Show in the SAN").click()
         expect(page.locator(".san-selection h2")).to_have_text("Array port CT0.FC0")
+        expect(page.locator(".tile[data-count=paths] li")).to_have_text("45 down")
+        expect(page.locator(".san .panel-head")).to_contain_text("45 of 144 paths down")
+        expect(page.locator(".san-table td[data-column=Down]").first).to_have_text("45")
+        drawn, listed = (page.locator(f"{view} [data-part]").evaluate_all(COLORS) for view in (".san-canvas", ".san-table"))
+        assert drawn.items() <= listed.items()
+        assert (drawn["controller:CT0"], drawn["controller:CT1"], drawn["fabric:A"]) == ("degraded", "healthy", "healthy")
         page.go_back()
         page.get_by_role("link", name="VM 103 (mail1)").first.click()
         expect(page.locator(".guest-head h2")).to_contain_text("VM 103 (mail1)")
@@ -135,14 +143,17 @@ def test_open_work_is_listed_and_leads_to_its_panel(cluster: Cluster, visit: Any
 
 
 @pytest.mark.nightly
-def test_seven_tabs_lead_to_every_panel_and_its_address_still_opens_it(cluster: Cluster, visit: Any, axe: Any) -> None:
+def test_the_tabs_lead_to_every_panel_and_its_address_still_opens_it(cluster: Cluster, visit: Any, axe: Any) -> None:
     page = visit(cluster.nodes[0], loses=True).page
-    expect(page.locator("#nav a")).to_have_text(["Overview", "Guests", "Multipath", "SAN", "Nodes", "Incidents", "Configuration"])
+    tabs = ["Overview", "Guests", "Multipath", "SAN", "Nodes", "Audit", "Incidents", "Configuration", "Changes"]
+    expect(page.locator("#nav a")).to_have_text(tabs)
     for panel in ("multipath", "san", "incidents", "audit", "configuration", "conflicts", "history", "tasks", "nodes", "events"):
         page.goto(f"{page.url.partition('#')[0]}#/{panel}")
         expect(page.locator(f"[data-panel={panel}] h1")).to_be_visible()
         expect(page.locator("#nav [aria-current]")).to_have_attribute("href", f"#/{TAB_OF.get(panel, panel)}")
         expect(page.locator(":is(#nav, #subnav:visible) [aria-current=page]")).to_have_attribute("href", f"#/{panel}")
+        expect(page.locator("#nav").get_by_role("link", name="Audit")).to_be_in_viewport()
+        assert page.locator("nav:visible").count() <= 2
     open_panel(page, "tasks")
     history = page.locator("#subnav").get_by_role("link", name="History")
     history.press("Enter")

@@ -145,6 +145,7 @@ def test_the_namespaces_of_a_subsystem_have_guests(tmp_path_factory: pytest.Temp
     with running(cluster):
         add_luns(cluster, san)
         page = visit(cluster.nodes[0], loses=True).page
+        expect(page.locator(".multipath .panel-head")).to_contain_text("4 LUNs on 2 nodes · 1 NVMe subsystem", timeout=SLOW_MS)
         page.locator("button.lun").click()
         row = page.locator(".namespaces tbody tr").filter(has_text=san.wwids["vm-02"])
         expect(row).to_contain_text("VM 102 (db1)", timeout=SLOW_MS)

@@ -61,6 +61,11 @@ export class Headlines extends Emitter {
     return this.problems.filter((problem) => problem.severity === severity).length + (this.omitted[severity] ?? 0);
   }
 
+  /** Return how many `nodes`, `luns`, `paths` or `guests` the cluster has. */
+  total(name) {
+    return Object.values(this.watched[name] ?? {}).reduce((sum, n) => sum + n, 0);
+  }
+
   /** Return the name of a LUN that is a cause of its own, or its WWID. */
   deadLunName(wwid) {
     return this.problems.find(({ cause }) => cause === `lun:${wwid}`)?.names[0] ?? wwid;

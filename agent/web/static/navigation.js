@@ -3,25 +3,35 @@
 import { attr, h, text } from "./dom.js";
 import { t } from "./strings.js";
 
-/** The panels of each tab. The first one names the tab. */
-const TABS = [["overview"], ["guests"], ["multipath"], ["san"], ["nodes", "audit"], ["incidents", "events"], ["configuration", "history", "conflicts", "tasks"]];
+/** The panels of each tab. A tab opens its first panel. */
+const TABS = {
+  overview: ["overview"],
+  guests: ["guests"],
+  multipath: ["multipath"],
+  san: ["san"],
+  nodes: ["nodes"],
+  audit: ["audit"],
+  incidents: ["incidents", "events"],
+  configuration: ["configuration"],
+  changes: ["history", "conflicts", "tasks"],
+};
 
-const createLink = (panel) => h("a", { href: `#/${panel}` }, t(`nav.${panel}`));
+const createLink = (panel, name = panel) => h("a", { href: `#/${panel}` }, t(`nav.${name}`));
 const createList = (links) => h("ul", {}, links.map((link) => h("li", {}, link)));
 
 export class Navigation {
   #subnav;
-  /** Each tab as `{panels, link, list}`. `list` has the links of its panels, or is null if it has only one. */
+  /** Each tab as `{name, panels, link, list}`. `list` has the links of its panels, or is null if it has only one. */
   #tabs = [];
   #links = new Map();
   #badges = new Map();
 
   constructor(nav, subnav) {
     this.#subnav = subnav;
-    for (const panels of TABS) {
-      const link = createLink(panels[0]);
+    for (const [name, panels] of Object.entries(TABS)) {
+      const link = createLink(panels[0], name);
       for (const panel of panels) this.#links.set(panel, panels.length > 1 ? createLink(panel) : link);
-      this.#tabs.push({ panels, link, list: panels.length > 1 ? createList(panels.map((panel) => this.#links.get(panel))) : null });
+      this.#tabs.push({ name, panels, link, list: panels.length > 1 ? createList(panels.map((panel) => this.#links.get(panel))) : null });
     }
     nav.append(createList(this.#tabs.map(({ link }) => link)));
   }
@@ -34,7 +44,7 @@ export class Navigation {
     this.#subnav.hidden = current.list === null;
     if (current.list?.isConnected) return; // inserting it again would take the focus from its link
     this.#subnav.replaceChildren(...(current.list ? [current.list] : []));
-    attr(this.#subnav, "aria-label", t(`nav.${current.panels[0]}`));
+    attr(this.#subnav, "aria-label", t(`nav.${current.name}`));
   }
 
   /** Set the address that a panel's link opens. */

@@ -57,8 +57,8 @@ function namesOfEnds({ id, host_port: hostPort, array_port: arrayPort }, model) 
 function portBox(app, kind, model, id, name) {
   const part = model?.get(id);
   if (!part) return box(kind, null, isolated(name));
-  const state = model.drawnState(part);
-  const isBroken = ["down", "sick", "flapping"].includes(state);
+  const { state } = part;
+  const isBroken = ["failed", "degraded"].includes(styleOf(state));
   const parent = model.get(kind === "host-port" ? part.fabric : part.controller);
   return box(kind, isBroken ? styleOf(state) : null, h("a", { href: app.address("san", { part: id }) }, isolated(name)),
     isBroken && stateView(styleOf(state), sanStateLabel(state)), part.maintenance && t("multipath.node-maintenance"), parent && isolated(partTitle(parent)));

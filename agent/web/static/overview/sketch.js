@@ -37,7 +37,7 @@ export class Sketch {
     this.empty.hidden = model.links.length > 0;
     this.canvas.hidden = model.links.length === 0;
     const nodes = fold(nodeBoxes(model), MAX_NODES, "san.count.node");
-    const fabrics = fold(model.ofKind("fabric").map((part) => partBox(model, part)), MAX_FABRICS, "san.count.fabric");
+    const fabrics = fold(model.ofKind("fabric").map(partBox), MAX_FABRICS, "san.count.fabric");
     const controllers = controllerGroups(model);
     text(this.captions[1], fabrics.length > 0 ? t("san.fabrics") : "");
     this.#elements = new Map();
@@ -82,15 +82,14 @@ export class Sketch {
 }
 
 /** Return a part's own state. The small diagram does not mark a part that only suffers from the failure of another. */
-function ownState(model, part) {
-  const state = model.drawnState(part);
+function ownState({ state }) {
   return state === "affected" ? "up" : state;
 }
 
 /** Return the box of a part. `ends` are the ends of the lines that it stands for. */
-function partBox(model, part) {
+function partBox(part) {
   const label = isUnnamed(part) ? t(`san.kind.${part.kind}`) : shortName(part);
-  return { key: part.id, label, title: partTitle(part), state: ownState(model, part), inMaintenance: Boolean(part.maintenance), ends: [part.id], place: ["san", { part: part.id }] };
+  return { key: part.id, label, title: partTitle(part), state: ownState(part), inMaintenance: Boolean(part.maintenance), ends: [part.id], place: ["san", { part: part.id }] };
 }
 
 /** Return one box for each node. It names the host ports that are broken. */
@@ -98,7 +97,7 @@ function nodeBoxes(model) {
   return [...Map.groupBy(model.links, ({ node }) => node)].sort(([a], [b]) => compare(a, b)).map(([node, links]) => {
     const ports = [...Map.groupBy(links, hostKey)].map(([end, own]) => {
       const part = model.get(own[0].host_port);
-      return { end, part, state: part ? ownState(model, part) : combinedState(own) };
+      return { end, part, state: part ? ownState(part) : combinedState(own) };
     });
     const broken = ports.filter(({ part, state }) => part && state !== "up" && state !== "unknown");
     const place = broken.length > 0 ? ["san", { part: broken[0].part.id }] : ["nodes", { node }];
@@ -110,7 +109,7 @@ function nodeBoxes(model) {
 function controllerGroups(model) {
   const all = model.ofKind("array-port");
   let groups = [...Map.groupBy(all, ({ controller }) => model.get(controller))].map(([controller, ports]) => (
-    { key: controller?.id ?? "unknown", head: controller && partBox(model, controller), ports: ports.map((port) => partBox(model, port)) }));
+    { key: controller?.id ?? "unknown", head: controller && partBox(controller), ports: ports.map(partBox) }));
   groups.sort((a, b) => !a.head - !b.head || compare(a.key, b.key));
   const working = groups.filter(({ head, ports }) => head && ports.every(({ state }) => state === "up"));
   if (groups.length > MAX_CONTROLLERS && working.length > 1) {

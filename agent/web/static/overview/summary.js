@@ -37,7 +37,7 @@ export class Summary {
     text(this.sentence, sentenceOf(kind, headlines));
     text(this.detail, this.#detailOf(kind));
     this.setup.hidden = kind !== "unused";
-    const tiles = Object.keys(TILES).map((name) => ({ name, counts: headlines.watched[name] ?? {} })).filter(({ counts }) => totalOf(counts) > 0);
+    const tiles = Object.keys(TILES).map((name) => ({ name, counts: headlines.watched[name] ?? {}, total: headlines.total(name) })).filter(({ total }) => total > 0);
     syncChildren(this.tiles, tiles, ({ name }) => name, ({ name }) => this.#createTile(name), paintTile);
   }
 
@@ -64,11 +64,8 @@ function sentenceOf(kind, headlines) {
   return t("verdict.sentence.problems", { n: headlines.count("error") + headlines.count("warning"), counts });
 }
 
-const totalOf = (counts) => Object.values(counts).reduce((sum, n) => sum + n, 0);
-
-function paintTile({ children: [link, list] }, { name, counts }) {
+function paintTile({ children: [link, list] }, { name, counts, total }) {
   const styles = TILES[name][1];
-  const total = totalOf(counts);
   const usual = Object.keys(styles).at(-1);
   text(link.firstElementChild, formatNumber(total));
   text(link.lastElementChild, t(`overview.tile.${name}`, { n: total }));

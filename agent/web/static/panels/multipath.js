@@ -32,6 +32,7 @@ class Multipath {
   #fingerprints = new Map();
   #debounceTimer = 0;
   #painted = false;
+  #shownRows = 0;
 
   constructor(root, app) {
     this.#app = app;
@@ -53,6 +54,7 @@ class Multipath {
       this.#grid.render();
     });
     app.nodes.on("changed", () => this.#paintHead());
+    app.headlines.on("changed", () => this.#painted && !this.holdsLayout && this.#paintSummary());
     this.#san.on("changed", () => this.#paintPartFilter());
     app.conflicts.on("changed", () => this.#linkConflicts());
     if (app.conflicts.value) this.#linkConflicts();
@@ -185,7 +187,8 @@ class Multipath {
     }
     if (resort || order.length !== this.#grid.order.length || order.some((key, index) => key !== this.#grid.order[index])) this.#grid.setOrder(order);
     this.resort.hidden = !stale;
-    this.#paintSummary(rows, shown.length);
+    this.#shownRows = shown.length;
+    this.#paintSummary();
   }
 
   /** Update the state chips. While `frozen`, no chip appears or disappears, because that could move the grid. */
@@ -198,9 +201,15 @@ class Multipath {
     }
   }
 
-  #paintSummary(rows, shown) {
+  #paintSummary() {
     if (!this.#matrix.loaded) return;
-    const parts = [t("multipath.summary", { n: rows.length, nodes: this.#matrix.nodes.size })];
+    const rows = [...this.#matrix.values()];
+    const shown = this.#shownRows;
+    // The row of a subsystem stands for all its namespaces, which the Overview counts as LUNs.
+    const subsystems = rows.filter(({ kind }) => kind === "nvme.subsystem").length;
+    const luns = subsystems ? this.#app.headlines.total("luns") : rows.length;
+    const parts = [t("multipath.summary", { n: luns, nodes: this.#matrix.nodes.size })];
+    if (subsystems) parts.push(t("multipath.subsystems", { n: subsystems }));
     const flagged = rows.filter(({ flags }) => flags.length).length;
     if (flagged) parts.push(t("multipath.flagged", { n: flagged }));
     if (shown !== rows.length) parts.push(t("multipath.shown", { shown, n: rows.length }));

@@ -74,7 +74,7 @@ export class Diagram {
         stateIcon("unknown"), isolated(""), " ", h("span", { class: "san-count" }), h("span", { class: "visually-hidden" }), h("span", { class: "san-why" })),
       (element, { key, part }) => {
         const [icon, name, count, description, why] = element.children;
-        const state = this.#model.drawnState(part);
+        const { state } = part;
         this.#ends.set(key, element);
         for (const styled of [element, icon]) attr(styled, "data-state", styleOf(state));
         text(name, shortName(part));

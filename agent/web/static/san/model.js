@@ -28,7 +28,8 @@ export function combinedState(links) {
   return known.every(({ state }) => state === known[0].state) ? known[0].state : "degraded";
 }
 
-const withoutDeadLuns = (item) => ({ ...item, paths_down: item.paths_down - (item.dead_lun_paths ?? 0) });
+/** Return the note on a part's paths that are down through no fault of the SAN, or "". */
+export const deadLunNote = ({ dead_lun_paths: n }) => (n ? t("san.dead-lun-paths", { n }) : "");
 
 export class SanModel {
   #parts;
@@ -36,12 +37,12 @@ export class SanModel {
 
   /**
    * In the model, a port refers to its controller and its fabric by ID, and a link that is up with some paths down is degraded.
-   * `paths_down` lacks the paths of dead LUNs, which are no fault of a link or a part.
+   * The paths of dead LUNs count as down, but degrade nothing. Every view shows the `state` that a part has here.
    */
   constructor(san) {
     const ids = new Map(san.parts.map(({ id, kind, name }) => [`${kind} ${name}`, id]));
-    const parts = san.parts.map((part) => ({ ...withoutDeadLuns(part), controller: part.controller && ids.get(`controller ${part.controller}`), fabric: part.fabric && ids.get(`fabric ${part.fabric}`) }));
-    const links = san.links.map(withoutDeadLuns).map((link) => (link.state === "up" && link.paths_down ? { ...link, state: "degraded" } : link));
+    const parts = san.parts.map((part) => ({ ...part, controller: part.controller && ids.get(`controller ${part.controller}`), fabric: part.fabric && ids.get(`fabric ${part.fabric}`) }));
+    const links = san.links.map((link) => (link.state === "up" && link.paths_down > (link.dead_lun_paths ?? 0) ? { ...link, state: "degraded" } : link));
     this.parts = [...parts].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || compare(a.node ?? "", b.node ?? "") || compare(a.name, b.name));
     this.#parts = new Map(parts.map((part) => [part.id, part]));
     this.links = links;
@@ -57,6 +58,7 @@ export class SanModel {
     }
     this.deadLuns = san.causes.filter(({ kind }) => kind === "lun");
     for (const cause of san.causes) if (cause.kind === "sick" || cause.kind === "flapping") this.#markImpaired(cause);
+    for (const part of parts) if (this.#isOnlyAffected(part)) part.state = "affected";
   }
 
   /** Mark the parts and links of a cause whose paths are up, so that they do not look healthy. */
@@ -65,11 +67,13 @@ export class SanModel {
     for (const link of this.linksOf(parts[0])) if (link.state === "up") link.state = "degraded";
   }
 
-  /** Return the state that a drawing shows. A part is only `affected` if ports that are down explain all its down paths. */
-  drawnState(part) {
-    if (part.state !== "degraded") return part.state;
+  /** Return whether all down paths of a degraded part lead to ports that are down, and none of these ports is its own. */
+  #isOnlyAffected(part) {
+    if (part.state !== "degraded") return false;
+    const ownPorts = this.parts.filter((port) => isPort(port) && [port.adapter, port.controller, port.array].includes(part.id));
+    if (ownPorts.some(({ state }) => state === "down")) return false;
     const impaired = this.linksOf(part.id).filter(({ state }) => state === "down" || state === "degraded");
-    return impaired.length > 0 && impaired.every((link) => this.#hasDownPort(link)) ? "affected" : "degraded";
+    return impaired.length > 0 && impaired.every((link) => this.#hasDownPort(link));
   }
 
   /** Return the known reasons of a part's down paths. Those of a link to a port that is down belong to that port. */

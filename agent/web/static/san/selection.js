@@ -5,7 +5,7 @@ import { maintenanceText } from "../nodes/maintenance.js";
 import { t } from "../strings.js";
 import { canLabel, editLabels } from "./label_dialog.js";
 import { endMaintenance, startMaintenance } from "./maintenance.js";
-import { isPort, partTitle, sanStateLabel, styleOf } from "./model.js";
+import { deadLunNote, isPort, partTitle, sanStateLabel, styleOf } from "./model.js";
 import { reasonsText } from "./reasons.js";
 import { StopAnswer } from "./stop_answer.js";
 import { placeOf } from "./table.js";
@@ -51,7 +51,7 @@ export class Selection {
     text(this.state.lastElementChild, [sanStateLabel(part.state), part.state !== "unknown" && t("san.paths-down", { down: part.paths_down, n: part.paths }),
       part.maintenance && t("multipath.node-maintenance")].filter(Boolean).join(" · "));
     const reasons = reasonsText(model.reasonsOf(part));
-    text(this.why, [reasons && t("san.reason", { reasons }), part.dead_lun_paths && t("san.dead-lun-paths", { n: part.dead_lun_paths })].filter(Boolean).join(" "));
+    text(this.why, [reasons && t("san.reason", { reasons }), deadLunNote(part)].filter(Boolean).join(" "));
     text(this.id, part.port);
     text(this.place, isPort(part) ? placeOf(model, part).join(" · ") : "");
     attr(this.luns, "href", this.#app.address("multipath", { part: part.id }));

@@ -3,7 +3,7 @@
 import { attr, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { formatNumber, t, tOr } from "../strings.js";
 import { RovingTabindex } from "../widgets/roving_tabindex.js";
-import { isPort, kindLabel, partName, partTitle, sanStateLabel, styleOf } from "./model.js";
+import { deadLunNote, isPort, kindLabel, partName, partTitle, sanStateLabel, styleOf } from "./model.js";
 import { reasonsText } from "./reasons.js";
 
 const COLUMNS = ["part", "state", "paths", "down", "luns", "nodes", "place"];
@@ -32,7 +32,8 @@ export class PartTable {
       text(down, part.state === "unknown" ? "?" : formatNumber(part.paths_down));
       text(luns, formatNumber(part.luns));
       text(nodes, formatNumber(part.nodes));
-      text(place.firstElementChild, isPort(part) ? [reasonsText(model.reasonsOf(part)), ...placeOf(model, part), ...impairedLinks(model, part)].filter(Boolean).join(" · ") : "");
+      const connections = isPort(part) ? [reasonsText(model.reasonsOf(part)), ...placeOf(model, part), ...impairedLinks(model, part)] : [];
+      text(place.firstElementChild, [...connections, deadLunNote(part)].filter(Boolean).join(" · "));
     });
     this.#tabindex.updateTabStop();
   }
