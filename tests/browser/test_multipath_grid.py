@@ -42,6 +42,18 @@ def _last_known(body: dict[str, Any]) -> None:
     rows[LUN_B]["cells"]["n3"] = ["unknown", 2, 2, ["reporter-offline"], "healthy", ["merged-luns"]]
 
 
+def test_a_cell_with_a_failed_path_never_reads_as_complete(open_altered: Any) -> None:
+    def fail_paths(body: dict[str, Any]) -> None:
+        for lun in body["resources"]:
+            lun["cells"] |= {"n1": ["degraded", 1, 1, ["path-failed"]], "n2": ["degraded", 1, 2, ["path-failed"]]}
+
+    page = open_altered(fail_paths)
+    expect(cell(page, LUN_A, 1)).to_have_text("1")
+    expect(cell(page, LUN_A, 2)).to_have_text("1/2")
+    describe = "async (paths) => (await import('/static/multipath/cells.js')).pathsText(paths)"
+    assert page.evaluate(describe, {"usable": 1, "expected": 1, "failed": 1, "visible": 2}).startswith("1 of 2")
+
+
 def test_flags_of_healthy_cells_are_marked_and_described(open_altered: Any, accessible: Any, axe: Any) -> None:
     page = open_altered(_flagged)
     expect(cell(page, LUN_B, 2)).to_have_attribute("data-flag", "grave")

@@ -14,6 +14,12 @@ export function cellText({ state, usable, expected, reasons }) {
   return `${usable}/${expected}`;
 }
 
+/** Describe the `paths` of a full cell. As in the problem's message, a failed path counts even if it was never learned. */
+export function pathsText({ usable = 0, expected = null, failed = 0, visible = 0 }) {
+  if (expected === null) return t("multipath.paths-count", { usable });
+  return t("multipath.paths", { usable, expected: failed ? Math.max(expected, visible) : expected });
+}
+
 /** Return the combined severity of the flags: "grave" if any is critical, otherwise "noted", or "" if there are none. */
 export const flagSeverity = (flags) => (flags.length === 0 ? "" : flags.some(isCritical) ? "grave" : "noted");
 

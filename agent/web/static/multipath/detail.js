@@ -9,7 +9,7 @@ import { LunActions } from "../tasks/lun_actions.js";
 import { copyButton } from "../widgets/copy_button.js";
 import { acceptPaths, canAcceptPaths } from "./accept_dialog.js";
 import { cellNotes, paintCellNotes } from "./cell_notes.js";
-import { onLastPath, stateLabel } from "./cells.js";
+import { onLastPath, pathsText, stateLabel } from "./cells.js";
 import { guestsText } from "./guests.js";
 import { NamespaceTable } from "./namespaces.js";
 import { isCurrent, paintPath, pathLine, portsOf } from "./paths.js";
@@ -149,11 +149,11 @@ export class Detail {
     attr(state, "data-state", cell.state);
     if (state.dataset.fingerprint !== cell.state) fill(state, stateIcon(cell.state), stateLabel(cell.state));
     state.dataset.fingerprint = cell.state;
-    const { usable = 0, expected = null, expected_source: source } = cell.paths ?? {};
+    const { usable = 0, expected_source: source } = cell.paths ?? {};
     const known = isCurrent(cell);
     const age = (cell.age_seconds ?? 0) + (performance.now() - this.#readAt) / 1000;
     const parts = [
-      known && t(expected === null ? "multipath.paths-count" : "multipath.paths", { usable, expected }),
+      known && pathsText(cell.paths ?? {}),
       onLastPath({ state: cell.state, usable }) && t("multipath.last-path"),
       known && source === "accepted" && t("multipath.expected-accepted"),
       this.#app.nodes.value?.nodes.some((status) => status.node === node && status.maintenance) && t("multipath.node-maintenance"),

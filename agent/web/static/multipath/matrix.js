@@ -14,7 +14,9 @@ const NONE = Object.freeze([]);
 
 /** Decode a cell. `usable` and `expected` may be null. `last` is the last known state of a cell that is now unknown. */
 function parseCell({ 0: state, 1: usable, 2: expected, 3: reasons = NONE, 4: last = null, 5: flags = NONE }) {
-  return { state, usable, expected, reasons, last, flags };
+  // A failed path that was never learned is not in `expected`, and a brief cell has no total. "1/1" would deny the failure.
+  const omitsFailedPath = usable >= expected && reasons.includes("path-failed");
+  return { state, usable, expected: omitsFailedPath ? null : expected, reasons, last, flags };
 }
 
 /**

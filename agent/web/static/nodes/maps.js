@@ -4,7 +4,7 @@ import { get, segment } from "../api.js";
 import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { createLoader, throttle } from "../loaders.js";
 import { flagsOf, queueingText } from "../multipath/cell_notes.js";
-import { stateLabel } from "../multipath/cells.js";
+import { pathsText, stateLabel } from "../multipath/cells.js";
 import { isCurrent, paintPath, pathLine, pathName } from "../multipath/paths.js";
 import { followLabels } from "../san/names.js";
 import { cellRank } from "../multipath/query.js";
@@ -126,8 +126,7 @@ export class NodeMaps {
     text(state.firstElementChild, [stateLabel(map.state), ...reasons, ...last].join(", "));
     syncChildren(state.lastElementChild, flags, (flag) => `${flag.code} ${flag.state}`, (flag) => h("span", { class: "state", "data-state": flag.state }, stateIcon(flag.state), isolated("")),
       (element, flag) => text(element.lastElementChild, flag.text));
-    const { usable, expected } = map.paths;
-    text(paths, !isCurrent(map) ? "" : expected === null ? t("multipath.paths-count", { usable }) : t("multipath.paths", { usable, expected }));
+    text(paths, isCurrent(map) ? pathsText(map.paths) : "");
     text(more, [[map.vendor, map.product].filter(Boolean).join(" "), map.size_bytes && formatSize(map.size_bytes), map.device].filter(Boolean).join(" · "));
     body.hidden = !open;
     if (!open) return;
