@@ -20,6 +20,11 @@ def shell_command(*words: object) -> str:
     return " ".join(_quote(str(word)) for word in words)
 
 
+def in_sentence(text: str) -> str:
+    """Return a user's text for use in a sentence, where a pair of backticks would mark a command that can be copied."""
+    return text.replace("`", "'")
+
+
 def _quote(word: str) -> str:
     parts = []
     for is_printable, characters in groupby(word, str.isprintable):

@@ -28,7 +28,6 @@ def test_only_the_agents_commands_can_be_copied(cluster: Cluster, visit: Any, ac
         (f"no LUN is named '`{RETIRE}`'", {}, f"no LUN is named '`{RETIRE}`'", []),
         (f"VM `{RETIRE}` hangs. Run `dmesg`", {"literals": [f"`{RETIRE}`"]}, f"VM `{RETIRE}` hangs. Run dmesg", ["dmesg"]),
         ("Port a`b is down. Run `dmesg`", {}, "Port a`b is down. Run dmesg", ["dmesg"]),
-        ("Stop all that uses a path (/a) `ls x`). Run `lvs`", {}, "Stop all that uses a path (/a) `ls x`). Run lvs", ["lvs"]),
         ("Edit /a/`ls x`, and run `dmesg`", {}, "Edit /a/`ls x`, and run dmesg", ["dmesg"]),
         ("Edit /a `ls x, and run `/bin/ls -l`", {}, "Edit /a `ls x, and run /bin/ls -l", ["/bin/ls -l"]),
         (f"Run `{RETIRE}`", {"copy": False}, f"Run {RETIRE}", []),

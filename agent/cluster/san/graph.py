@@ -10,13 +10,14 @@ from agent.cluster.san.arrays.contradictions import Contradiction, find_contradi
 from agent.cluster.san.arrays.controllers import LABEL, assign
 from agent.cluster.san.arrays.families import UNKNOWN_FAMILY, port_profiles
 from agent.cluster.san.arrays.identity import Array, Arrays, luns_by_ports
-from agent.cluster.san.labels import PortLabel, in_sentence, independence_id
+from agent.cluster.san.labels import PortLabel, independence_id
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology
 from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
 from agent.cluster.san.ports import names_port, port_name
 from agent.cluster.san.renamed_ports import formerly_named, with_inherited_labels
 from apply.host.identity.transports import Medium, medium_of
 from store.errors import UsageError, abbreviate_list, quote_for_message
+from store.shell import in_sentence
 
 
 class LinkState(StrEnum):

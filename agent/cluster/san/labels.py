@@ -32,11 +32,6 @@ def is_valid_label(text: str) -> bool:
     return len(text) <= MAX_LABEL_CHARS and text.isprintable() and text == text.strip() and "," not in text and not text.startswith("-")
 
 
-def in_sentence(text: str) -> str:
-    """Return a text with labels for use in a message, where a pair of backticks would mark a command that can be copied."""
-    return text.replace("`", "'")
-
-
 def read_labels(values: Mapping[str, Options]) -> dict[str, PortLabel]:
     """Return the labels in the `san/` keys by port ID. Invalid labels are ignored."""
     labels = {}

@@ -5,10 +5,11 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import NamedTuple, TypeVar
 
-from agent.cluster.san.labels import PortLabel, in_sentence
+from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import HostPort
 from apply.host.identity.transports import Medium, Transport, medium_of, transport_of
+from store.shell import in_sentence
 
 _Item = TypeVar("_Item", bound=Hashable)
 

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from agent.cluster.san.arrays.controllers import LABEL, Controller
 from agent.cluster.san.arrays.identity import Arrays
-from agent.cluster.san.labels import confirmation_id, in_sentence
+from agent.cluster.san.labels import confirmation_id
 from agent.cluster.san.ports import port_name
 from store.errors import abbreviate_list
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 
 
 class Contradiction(NamedTuple):

@@ -15,11 +15,12 @@ from agent.cluster.san.checks.dependence import (
     needs_statement,
 )
 from agent.cluster.san.graph import San
-from agent.cluster.san.labels import PortLabel, in_sentence, same_name
+from agent.cluster.san.labels import PortLabel, same_name
 from agent.cluster.san.parts import Link, Part, PartKind, host_port_id
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import AMBIGUOUS, Cabling, HostPort
 from apply.host.identity.transports import Medium
+from store.shell import in_sentence
 
 _RECONNECT = "Reconnect the path, and add `--wait`"
 _ADD_PATH = "Add a path through another physical port"

@@ -5,7 +5,6 @@ from functools import partial
 from typing import Protocol
 
 from agent.cluster.diagnosis.path_text import Labeller, label_key, label_paths, label_ports
-from agent.cluster.san.labels import in_sentence
 from agent.cluster.san.ports import path_ends, port_name
 from agent.cluster.san.renamed_ports import with_inherited_labels
 from agent.cluster.view.config_view import ConfigView
@@ -14,6 +13,7 @@ from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.situations import split_cell
 from apply.host.identity.transports import is_in_session
 from store.health.cells import NVME_SUBSYSTEM, CellView
+from store.shell import in_sentence
 
 
 class LabelInputs(ReportedCells, Protocol):
