@@ -4,6 +4,7 @@ from fnmatch import fnmatchcase
 from pathlib import PurePath
 
 from store.codes.precautions import RELEASE
+from store.shell import in_sentence
 
 _LUN_ENTRIES = "pve-aliases.conf"
 _FIXED_DEFAULTS = "pve-defaults.conf"
@@ -23,7 +24,7 @@ def removal_hint(path: str, keyword: str) -> str:
 
 def _removal(path: str, keyword: str) -> str:
     if not is_generated_by_proxmox(path):
-        return f"Remove `{keyword}` from {path}"
+        return f"Remove `{keyword}` from {in_sentence(path)}"
     if PurePath(path).name == _FIXED_DEFAULTS:
         return f"Proxmox VE always sets `{keyword}`. Use the same value in Pathmesh, or set it only in {_source(path)}"
     return f"Proxmox VE generates this file. Use the same value in Pathmesh, or change `{keyword}` in {_source(path)}"

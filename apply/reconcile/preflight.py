@@ -37,6 +37,7 @@ from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.names.model import Rename, RenameCheck
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
+from store.shell import in_sentence
 from store.threads import run_in_thread
 
 
@@ -113,7 +114,7 @@ def check_boot_names(renamed: Mapping[str, str], root: Path) -> list[Finding]:
         loss = f"the map {name!r} of {wwid} would lose"
         if entry := entry_with_name(entries, name):
             message = f"{loss} the name that {Path(entry.file).name} uses for {entry.target}, so this host would fail to boot"
-            step = f"First change {entry.file} to name the device by UUID= (see `lsblk -o NAME,UUID`)"
+            step = f"First change {in_sentence(entry.file)} to name the device by UUID= (see `lsblk -o NAME,UUID`)"
         elif unread:
             message = f"{loss} its name, and the boot may need that name: {describe_unread(unread)[0]}"
             step = "Make the file readable"

@@ -10,7 +10,7 @@ from apply.options.posix_regex import exact_pattern
 from apply.reconcile.maps.sizes import rescan_command
 from store.codes.precautions import CHECK_NAMES
 from store.errors import abbreviate_list
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 
 _MAIN_FILE = "/etc/multipath.conf"
 _LOG = "If the map stays missing, read `journalctl -u multipathd`"
@@ -65,7 +65,7 @@ def explain_no_map(lun: UnmappedLun) -> NoMap:
     reasons = list(map(_describe, group.obstacles))
     if group.users:
         causes.append(Cause.IN_USE.value)
-        reasons.append(f"a path is in use ({'; '.join(group.users)})")
+        reasons.append(f"a path is in use ({in_sentence('; '.join(group.users))})")
     refusal = _refusal(lun, group, groups)
     step = refusal or _step(lun, group, groups)
     if group.native_is_off:
@@ -129,9 +129,10 @@ def _precautions(groups: Mapping[str, UnmappedGroup | None]) -> Iterator[str]:
         if group is None or group.unknown:
             yield f"make sure that nothing uses or names a path{_on(node)} ({group.unknown if group else 'the node has not reported that'})"
         if group is not None and group.users:
-            yield f"stop all that uses a path{_on(node)} ({'; '.join(group.users)})"
+            yield f"stop all that uses a path{_on(node)} ({in_sentence('; '.join(group.users))})"
         if group is not None and group.named_in:
-            yield f"change {' and '.join(group.named_in)}{_on(node)} to name the map, and keep its user stopped until the map exists"
+            files = in_sentence(" and ".join(group.named_in))
+            yield f"change {files}{_on(node)} to name the map, and keep its user stopped until the map exists"
 
 
 def _remedies(lun: UnmappedLun, obstacle: Obstacle) -> Iterator[str]:
@@ -154,7 +155,7 @@ def _remedies(lun: UnmappedLun, obstacle: Obstacle) -> Iterator[str]:
 
 def _add_exception(obstacle: Obstacle, exception: str) -> str:
     file = obstacle.place.rpartition(":")[0] or _MAIN_FILE
-    where = "the cluster's overrides" if file.rpartition("/")[2] in DROP_IN_NAMES else file
+    where = "the cluster's overrides" if file.rpartition("/")[2] in DROP_IN_NAMES else in_sentence(file)
     lines = ", with each keyword and the closing brace on its own line" if exception.endswith("}") else ""
     action = f"add `{exception}` to the section blacklist_exceptions of {where}{lines}"
     if not obstacle.admits:

@@ -84,14 +84,14 @@ def test_rescan_scan_and_show_name_the_blacklist_of_a_new_lun_at_once(mode, devs
 
 
 def test_a_managed_lun_is_offered_with_its_users_on_all_nodes():
-    used = lun(A, "sda sdb", 'direct = "sda"\nmount = "/srv/a"') + lun(C, "sde sdf")
+    used = lun(A, "sda sdb", 'direct = "sda"\nmount = "/srv/a`id`"') + lun(C, "sde sdf")
     with cluster_of(lun(A, "sda sdb") + lun(B, "sdc sdd"), used, mode="manage") as cluster:
         n1, n2 = cluster.nodes
 
         def step(wwid):
             return n1.get(f"/v1/luns/{wwid}?unmapped")["no_map"][0]["hint"]
 
-        assert "first stop all that uses a path on n2" in step(A) and "/srv/a" in step(A)
+        assert "first stop all that uses a path on n2" in step(A) and "/srv/a'id'" in step(A)
         assert step(B).endswith(f"map, run `pathmesh lun add {B}`")
         put(n1, "etc/fstab", "/dev/sdc /srv/b ext4 noauto 0 0\n")
         put(n2, "etc/libvirt/qemu/db.xml", "<domain><name>db</name><devices><disk><source dev='/dev/sdf'/></disk></devices></domain>")

@@ -5,6 +5,7 @@
 //
 // - A message describes what has happened, and can quote anything. It never has a command: use `messageView()` or `messageText()`.
 // - A step, or a fixed text of Pathmesh, has commands: use `commandView()` or `commandText()`. Pass the step's message as `about`.
+//   The agent replaces the backticks of a user's text that only the step contains (`in_sentence` in store/shell.py).
 // - A user's text on its own has no markup: use `isolated()` or `text()`.
 
 import { attr, fill, h, uniqueId } from "../dom.js";
@@ -19,9 +20,6 @@ const SETTING = /^[a-z.]*_\w+(?: \w+)?$/;
 
 /** A quotation, which is skipped, or a part between backticks that is not inside a word or a path. */
 const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*")(?!\w)|(?<![^\s(])`([^` ][^`]*)(?<![ (])`(?![\w/])/g;
-
-/** The step for a LUN without a map (diagnosis/no_map.py) lists mount points of other nodes, which its message lacks. */
-const USERS_OF_PATHS = /stop all that uses a path.*\)/is;
 
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
@@ -60,7 +58,7 @@ function replaceSpans(words, literals, render) {
 const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
 
 function stepChildren(step, { about, literals = [], copy = true }) {
-  return replaceSpans(step, [USERS_OF_PATHS.exec(step)?.[0], ...literals], (quoted) => {
+  return replaceSpans(step, literals, (quoted) => {
     if (SETTING.test(quoted)) return quotedView(quoted);
     if (about?.includes(`\`${quoted}\``)) return null;
     return copy && COMMAND.test(quoted) ? command(quoted) : quotedView(pastable(quoted));
