@@ -133,10 +133,11 @@ class Host:
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
-        self._storage_loop.users.on_unannounced_change = self._wake_due_readers
 
         # The main loops. Each uses the ones before it.
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
+        view.device_names = self._poll_loop.collector.device_names
+        view.namespace_devices = self._poll_loop.collector.namespace_devices
         self.publisher = self._poll_loop.publisher
         self.tasks = self._create_task_loop(records.durable, engine)
         self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
@@ -164,6 +165,7 @@ class Host:
             desired_config=lambda: self.apply_loop.desired_config(),
             known_namespaces=KnownNamespaces(records, boot_id()),
             unmounts=self._mounts.unmounts,
+            on_unannounced_change=self._wake_due_readers,
             simulated_root=self._settings.simulated_root,
             proxmox_dir=self._settings.proxmox_dir,
             storage_cfg=self._settings.storage_cfg,

@@ -121,8 +121,6 @@ class PollLoop:
             conversation=client.conversation,
             reply_cache=reply_cache,
         )
-        view.device_names = self.collector.device_names
-        view.namespace_devices = self.collector.namespace_devices
         self._state = state
         self._view = view
         self._contexts = PollContextBuilder(state, view, runner.engine, usage, monitored)

@@ -83,6 +83,7 @@ class StorageLoop:
         desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
         known_namespaces: KnownNamespaces | None = None,
         unmounts: Unmounts | None = None,
+        on_unannounced_change: Callable[[], None] = lambda: None,
         root: Path = Path("/"),
         simulated_root: Path | None = None,
         proxmox_dir: Path | None = None,
@@ -125,7 +126,7 @@ class StorageLoop:
         self._map_usage = self._namespace_usage = MapUsage()
         self._scan_requested_at = -math.inf
         names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
-        self.users = UserScanner(self._root, programs, names, self._interval, monotonic, unmounts)
+        self.users = UserScanner(self._root, programs, names, self._interval, monotonic, unmounts, on_unannounced_change)
         self._changes = Debouncer(CHANGE_DELAY_SECONDS)
         self._has_path_failed = False
         self._guests: Mapping[str, Guests] = {}

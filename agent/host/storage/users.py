@@ -58,6 +58,7 @@ class UserScanner:
         poll_seconds: float,
         monotonic: Callable[[], float],
         unmounts: Unmounts | None = None,
+        on_unannounced_change: Callable[[], None] = lambda: None,
     ) -> None:
         self.devices = DeviceCache(root, FULL_SCAN_POLLS * poll_seconds, monotonic)
         self.open_files = OpenFileScanner(root, monotonic)
@@ -68,7 +69,7 @@ class UserScanner:
         self.uncertain: set[str] = set()
         """The maps that may have further uses."""
         self.unannounced = UnannouncedUse()
-        self.on_unannounced_change: Callable[[], None] = lambda: None
+        self._on_unannounced_change = on_unannounced_change
         self.releases = ReleaseTracker(root, self.open_files, unmounts or Unmounts())
         self._monotonic = monotonic
         self._root = root
@@ -213,7 +214,7 @@ class UserScanner:
         unannounced = unannounced_use(usage, self._openers.openers, self._openers.counted)
         if unannounced != self.unannounced:
             self.unannounced = unannounced
-            self.on_unannounced_change()
+            self._on_unannounced_change()
 
 
 def _ask_kernel(numbers: Collection[str], root: Path) -> dict[str, int] | None:
