@@ -5,15 +5,7 @@ import os
 import sys
 from typing import NoReturn
 
-__all__ = ["hide_unused_libraries", "main"]
-
-
-def hide_unused_libraries() -> None:
-    """Keep structlog from importing rich, which the agent never uses. That saves 4 MB if rich is installed.
-
-    Call this before the agent's modules are imported.
-    """
-    sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
+__all__ = ["main"]
 
 
 def main() -> NoReturn:

@@ -70,7 +70,6 @@ def _adopt(request: dict) -> None:
 
 if __name__ == "__main__":
     gc.disable()
-    importlib.import_module("agent.cli").hide_unused_libraries()
     for name in PRELOADED:
         importlib.import_module(name)
     serve()

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from agent.cli import hide_unused_libraries
 from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.terminal.console import Console
@@ -142,7 +141,6 @@ def agent(console: Console) -> None:
     The systemd unit runs this command.
     """
     settings = console.settings()
-    hide_unused_libraries()
     from agent.main import run_daemon
 
     exit_with(run_daemon(settings))

@@ -6,7 +6,8 @@ Usage: python -m scripts.benchmarks.load.short_retention PATHMESH ARGUMENT …
 import dataclasses
 import sys
 
-from agent.cli import hide_unused_libraries, main
+from agent.cli import main
+from agent.features.tasks import cleanup
 from store.limits import LIMITS
 
 KEEP_TASK_SECONDS = 10
@@ -14,9 +15,6 @@ DATABASE_LIMITS = {"history_edits": 2_000, "events": 400}
 """These limits apply to rows in the database. All limits on data in memory keep their real values."""
 
 if __name__ == "__main__":
-    hide_unused_libraries()  # The command does so too, but only after the next import.
-    from agent.features.tasks import cleanup
-
     cleanup.KEEP_FINISHED_SECONDS = KEEP_TASK_SECONDS
     for name, value in DATABASE_LIMITS.items():
         LIMITS[name] = dataclasses.replace(LIMITS[name], value=value)

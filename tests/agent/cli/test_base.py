@@ -265,23 +265,6 @@ def test_the_lun_commands_load_the_task_commands_only_on_demand() -> None:
     subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
 
 
-@pytest.mark.slow
-def test_the_agent_does_not_load_rich_where_it_is_installed(tmp_path: Path) -> None:
-    """structlog would import it, which costs each agent 3 MB."""
-    (tmp_path / "rich").mkdir()
-    (tmp_path / "rich" / "__init__.py").touch()
-    config = tmp_path / "pathmesh.toml"
-    config.write_text(f'[node]\nstate_dir = "{tmp_path}/state"\nkeys_dir = "{tmp_path}/keys"\n[api]\nsocket = "{tmp_path}/api.sock"\n')
-    program = (
-        f"import sys\nsys.path.insert(0, {str(tmp_path)!r})\nfrom agent.cli import main\n"
-        f"sys.argv = ['pathmesh', '--config', {str(config)!r}, 'agent']\n"
-        "try:\n    main()\nexcept SystemExit:\n    print('structlog.dev' in sys.modules, sys.modules.get('rich'))\n"
-    )
-    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=30, check=False)
-    assert "does not belong to a cluster" in result.stderr
-    assert result.stdout == "True None\n"
-
-
 NON_UTF8_ARGUMENT = "K\udcf6ln"
 """The argument `K\\xf6ln` as Python decodes it."""
 
