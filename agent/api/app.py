@@ -7,13 +7,14 @@ from functools import cache
 
 import msgspec
 import structlog
+from starlette.applications import Starlette
 from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
 from starlette.middleware.exceptions import ExceptionMiddleware
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route, Router
+from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
 from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_unexpected_error
@@ -96,8 +97,8 @@ OPERATIONS: tuple[Operation, ...] = (
 )
 
 
-def make_app(node: Node) -> Router:
-    """Build the ASGI application for a node."""
+def make_app(node: Node) -> Starlette:
+    """Build the ASGI application for a node. It answers every error with a problem document."""
     by_path: dict[str, dict[str, Operation]] = {}
     for operation in OPERATIONS:
         by_path.setdefault(operation.path, {})[operation.method] = operation
@@ -107,25 +108,10 @@ def make_app(node: Node) -> Router:
     routes = [
         Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
     ]
-    return _Application(routes)
-
-
-class _Application(Router):
-    """A router that answers every error with a problem document. The class `Starlette` would load 0.5 MB for its debugging page.
-
-    A path without parameters is found in a dictionary. Starlette alone tries the pattern of each route in turn.
-    """
-
-    def __init__(self, routes: list[Route]) -> None:
-        handlers = {PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error}
-        super().__init__(routes, middleware=[Middleware(ExceptionMiddleware, handlers=handlers)])
-        fixed_routes = [route for route in routes if not route.param_convertors]
-        self._endpoints = {(method, route.path): route.app for route in fixed_routes for method in route.methods or ()}
-
-    async def app(self, scope: Scope, receive: Receive, send: Send) -> None:
-        scope["app"] = self  # otherwise Starlette answers an unknown path or method itself, in plain text
-        endpoint = self._endpoints.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
-        await (endpoint or super().app)(scope, receive, send)
+    # Starlette raises an error again after its own handler for `Exception`. uvicorn would then log it twice and close the connection.
+    catch_all = Middleware(ExceptionMiddleware, handlers={Exception: handle_unexpected_error})
+    handlers = {PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error}
+    return Starlette(routes=routes, middleware=[catch_all], exception_handlers=handlers)
 
 
 def _route_pattern(path: str) -> str:

@@ -28,7 +28,6 @@ NEVER_AT_THE_START = (
     "cryptography",
     "smtplib",
     "sqlalchemy.orm",
-    "starlette.applications",
 )
 IMPORTED_DURING_THE_START = {
     "agent.base.statedir.backup_format",

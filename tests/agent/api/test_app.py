@@ -3,8 +3,6 @@
 import re
 from typing import Any
 
-from starlette.routing import Route
-
 from agent.api.app import OPERATIONS, make_app
 from agent.api.routes import Access
 from tests.agent.api.schema_check import openapi
@@ -33,11 +31,6 @@ def test_every_route_of_the_application_is_in_the_table(lone: Any) -> None:
     for route in make_app(lone.node).routes:
         methods = {o.method for o in OPERATIONS if o.path in (route.path, route.path.replace("{wwid:any}", "{wwid}"))}
         assert route.methods - {"HEAD"} == methods
-
-
-def test_a_path_without_parameters_is_found_without_trying_other_routes(lone: Any, monkeypatch: Any) -> None:
-    monkeypatch.delattr(Route, "matches")
-    assert lone.get("/v1/cluster/level")["level"] > 0
 
 
 def test_the_document_is_valid_openapi() -> None:
