@@ -23,7 +23,8 @@ _FILTERS = ("kind", "state", "node", "resource")
 
 
 def matrix_version(node: Node) -> str:
-    """Return the matrix version, prefixed with this process's boot epoch."""
+    """Bring the matrix version up to date, and return it prefixed with this process's boot epoch."""
+    node.view.matrix.follow_time()
     return f"{node.runner.engine.identity.epoch}.{node.view.matrix.version}"
 
 

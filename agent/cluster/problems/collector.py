@@ -223,7 +223,10 @@ class Problems:
         self.rows()
 
     def rows(self, *, including: str = "") -> RowProblems:
-        """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often."""
+        """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often.
+
+        This also updates the matrix, unless `including` is in maintenance. A separate step would have to run every source again.
+        """
         view = self.view
         in_maintenance = set(view.maintenance())
         excluded = in_maintenance - {including}
@@ -238,13 +241,17 @@ class Problems:
         contributions = [source(Scope(view, fresh, rows, direct, silent, reporting_in_maintenance)) for source in self.sources]
         stranded = list(self._stranded_guests.findings(reporting_in_maintenance))
         if including not in in_maintenance:
-            contributed = [item for contribution in contributions for item in contribution.findings]
-            view.matrix.set_outside_problems(outside_problems([*contributed, *stranded], rows))
-            rows = view.matrix.rows_by_kind()
+            rows = self._store_in_matrix(rows, contributions, stranded)
         setups = Setups.union(contribution.accepted for contribution in contributions)
         merged, without_row = _merge(rows, contributions, stranded)
         accepted_rows = {kind: setups.rows(by_id) for kind, by_id in merged.items()}
         return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance)
+
+    def _store_in_matrix(self, rows: Rows, contributions: Sequence[Contribution], stranded: Sequence[Finding]) -> Rows:
+        """Give the matrix the findings that its own diagnosis lacks, and return its rows with the resulting states."""
+        contributed = [item for contribution in contributions for item in contribution.findings]
+        self.view.matrix.set_outside_problems(outside_problems([*contributed, *stranded], rows))
+        return self.view.matrix.rows_by_kind()
 
     def _evidence(self, found: RowProblems) -> Evidence:
         view = self.view

@@ -23,6 +23,7 @@ class StrandedGuests:
 
     def findings(self, nodes: Iterable[str]) -> Iterator[Finding]:
         """Yield the errors of these nodes, which must be in maintenance and have a current report."""
+        self._view.matrix.follow_time()
         if self._version != self._view.matrix.version:
             self._version = self._view.matrix.version
             self._by_node = {}

@@ -1,7 +1,7 @@
 """The health matrix, rebuilt incrementally: one row per resource, with its state on each node and the problems found in it.
 
-The matrix is updated lazily in three steps. `on_change` only records what changed. When a reader arrives, `_mark_dirty` finds the
-affected rows, and `_refresh` rebuilds them.
+The matrix is updated lazily in three steps. `on_change` and `follow_time` only record what changed. When a reader arrives, `_mark_dirty`
+finds the affected rows, and `_refresh` rebuilds them.
 """
 
 import asyncio
@@ -92,14 +92,18 @@ class Matrix:
 
     @property
     def version(self) -> int:
-        """A counter that increases whenever anything that readers can see changes."""
-        excluded = self._view.excluded_nodes()  # checked on every read, because maintenance expires without a change notification
+        """A counter that increases whenever anything that readers can see changes. Call `follow_time` before you compare it."""
+        return self._version
+
+    def follow_time(self) -> None:
+        """Record the changes that come without a notification: maintenance expires, and the wall clock steps."""
+        excluded = self._view.excluded_nodes()
         if excluded != self._excluded:
-            self._excluded, self._all_dirty = excluded, True
+            self._excluded = excluded
+            self._all_dirty = True
             self._version += 1
         if step := self._clock.take(time.time()):
             self._follow_clock(step)
-        return self._version
 
     def _follow_clock(self, step: float) -> None:
         self.state_times.shift(step)
@@ -211,7 +215,8 @@ class Matrix:
 
     def _mark_dirty(self) -> None:
         """Mark the rows that the recorded changes affect as dirty."""
-        if self.version == self._marked_version:
+        self.follow_time()
+        if self._version == self._marked_version:
             return
         config, tracker, reporters = self._view.config, self._tracker, self._published_freshness()
         self._map_builder = None

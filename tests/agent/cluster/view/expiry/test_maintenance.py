@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.api.operations.matrix import matrix_version
 from agent.cluster.view import cluster_view
 from agent.cluster.view.expiry import timers
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_value, read_maintenance
@@ -75,6 +76,8 @@ async def test_a_node_in_maintenance_is_shown_but_not_counted(
     version = first.view.matrix.version
     monkeypatch.setattr(cluster_view.time, "time", lambda: later)
     monkeypatch.setattr(timers, "boottime_ms", lambda: steady)
+    assert first.view.matrix.version == version, "reading the version changes nothing"
+    matrix_version(first)
     assert first.view.matrix.version > version, "an unchanged tag would hide that it has ended"
     assert state() == "partial" and node_json(first.shown(), "n2")["maintenance"] is False
 
