@@ -92,17 +92,19 @@ class Runner:
         alarmed: Callable[[Finding], None],
         recording: Recording | None = None,
         reserved: Callable[[], bool] = lambda: False,
+        refusal: Callable[[], PathmeshError | None] = lambda: None,
+        connection_failures: ConnectionFailures | None = None,
     ) -> None:
         """`reserved` returns whether the watermark file already covers this node's next edit."""
         self._reserved = reserved
-        self.refusal: Callable[[], PathmeshError | None] = lambda: None
+        self.refusal = refusal
         """Returns the error if the node is read-only for a reason that the engine does not know, such as the state of its key files."""
         self.engine = engine
         self.recording = recording
         self.writing_checkpoint = False
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine during the write."""
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
-        self.connection_failures = ConnectionFailures()
+        self.connection_failures = connection_failures or ConnectionFailures()
         self._transport = transport
         self._connection_log = ConnectionLog()
         self._log = log

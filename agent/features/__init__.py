@@ -1,1 +1,1 @@
-"""One package for each feature. Features do not import each other, and `agent.main` registers them."""
+"""One package for each feature. Features do not import each other, and `agent.wiring` registers them."""

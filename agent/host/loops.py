@@ -2,6 +2,18 @@
 
 The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
 immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
+
+Each part receives the parts that were built before it. Five cycles remain, in which a part calls a later one through a method of `Host`:
+
+    caller        later part    method              why that part is built later
+    host access   poll loop     _report_other_disk  it reads the host through the access
+    storage loop  slow readers  _wake_due_readers   they use the storage loop's scan of the devices
+    storage loop  apply loop    _desired_config     it reports to the poll loop, which publishes the storages' cells
+    slow readers  poll loop     _mapped_paths,      it publishes the readers' cells
+                                _report_reasons
+    slow readers  task loop     _retiring           it waits for the poll loop, which publishes the readers' cells
+
+No constructor may call these methods.
 """
 
 import asyncio
@@ -18,6 +30,7 @@ from agent.cluster.events.log import EventLog
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
 from agent.cluster.view.expiry.timers import boot_id
@@ -34,24 +47,22 @@ from agent.host.mount_watcher import MountWatcher
 from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.map_names import MAP_NAMES
-from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
 from agent.host.readers.subjects import subject_readers
 from agent.host.removal_gate import RemovalGate
 from agent.host.render_preview import preview_json
 from agent.host.shared_state import HostState
+from agent.host.slow_readers import SlowReaders
 from agent.host.storage.actions import StorageActions
 from agent.host.storage.allowed_portals import AllowedPortals
 from agent.host.storage.known_namespaces import KnownNamespaces
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.readers import StorageReaders
 from agent.host.tasks.journal import TaskStore
-from agent.host.tasks.loop import TaskLoop
+from agent.host.tasks.loop import Cleanup, TaskLoop
 from agent.responses.host import OwnRenderJson
 from apply.cells.link_ages import Purpose
-from apply.cells.node_facts import VisibleLun
-from apply.cells.node_maps import NO_MAPS
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
@@ -70,11 +81,12 @@ from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.reconciler import Reconciler
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.direct.disks import HostDisks
+from apply.volumes.unmounts import Unmounts
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.document import TRIAL_KEY
-from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.health.cells import Cell
 from store.kv import Records
 from store.threads import run_in_thread
 
@@ -93,26 +105,26 @@ class Host:
         events: EventLog,
         clock_skew: ClockSkew,
         readers: Sequence[Source],
+        clean_up_tasks: Cleanup,
     ) -> None:
-        multipath, engine, name = settings.multipath, runner.engine, view.own_name
+        multipath = settings.multipath
+        engine = runner.engine
+        name = view.own_name
         self.monitor_only = multipath.monitor_only
         """Whether this node is in monitor mode. Every component that can change the host is then created read-only."""
         self._settings = settings
         self._view = view
         self._events = events
         self._state = HostState(name, multipath)
-        self._own_maps = NO_MAPS
-        self._own_luns: Sequence[VisibleLun] = ()
-        self._own_subsystems: Sequence[object] = []
 
-        # Access to the host. Here and below, a lambda refers to a part that is created later.
+        # Access to the host.
         client = self._create_client()
-        self._access = HostAccess(name, settings, client, lambda wwid: self._poll_loop.report_other_disk(wwid))
+        self._access = HostAccess(name, settings, client, self._report_other_disk)
         self._paths = self._access.paths
         self.root = self._access.guarded_root
         """The host's root directory, which is not / in the demo."""
         self.ports = self._access.ports
-        self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._on_mounts_changed)
+        self._unmounts = Unmounts()
         self._reply_cache = ReplyCache()
         self._removal_gate = RemovalGate(engine, applied_clock)
 
@@ -120,27 +132,26 @@ class Host:
         self.portals = AllowedPortals(multipath.iscsi_portals, records.durable, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
         self._storage_loop = self._create_storage_loop(records.deferred)
+
+        # Slow readers.
+        self._storage_readers = self._create_storage_readers(records.deferred)
+        polled_root = self._access.polled_root
+        initiators = DuplicateIqnCheck(name, view, polled_root) if polled_root is not None else None
+        self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
+        self._readers = self._create_slow_readers(readers, records.deferred)
+
+        # The main loops. Each uses the ones before it.
+        self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
+        self.publisher = self._poll_loop.publisher
+        self.tasks = self._create_task_loop(records.durable, engine, clean_up_tasks)
+        self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
+
+        # The parts that call or wake the loops.
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
-
-        # Slow readers.
-        self._storage_readers = self._create_storage_readers(records.deferred)
-        audit_host = self._create_audit_host(records.deferred)
-        self._subjects = subject_readers((*readers, CONNECTIONS, MAP_NAMES), audit_host, self._state.poll.set)
-        self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
-        initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
-        self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
-        self._readers = ReaderRunner(self._reader_jobs())
-
-        # The main loops. Each uses the ones before it.
-        self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
-        view.device_names = self._poll_loop.collector.device_names
-        view.namespace_devices = self._poll_loop.collector.namespace_devices
-        self.publisher = self._poll_loop.publisher
-        self.tasks = self._create_task_loop(records.durable, engine)
-        self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
+        self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._on_mounts_changed, self._unmounts)
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
 
@@ -162,9 +173,9 @@ class Host:
             self._view,
             self._access.programs if self._access.has_tools else None,
             allowed=self.portals.current,
-            desired_config=lambda: self.apply_loop.desired_config(),
+            desired_config=self._desired_config,
             known_namespaces=KnownNamespaces(records, boot_id()),
-            unmounts=self._mounts.unmounts,
+            unmounts=self._unmounts,
             on_unannounced_change=self._wake_due_readers,
             simulated_root=self._settings.simulated_root,
             proxmox_dir=self._settings.proxmox_dir,
@@ -179,11 +190,23 @@ class Host:
             view=self._view,
             records=records,
             storage_loop=self._storage_loop,
-            mapped_paths=lambda: self._poll_loop.collector.mapped_paths(),
+            mapped_paths=self._mapped_paths,
+        )
+
+    def _create_slow_readers(self, sources: Sequence[Source], records: Records) -> SlowReaders:
+        audit_host = self._create_audit_host(records)
+        return SlowReaders(
+            self._view,
+            self._storage_loop,
+            checks=self._checks,
+            subjects=subject_readers((*sources, CONNECTIONS, MAP_NAMES), audit_host, self._state.poll.set),
+            reasons=ReasonReader(audit_host, self._retiring, self._report_reasons),
+            storage_readers=self._storage_readers,
         )
 
     def _create_audit_host(self, records: Records) -> AuditHost:
-        name, view = self._state.name, self._view
+        name = self._state.name
+        view = self._view
         return AuditHost(
             name,
             self._settings,
@@ -195,7 +218,7 @@ class Host:
             devices=self._storage_loop.users.devices,
             san_entries=lambda: view.config.san,
             retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
-            unmounts=self._mounts.unmounts,
+            unmounts=self._unmounts,
             fresh_nodes=view.fresh_nodes,
             unannounced_use=lambda: self._storage_loop.users.unannounced,
         )
@@ -212,7 +235,7 @@ class Host:
             records=records.deferred,
             view=self._view,
             runner=runner,
-            storages=self._add_storage_cells,
+            storages=self._readers.add_cells,
             usage=self._storage_loop,
             io_counters=access.io_counters(),
             identify_device=HostDisks(access.device_root, identify_path).running_identity,
@@ -226,7 +249,7 @@ class Host:
             reply_cache=self._reply_cache,
         )
 
-    def _create_task_loop(self, records: Records, engine: Engine) -> TaskLoop:
+    def _create_task_loop(self, records: Records, engine: Engine, cleanup: Cleanup) -> TaskLoop:
         return TaskLoop(
             self._state,
             view=self._view,
@@ -236,6 +259,7 @@ class Host:
             open_host=lambda: self._access.task_host,
             finish_poll=self._poll_loop.collector.finish_poll,
             is_booting=lambda: self._access.has_tools and self._poll_loop.is_booting(self._view.host_config),
+            cleanup=cleanup,
         )
 
     def _create_apply_loop(self, records: Records, applied_clock: AppliedClock, engine: Engine) -> ApplyLoop:
@@ -262,19 +286,32 @@ class Host:
             find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
             retirements=self.tasks.open_retirements,
             report_outcome=self._poll_loop.report_outcome,
-            on_host_changed=self._read_again_after_apply,
+            on_host_changed=self._readers.on_applied,
         )
 
-    def _reader_jobs(self) -> list[Job]:
-        """Return the jobs of all slow readers of this host."""
-        return [*self._checks.jobs, self._reasons.job, *(subject.job for subject in self._subjects), *self._storage_readers.jobs()]
+    # -- the cycles (see the module's docstring) -----------------------------------------------------------------------
+
+    def _report_other_disk(self, wwid: str) -> None:
+        self._poll_loop.report_other_disk(wwid)
+
+    def _wake_due_readers(self) -> None:
+        self._readers.wake_due()
+
+    async def _desired_config(self) -> ConfigView | None:
+        return await self.apply_loop.desired_config()
+
+    def _mapped_paths(self) -> dict[str, str]:
+        return self._poll_loop.collector.mapped_paths()
+
+    def _report_reasons(self, cells: list[Cell]) -> None:
+        self._poll_loop.report_reasons(cells)
+
+    async def _retiring(self) -> set[str]:
+        """Return the LUNs whose retirement has begun on this host. Raises PathmeshError."""
+        tasks = await self.tasks.open_retirements(self._view.config)
+        return {task.wwid for task in tasks} | self._state.tasks.retiring | self._state.tasks.retired
 
     # -- callbacks of the loops ---------------------------------------------------------------------------------------
-
-    async def _refresh_readers(self, purpose: Purpose) -> None:
-        """Run the slow readers for a request. They must not see a fact that was read before it."""
-        self._storage_loop.users.devices.expire()
-        await self._readers.refresh(purpose=purpose)
 
     def _record_presumed_detach(self, wwid: str) -> None:
         node = self._state.name
@@ -283,34 +320,8 @@ class Host:
 
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()
-        self._readers.on_mounts_changed()
+        self._readers.runner.on_mounts_changed()
         self.apply_loop.on_mounts_changed()
-
-    def _wake_due_readers(self) -> None:
-        for subject in self._subjects:
-            if subject.is_due():
-                self._readers.wake(subject.job)
-
-    def _read_again_after_apply(self) -> None:
-        for subject in self._subjects:
-            if subject.follows_apply:
-                subject.on_applied()
-                self._readers.wake(subject.job)
-
-    def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
-        """Return the cells of a poll, extended with all storage information and the reasons of down paths."""
-        if self._reasons.follow(maps):
-            self._readers.wake(self._reasons.job)
-        cells = [*self._storage_loop.cells(maps), *self._storage_readers.direct_disk_cells()]
-        cells += [subject.cell for subject in self._subjects]
-        cells += [cell for subject in self._subjects for cell in subject.former_cells]
-        cells += self._reasons.cells()
-        return self._storage_readers.with_proxmox_cells(cells)
-
-    async def _retiring(self) -> set[str]:
-        """Return the LUNs whose retirement has begun on this host. Raises PathmeshError."""
-        tasks = await self.tasks.open_retirements(self._view.config)
-        return {task.wwid for task in tasks} | self._state.tasks.retiring | self._state.tasks.retired
 
     def _write_guard(self, wwid: str, ignored: Collection[str]) -> WriteGuard:
         inspect = partial(self.tasks.inspect_before_write, wwid)
@@ -322,6 +333,14 @@ class Host:
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""
         return await self._poll_loop.collector.baselines()
+
+    def device_names(self) -> Mapping[str, str]:
+        """Return the current device names, each with the WWID of its LUN."""
+        return self._poll_loop.collector.device_names()
+
+    def namespace_devices(self) -> Mapping[str, tuple[str, str]]:
+        """Return the current names of native NVMe namespaces, each with its NQN and its WWID."""
+        return self._poll_loop.collector.namespace_devices()
 
     def path_io(self) -> Mapping[PathKey, PathIo]:
         """Return the latest I/O figures of this host's paths, by WWID and path identity."""
@@ -344,7 +363,8 @@ class Host:
         """Replace the additional cells and notes that every health report of this node includes."""
         state = self._state
         if (cells, notes) != (state.extra_cells, state.extra_notes):
-            state.extra_cells, state.extra_notes = cells, notes
+            state.extra_cells = cells
+            state.extra_notes = notes
             state.poll.set()
 
     def on_change(self, change: Publish) -> None:
@@ -352,23 +372,10 @@ class Host:
         self._poll_loop.on_change(change)
         self.apply_loop.on_change(change)
         self.tasks.on_change(change)
-        if self._state.name in change.health:
-            self._follow_own_disks()
-        if change.health or change.freshness:
-            self._wake_due_readers()
+        self._readers.on_change(change)
         if change.keys or change.settled:
             self.portals.on_change(change)
             self._wake_for_edit(change)
-
-    def _follow_own_disks(self) -> None:
-        """Tell the slow readers if this node's report has other maps, visible LUNs or NVMe subsystems than before."""
-        name, view = self._state.name, self._view
-        maps, luns = view.maps(name), view.node_facts(name).visible
-        subsystems = [(nqn, cell.detail) for nqn, cell in view.cells_of(name, NVME_SUBSYSTEM).items()]
-        has_changed = maps is not self._own_maps or luns != self._own_luns or subsystems != self._own_subsystems
-        self._own_maps, self._own_luns, self._own_subsystems = maps, luns, subsystems
-        if has_changed:
-            self._readers.on_maps_changed()
 
     def _wake_for_edit(self, change: Publish) -> None:
         """Wake the polls that read one of the changed keys."""
@@ -394,9 +401,9 @@ class Host:
         try:
             await self._storage_readers.load()
             await self.tasks.load()
-            scans = (lambda _: self._storage_loop.refresh_users(), self._refresh_readers)
+            scans = (lambda _: self._storage_loop.refresh_users(), self._readers.refresh)
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._readers.run(self._state.polled), name="readers")
+                group.create_task(self._readers.runner.run(self._state.polled), name="readers")
                 group.create_task(self._mounts.run(), name="mounts")
                 group.create_task(self._poll_loop.link_ages.requests.serve(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
@@ -409,7 +416,7 @@ class Host:
             await self._storage_readers.stop()
 
     async def _poll_after_first_readings(self) -> None:
-        await self._readers.wait_for_first_readings()
+        await self._readers.runner.wait_for_first_readings()
         await self._poll_loop.run()
 
     @property
@@ -429,7 +436,8 @@ class Host:
     async def render(self) -> OwnRenderJson:
         """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
         config = await self.apply_loop.desired_config() or self._view.host_config
-        preview, version = await self.apply_loop.preview(), self._poll_loop.collector.facts.version
+        preview = await self.apply_loop.preview()
+        version = self._poll_loop.collector.facts.version
         rendered = render_drop_ins(
             config.model,
             digest=config.apply_digest,

@@ -35,8 +35,8 @@ log = structlog.get_logger("host")
 class MountWatcher:
     """The watcher of the host whose /proc is below `root`. It calls `on_change()` when the mounts of block devices have changed."""
 
-    def __init__(self, root: Path, on_change: Callable[[], None]) -> None:
-        self.unmounts = Unmounts()
+    def __init__(self, root: Path, on_change: Callable[[], None], unmounts: Unmounts | None = None) -> None:
+        self.unmounts = unmounts or Unmounts()
         self._root = root
         self._on_change = on_change
         self._due = Debouncer(0.0)

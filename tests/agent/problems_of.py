@@ -1,11 +1,11 @@
-"""The list of problems and its readers, wired as in `agent.main` for a stand-in of `Node`."""
+"""The list of problems and its readers, wired as in `agent.wiring` for a stand-in of `Node`."""
 
 from agent.cluster.diagnosis.cluster import diagnose_cluster
 from agent.cluster.problems.collector import Problems
 from agent.features.alerts.findings_by_node import ProblemCollector
 from agent.features.alerts.loop import Alerts
-from agent.main import problem_sources
 from agent.reports.own_node.node_findings import own_findings
+from agent.wiring.builder import problem_sources
 
 
 def problems_of(node):

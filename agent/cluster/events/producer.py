@@ -68,11 +68,14 @@ class EventProducer:
         events: EventLog,
         member_status: Callable[[str, int], str],
         sources: Sequence[EventSource] = (),
+        *,
+        after_comparison: Iterable[Callable[[], None]] = (),
+        is_listener_behind: Callable[[], bool] = lambda: False,
     ) -> None:
         """Create the producer. `member_status(name, now_ms)` returns `online`, `suspect`, `offline`, `left` or `retired`."""
-        self.after_comparison: list[Callable[[], None]] = []
+        self.after_comparison = list(after_comparison)
         """Called while the diagnosis is current: shortly after each change, and every `IDLE_COMPARE_SECONDS`."""
-        self.is_listener_behind: Callable[[], bool] = lambda: False
+        self._is_listener_behind = is_listener_behind
         """Whether a listener has skipped the last comparison, and needs another one soon."""
         self._engine = engine
         self._view = view
@@ -152,7 +155,7 @@ class EventProducer:
 
     async def _compare_forever(self) -> None:
         while True:
-            is_pending = self._causes.pending or self.is_listener_behind()
+            is_pending = self._causes.pending or self._is_listener_behind()
             if not await self._debouncer.wait(SETTLE_SECONDS if is_pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
                 await self._compare()

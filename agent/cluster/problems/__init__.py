@@ -1,7 +1,7 @@
 """What is wrong now: the one list of problems, which every interface reads.
 
 `Problems` (`agent/cluster/problems/collector.py`) collects the findings of the matrix rows, of the nodes' notes, of the configuration and
-of the SAN, and those of each `ProblemSource`. A feature adds problems only through a source, which `agent/main.py` registers. A source
+of the SAN, and those of each `ProblemSource`. A feature adds problems only through a source, which `agent.wiring` registers. A source
 can also end warnings that an admin has accepted, and replace the hints of a LUN. The resulting `Evidence` keeps the rows beside their
 findings, because the cluster's state and the affected guests follow from the rows.
 

@@ -1,4 +1,4 @@
-"""The interface by which a feature adds its problems to the list. `agent.main` registers the sources."""
+"""The interface by which a feature adds its problems to the list. `agent.wiring` registers the sources."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple

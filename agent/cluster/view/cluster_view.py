@@ -51,7 +51,15 @@ _MAX_PREPARE_ATTEMPTS = 3
 class ClusterView(ReportedCells):
     """This node's view of the cluster's configuration and health."""
 
-    def __init__(self, engine: Engine, clock_offsets: Callable[[], Mapping[str, float]] = dict) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        clock_offsets: Callable[[], Mapping[str, float]] = dict,
+        *,
+        device_names: Callable[[], Mapping[str, str]] = dict,
+        namespace_devices: Callable[[], Mapping[str, tuple[str, str]]] = dict,
+        connection_failures: Callable[[], Mapping[str, ExplainedFailure]] = dict,
+    ) -> None:
         """Create the view. `clock_offsets()` returns the known offsets of the peers' wall clocks, in seconds ahead."""
         self._engine = engine
         self._clock_offsets = clock_offsets
@@ -66,11 +74,11 @@ class ClusterView(ReportedCells):
         """Cache of the canonical texts of the same documents."""
         self.multipathd: DaemonSnapshot | None = None
         """The snapshot of the local multipathd from the last apply."""
-        self.device_names: Callable[[], Mapping[str, str]] = dict
+        self.device_names = device_names
         """Returns the current local device names, each with the WWID of its LUN."""
-        self.namespace_devices: Callable[[], Mapping[str, tuple[str, str]]] = dict
+        self.namespace_devices = namespace_devices
         """Returns the current local names of native NVMe namespaces, each with its NQN and its WWID."""
-        self.connection_failures: Callable[[], Mapping[str, ExplainedFailure]] = dict
+        self.connection_failures = connection_failures
         """Returns why this node's connections fail, by the name of the peer."""
         self.volume_groups = ReportedVolumeGroups()
         self.volume_groups.update(engine.health.streams)

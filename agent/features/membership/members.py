@@ -33,7 +33,14 @@ class MemberAdmin:
     """The member administration operations of this node."""
 
     def __init__(
-        self, engine: Engine, writer: EditWriter, view: ClusterView, tokens: TokenStore, identity: NodeIdentity, address: OwnAddress
+        self,
+        engine: Engine,
+        writer: EditWriter,
+        view: ClusterView,
+        tokens: TokenStore,
+        identity: NodeIdentity,
+        address: OwnAddress,
+        join_key: str = "",
     ) -> None:
         self._engine = engine
         self._writer = writer
@@ -42,7 +49,7 @@ class MemberAdmin:
         self._identity = identity
         self._join_lock = asyncio.Lock()
         self._address = address
-        self.join_key = ""
+        self.join_key = join_key
 
     def describe(self) -> list[MemberJson]:
         """Return all members as JSON, including this node's view of each member's liveness."""

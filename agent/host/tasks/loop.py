@@ -63,6 +63,8 @@ WRITE_INSPECTION_SECONDS = 60.0
 CREATION_SECONDS = 600.0
 """How long the record of a task that this node is creating waits for its entry. The write may have been rejected."""
 
+Cleanup = Callable[[Mapping[str, float | None], float], Awaitable[None]]
+"""Deletes old tasks, given their ages and the time."""
 Perform = Callable[[TaskContext], Awaitable[Outcome]]
 
 log = structlog.get_logger("tasks")
@@ -94,10 +96,10 @@ class TaskLoop:
         finish_poll: Callable[[], Awaitable[None]],
         is_booting: Callable[[], bool] = lambda: False,
         perform: Perform = _perform_operation,
+        cleanup: Cleanup | None = None,
     ) -> None:
         """Create the loop. `open_host` is called on first use. `finish_poll()` waits for the end of a poll that is in progress."""
-        self.cleanup: Callable[[Mapping[str, float | None], float], Awaitable[None]] | None = None
-        """Deletes old tasks, given their ages and the time. It needs the edit writer, which is created after the host."""
+        self._cleanup = cleanup
         self._state = state
         self._view = view
         self._store = store
@@ -232,8 +234,8 @@ class TaskLoop:
         if store.now() - self._clock_saved_at >= AGE_STEP_SECONDS:
             await store.save_clock()
             self._clock_saved_at = store.now()
-        if self.cleanup is not None:
-            await self.cleanup({task_id: store.age(task_id) for task_id in entries}, store.now())
+        if self._cleanup is not None:
+            await self._cleanup({task_id: store.age(task_id) for task_id in entries}, store.now())
         return wait
 
     def _expire_creations(self) -> None:

@@ -72,7 +72,7 @@ def test_a_report_that_looks_sound_is_not_enough():
             site.run("lun", "set", "vm-01", "comment=new")
             assert awaited(site) == ["unsettled"]
         site.run("lun", "unset", "vm-01", "comment")
-        with patch.object(site.cluster._nodes["n2"].host._readers, "refresh", lambda **_: asyncio.sleep(15)):
+        with patch.object(site.cluster._nodes["n2"].host._readers.runner, "refresh", lambda **_: asyncio.sleep(15)):
             assert awaited(site) == ["no-new-report"]
         site.wait(10)
 

@@ -196,7 +196,7 @@ class Disk:
 
 
 class Agent:
-    """One run of an agent, wired as in `agent.main`. It stands in for `Node` and for `Host`."""
+    """One run of an agent, wired as in `agent.wiring`. It stands in for `Node` and for `Host`."""
 
     set_extra_health = Host.set_extra_health
 

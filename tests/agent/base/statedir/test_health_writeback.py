@@ -8,9 +8,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from agent import main
 from agent.base.statedir import health_writeback
 from agent.base.statedir.health_writeback import HealthWriteback
+from agent.wiring.engine import decode_streams
 from gossip.events import Publish
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -170,7 +170,7 @@ async def test_one_changed_cell_of_a_large_stream_is_written_alone() -> None:
     first = source.stream.head
     source.report(large_cells({7: "failed"}), 0)
     assert await write_once(writeback) < 2_000
-    assert main._decode_streams(disk.rows)["n2"].head == source.stream.head
+    assert decode_streams(disk.rows)["n2"].head == source.stream.head
     assert decode_stream(disk.rows["n2"], 0).head == first, "the row that an older version reads"
     for damaged in (b"", disk.rows["n2" + DELTA_ROW_SUFFIX].replace(b"failed", b"fooled")):
         assert decode_stream(disk.rows["n2"], 0, damaged).head == first
@@ -196,4 +196,4 @@ def test_the_rows_contain_the_last_written_state(steps: list[Any]) -> None:
         asyncio.run(write_once(writeback))
         if not disk.broken:
             expected = (source.stream.head, source.stream.map_hash)
-        assert {node: (stream.head, stream.map_hash) for node, stream in main._decode_streams(disk.rows).items()} == {"n2": expected}
+        assert {node: (stream.head, stream.map_hash) for node, stream in decode_streams(disk.rows).items()} == {"n2": expected}

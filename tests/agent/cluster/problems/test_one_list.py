@@ -5,10 +5,10 @@ from unittest.mock import patch
 
 import pytest
 
-from agent import main
 from agent.cluster.problems.sources import Contribution
 from agent.features.audit.facts.usable import UsableReader
 from agent.features.trials.evidence import health_snapshot
+from agent.wiring import builder
 from apply.cells.audit.usable import WRITES, UsableFacts
 from scripts.cluster.san_sample import configure
 from store.codes.advice import Advice
@@ -117,8 +117,8 @@ def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
     for table in (CODE_TABLE, CONDITIONS):
         monkeypatch.setitem(table, NEW_CODE, entry)
     monkeypatch.setitem(_TABLE_POSITIONS, NEW_CODE, len(CONDITIONS))
-    sources = main.problem_sources
-    monkeypatch.setattr(main, "problem_sources", lambda: [*sources(), source])
+    sources = builder.problem_sources
+    monkeypatch.setattr(builder, "problem_sources", lambda: [*sources(), source])
     with running(guests=True) as night:
         warm.append(night.hosts.wwids[LUN])
         night.cluster.wait(120)

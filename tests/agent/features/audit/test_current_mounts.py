@@ -296,7 +296,7 @@ def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
 
     cluster.wait(5)
     n2.stop()
-    with patch("agent.main.SOURCES", [source for source in SOURCES if source.facts is not CurrentMountFacts]):
+    with patch("agent.wiring.builder.SOURCES", [source for source in SOURCES if source.facts is not CurrentMountFacts]):
         n2.start_agent()  # as an older version
     assert_for(cluster, 5, n1, [problem["id"]])
     n2.stop()

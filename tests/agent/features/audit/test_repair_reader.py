@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-import agent.main
 from agent.base.statedir.backup import create_backup
 from agent.base.statedir.restore import restore_node
 from agent.features.audit.facts import iscsid
@@ -49,7 +48,7 @@ class Site:
 
         monkeypatch.setattr(UsableReader, "_read_failures", read_usable)
         monkeypatch.setattr(iscsid.IscsidReader, "_facts", lambda reader: read(reader._root.parent.name, RUNNING))
-        monkeypatch.setattr(agent.main, "Host", host)
+        monkeypatch.setattr("agent.wiring.builder.Host", host)
 
     @contextlib.contextmanager
     def running(self):
@@ -67,7 +66,7 @@ class Site:
             self.facts[node, kind or type(facts)] = facts
         for node in nodes.split():
             if (node, "agent") in self.cluster._tasks:
-                self.cluster._nodes[node].host._readers.on_maps_changed()
+                self.cluster._nodes[node].host._readers.runner.on_maps_changed()
         self.cluster.wait(SECONDS)
 
     def accept(self, code, reason="known"):

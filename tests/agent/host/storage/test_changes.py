@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from agent.host.loops import Host
+from agent.host.slow_readers import SlowReaders
 from agent.host.storage import poll
 from apply.cells.link_ages import Purpose
 from apply.volumes.inventory.reader import Inventory
@@ -89,7 +89,7 @@ async def test_the_slow_readers_of_a_request_see_no_cached_device(rig: Rig) -> N
         holders.extend(Inventory(rig.root, rig.loop.users.devices).device("dm-0").holders)
 
     add_silent_holder(rig)
-    await Host._refresh_readers(SimpleNamespace(_storage_loop=rig.loop, _readers=SimpleNamespace(refresh=refresh)), Purpose.FULL)
+    await SlowReaders.refresh(SimpleNamespace(_storage_loop=rig.loop, runner=SimpleNamespace(refresh=refresh)), Purpose.FULL)
     assert holders == ["dm-9"]
 
 

@@ -83,7 +83,10 @@ class VirtualCluster:
                 self._loop.remove_reader(reader.connection)
                 return receive(reader)
 
-            with patch("agent.main.ZeroMQTransport", open_transport), patch.object(_ResponseReader, "_receive", serve_and_receive):
+            with (
+                patch("agent.wiring.builder.ZeroMQTransport", open_transport),
+                patch.object(_ResponseReader, "_receive", serve_and_receive),
+            ):
                 try:
                     for name in self._settings:
                         self.start(name, "host")
