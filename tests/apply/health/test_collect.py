@@ -219,7 +219,7 @@ async def test_nothing_is_written_while_nothing_changes() -> None:
         async def change(self, *args: Any, **kwargs: Any) -> None:
             writes.append(args)
 
-    node.collector._records = Counting()
+    node.collector._baselines._records = Counting()
     await node.poll()
     await node.poll()
     assert writes == []
