@@ -21,7 +21,7 @@ These helpers serve the smaller caches, such as those of the reconciler. The mai
 | `ReplyCache` | multipathd's parsed replies, map by map | `Host` |
 | `CachedRecords` | all records of the database | `NodeRecords` |
 | `CachedCell`, `MapObservations` | the last cell and the identified paths of each map | `PollState`, in `MapObserver` |
-| `LvmCache` | LVM's report on volume groups | `StorageLoop` |
+| `LvmCache` | LVM's report on volume groups | `VolumeGroups`, in `StorageLoop` |
 | `DeviceCache` | the sysfs facts of block devices, until their next kernel event | `UserScanner` |
 | `OpenFileScanner` | the last scan of all processes' open files | `UserScanner` |
 """

@@ -2,38 +2,34 @@
 
 The kernel is read in every poll, after events and after path failures (see `agent.host.storage.users`). LVM is queried less often (see
 `agent.host.storage.lvm_cache`), and never directly after an event, because its probes could make the next step of a detach fail.
+
+A poll runs `UserScanner`, `VolumeGroups` and `LoginStarter` in this order, and updates `PublishedUsers`. `CellAnnotator` then adds those
+users to the cells of each health poll.
 """
 
 import asyncio
 import math
 import time
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import msgspec
 import structlog
 
 from agent.base.debounce import Debouncer, wait_for_event
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
-from agent.cluster.view.queries.remote_usage import remote_volume_groups
 from agent.host.shared_state import HostState
+from agent.host.storage.cell_annotator import CellAnnotator
 from agent.host.storage.guests.names import GuestNames
-from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
 from agent.host.storage.known_namespaces import KnownNamespaces
+from agent.host.storage.login_starter import LoginStarter
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
-from agent.host.storage.namespace_users import namespace_users, with_namespace_users
+from agent.host.storage.published_users import PublishedUsers
 from agent.host.storage.users import UserScanner
-from agent.host.storage.volume_history import volume_history
-from apply.cells.guests import Guests
-from apply.cells.multipath_map import with_uses
-from apply.cells.nvme_subsystem import NamespaceUsers
+from agent.host.storage.volume_groups import VolumeGroups
 from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
-from apply.config.expected_nodes import storage_nodes
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import Model, Storage
@@ -42,24 +38,21 @@ from apply.host.kernel.iscsi import count_iscsi_sessions
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.options.option import Scope
 from apply.tasks.storage_lock import read_storage_lock
-from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
 from apply.volumes.lvm import Lvm
 from apply.volumes.unmounts import Unmounts
-from apply.volumes.usage import HostUsage, with_groups
-from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
+from apply.volumes.usage import HostUsage
+from apply.volumes.vg_health import LvmState, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
+from store.health.cells import STORAGE, STORAGE_GROUPS, Cell, content_hash, mark_unknown
 from store.limits import limit
-from store.threads import run_in_own_thread, run_in_thread
+from store.threads import run_in_own_thread
 
 CHANGE_DELAY_SECONDS = 0.2
 """The delay between an event or a path failure and the scan, so that the health poll and its report come first."""
 CHANGE_PAUSE_FACTOR = 20
 """The pause after such a scan as a multiple of its duration, up to the poll interval. It bounds the cost of a storm of events."""
-LOGIN_START_SECONDS = 3.0
-"""How long a poll waits for the credentials and the approved portals."""
 STORAGE_STALE_SECONDS = 90.0
 """How long after its start a poll's result is valid, but at least three intervals. A poll may have to wait for LVM."""
 
@@ -101,8 +94,6 @@ class StorageLoop:
         self._state = state
         self._view = view
         self._programs = programs
-        self._allowed = allowed
-        self._desired_config = desired_config
         self._known_namespaces = known_namespaces
         self._interval = state.settings.poll_interval_ms / 1000
         self._root = simulated_root or root
@@ -110,43 +101,28 @@ class StorageLoop:
         self._monotonic = monotonic
         self._wall = wall
         read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
-        self._lvm_cache = LvmCache(self.lvm, read_lock) if self.lvm is not None else None
-        self.maps = MapSummary()
-        self._polled: Sequence[Cell] = ()
-        self._annotated: dict[tuple[str, str], Cell] = {}
-        self._annotation_inputs: object = None
-        """The cells of the last health poll, their annotated versions, and the uses that they were annotated with."""
-        self._detail_cache: dict[str, tuple[object, object, dict[str, Any]]] = {}
-        """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
-        self._uses: dict[str, tuple[str, ...]] = {}
-        self._lvm_uses: tuple[Mapping[str, Collection[str]], ...] = ({}, {}, {})
-        """The result of `groups_by_lun`."""
+        self._volume_groups = VolumeGroups(state.name, view, LvmCache(self.lvm, read_lock)) if self.lvm is not None else None
+        self._logins = LoginStarter(state, view, allowed, desired_config, root, monotonic)
+        self._published = PublishedUsers()
+        self._annotator = CellAnnotator(self._published, self._on_path_lost)
         self._missing_storages: frozenset[str] = frozenset()
-        self._history: Mapping[str, VolumeHistory] = {}
-        self._map_usage = self._namespace_usage = MapUsage()
         self._scan_requested_at = -math.inf
         names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
         self.users = UserScanner(self._root, programs, names, self._interval, monotonic, unmounts, on_unannounced_change)
         self._changes = Debouncer(CHANGE_DELAY_SECONDS)
         self._has_path_failed = False
-        self._guests: Mapping[str, Guests] = {}
-        self._namespace_users: Mapping[str, NamespaceUsers] = {}
         self._created_at = monotonic()
         self._polled_at = -math.inf
         """The monotonic start time of the poll that produced the current cells and uses."""
         self._cells: list[Cell] = []
         self.targets: frozenset[str] | None = None
         """The lower-case names of the iSCSI targets that this host is logged in to, or None if they were not polled."""
-        self._logins = IscsiLogins(state.storages, monotonic, root, read_only=state.settings.monitor_only)
-        self._discoveries = DiscoveryCredentials(monotonic, root)
-        self._session_counts: Mapping[SessionKey, int] = {}
-        self._login_start: asyncio.Task[None] | None = None
 
     def wake(self, *, force: bool = False) -> None:
         """Poll immediately. With `force`, also query LVM and retry logins, regardless of recent results."""
         if force:
-            if self._lvm_cache is not None:
-                self._lvm_cache.invalidate()
+            if self._volume_groups is not None:
+                self._volume_groups.invalidate()
             self._logins.retry_now()
         self._state.storages.set()
 
@@ -193,6 +169,11 @@ class StorageLoop:
         return (self._programs is not None or self._simulated) and self.users.shows_users
 
     @property
+    def maps(self) -> MapSummary:
+        """The state of the maps at the last health poll."""
+        return self._annotator.maps
+
+    @property
     def usage(self) -> HostUsage:
         """The users of the maps at the last scan."""
         return self.users.usage
@@ -200,12 +181,12 @@ class StorageLoop:
     @property
     def uses(self) -> Mapping[str, tuple[str, ...]]:
         """The users of each map whose usage is known, by WWID."""
-        return self._uses
+        return self._published.uses
 
     @property
     def map_usage(self) -> MapUsage:
         """Which maps are in use. If the last poll is too old, no map is known to be unused."""
-        usage = self._map_usage
+        usage = self._published.map_usage
         if self._is_too_old(self._polled_at):
             return msgspec.structs.replace(usage, in_use={wwid: True for wwid, in_use in usage.in_use.items() if in_use})
         return usage
@@ -213,13 +194,13 @@ class StorageLoop:
     @property
     def namespace_usage(self) -> MapUsage:
         """Which namespaces are in use, or were at their removal. If the last scan is too old, that is unknown."""
-        usage = self._namespace_usage
+        usage = self._published.namespace_usage
         return MapUsage() if usage.scanned_at is None or self._is_too_old(usage.scanned_at) else usage
 
     @property
     def lvm_state(self) -> LvmState | None:
         """The latest LVM state, or None if this host is not polled."""
-        return replace(self._lvm_cache.state, history=self._history) if self._lvm_cache is not None else None
+        return self._volume_groups.state if self._volume_groups is not None else None
 
     @property
     def is_stale(self) -> bool:
@@ -234,20 +215,12 @@ class StorageLoop:
 
         If a map has no `used_by`, its usage is unknown.
         """
-        before, is_current = self.maps, not self._is_too_old(self._polled_at)
-        inputs = (self._uses, self._guests, self._namespace_users, is_current)
-        fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == inputs else None
-        if fresh is None or not before.is_unchanged_by(fresh):
-            self.maps = before.updated([cell for cell in maps if cell.kind in KINDS_WITH_PATHS])
-        if any(self._has_lost_path(cell) for cell in (maps if fresh is None else fresh)):
-            self._has_path_failed = True
-            self._changes.trigger()
-        annotated = {cell.key: self._with_uses(cell, is_current) for cell in (maps if fresh is None else fresh)}
-        self._annotated = annotated if fresh is None else self._annotated | annotated
-        self._polled, self._annotation_inputs = tuple(maps), inputs
+        before = self.maps
+        annotated = self._annotator.annotate(maps, is_current=not self._is_too_old(self._polled_at))
         if not before.polled or self.maps.readable != before.readable:
             self._state.storages.set()  # the LVM query depends on this
-        return [*self._annotated.values(), *(self._stale_cells() if self.is_stale else self._cells)]
+        storage_cells = self._stale_cells() if self.is_stale else self._cells
+        return [*annotated, *storage_cells]
 
     async def run(self) -> None:
         """Poll until cancelled."""
@@ -260,12 +233,9 @@ class StorageLoop:
                 group.create_task(self._poll_forever(), name="storage-polls")
                 group.create_task(self._follow_changes(), name="device-changes")
         finally:
-            if self._login_start is not None:
-                self._login_start.cancel()
-                await asyncio.wait([self._login_start])
+            await self._logins.cancel_attempt()
             await self.users.stop()
             await self._logins.stop()
-            await self._discoveries.stop()
 
     # -- polling ------------------------------------------------------------------------------------------------------
 
@@ -273,8 +243,8 @@ class StorageLoop:
         while True:
             self._state.storages.clear()
             try:
-                if self._programs is not None and self._lvm_cache is not None:
-                    await self._poll(self._programs, self._lvm_cache)
+                if self._programs is not None and self._volume_groups is not None:
+                    await self._poll(self._programs, self._volume_groups)
                 else:
                     await self._poll_simulated_host()
                 await self._save_namespaces()
@@ -286,7 +256,9 @@ class StorageLoop:
         """Scan after events and path failures, even while a poll waits for LVM. The result keeps the age of the last poll."""
         while True:
             await self._changes.wait()
-            started, has_path_failed, self._has_path_failed = self._monotonic(), self._has_path_failed, False
+            started = self._monotonic()
+            has_path_failed = self._has_path_failed
+            self._has_path_failed = False
             try:
                 if self._can_scan:
                     await (self.users.scan_guests() if has_path_failed else self.users.scan_devices())
@@ -300,55 +272,21 @@ class StorageLoop:
         if self._known_namespaces is not None:
             await self._known_namespaces.save(self.usage)
 
-    def _has_lost_path(self, cell: Cell) -> bool:
-        """Return whether a map or a subsystem has fewer usable paths than in the previous health poll."""
-        before = self._annotated.get(cell.key) if cell.kind in KINDS_WITH_PATHS else None
-        if before is None:
-            return False
-        # A namespace can lose its paths while all controllers work.
-        has_new_fault = cell.kind == NVME_SUBSYSTEM and cell.state != "healthy" and not set(cell.reasons) <= set(before.reasons)
-        return has_new_fault or _usable_paths(cell) < _usable_paths(before)
+    def _on_path_lost(self) -> None:
+        self._has_path_failed = True
+        self._changes.trigger()
 
-    async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
-        started, model = self._monotonic(), self._view.host_config.model
+    async def _poll(self, programs: ProgramRunner, volume_groups: VolumeGroups) -> None:
+        started = self._monotonic()
+        model = self._view.host_config.model
         local_storages = self._local_storages()
         await self.users.poll()
-        lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
-        elsewhere = (storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state))
-        lvm_cache.note_found_elsewhere(self._missing_storages.union(elsewhere))
-        await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
+        await volume_groups.refresh(model, local_storages, self.usage, self.maps, self._missing_storages)
         session_counts = await run_in_own_thread(count_iscsi_sessions, self._root)
         self.targets = frozenset(target for target, _, _ in session_counts)
-        self._session_counts = session_counts
-        await self._update_logins(programs)
-        has_twins = lvm_cache.state.report is not None and bool(lvm_cache.state.report.twins())
-        self._history = volume_history(self._view, self._state.name) if has_twins else {}
-        self._store_result(model, local_storages, replace(lvm_cache.state, history=self._history), session_counts, started)
-
-    async def _update_logins(self, programs: ProgramRunner) -> None:
-        """Start the missing logins. That needs the disk, so the poll waits only briefly, and leaves a hanging attempt to finish alone."""
-        if self._login_start is not None and not self._login_start.done():
-            return
-        # Before the first attempt has ended, the cells would report every portal as not allowed.
-        seconds = None if self._login_start is None else LOGIN_START_SECONDS
-        self._login_start = asyncio.create_task(self._start_logins(programs), name="login-start")
-        await asyncio.wait([self._login_start], timeout=seconds)
-        if self._login_start.done():
-            self._login_start.result()
-
-    async def _start_logins(self, programs: ProgramRunner) -> None:
-        credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
-        allowed = await self._allowed()
-        # The configuration is read last, because it may have changed while the disk hung.
-        desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
-        config = desired or self._view.host_config
-        is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
-        # A node that is not an active member never logs in automatically.
-        logs_in = self._state.name in config.members and not is_hold_unknown
-        login_storages = [storage for storage in config.model.storages.values() if logs_in and is_enabled_on(storage, self._state.name)]
-        self._logins.start(login_storages, self._session_counts, programs, credentials, allowed)
-        if not self._state.settings.monitor_only:
-            self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
+        await self._logins.update(programs, session_counts)
+        volume_groups.update_history()
+        self._store_result(model, local_storages, volume_groups, started)
 
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
@@ -360,54 +298,35 @@ class StorageLoop:
     def _local_storages(self) -> list[Storage]:
         return [storage for storage in self._view.host_config.model.storages.values() if is_enabled_on(storage, self._state.name)]
 
-    def _shared_groups(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
-        """Return the volume groups of these storages that other nodes use too."""
-        others = self._view.config.members - {self._state.name}
-        return frozenset(storage.options.get("vgname", "") for storage in storages if storage_nodes(storage, model, others))
-
-    def _store_result(
-        self, model: Model, local_storages: Sequence[Storage], lvm_state: LvmState, session_counts: Mapping[SessionKey, int], started: float
-    ) -> None:
+    def _store_result(self, model: Model, local_storages: Sequence[Storage], volume_groups: VolumeGroups, started: float) -> None:
         """Derive the uses and the storages' cells from the poll that began at `started`, and publish them."""
+        lvm_state = volume_groups.state
         groups, copies, twins = groups_by_lun(lvm_state, model)
         cells = []
         for storage in local_storages:
             target = target_of(storage)
             if storage.type == Scope.LVM:
-                cells.append(group_cell(storage, model, lvm_state, self._wall(), self._remote_luns(storage, lvm_state)))
+                cells.append(volume_groups.cell(storage, model, lvm_state, self._wall()))
             elif target is not None:
-                cells.append(self._logins.cell(storage, target, session_counts, self._wall()))
+                cells.append(self._logins.cell(storage, target, self._wall()))
         inferred = groups_for_inference(model, groups)
         if inferred:
             reported = DiscoveredVolumeGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
             cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.to_plain(), {}, self._wall()))
-        self._lvm_uses = (groups, copies, twins)
+        self._published.record_groups((groups, copies, twins))
         self._publish(cells, started)
 
     def _publish(self, cells: list[Cell], started: float) -> None:
         """Store the latest uses and the cells of the poll that began at `started`. Trigger a health poll if they changed."""
-        kernel_uses, uncertain = self.users.uses, self.users.uncertain
-        uses = {wwid: map_uses for wwid, map_uses in with_groups(kernel_uses, *self._lvm_uses).items() if map_uses or wwid not in uncertain}
-        changed = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
-        guests_changed, self._guests = self.users.guests != self._guests, self.users.guests
-        if self._scan_requested_at > self._polled_at:
+        users_changed = self._published.update(self.users, self._annotator.polled, started)
+        has_changed = users_changed or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
+        was_requested = self._scan_requested_at > self._polled_at
+        self._cells = cells
+        self._polled_at = started
+        if has_changed:
+            self._annotator.clear_details()
+        if has_changed or was_requested:
             self._state.poll.set()
-        self._uses, self._cells, self._polled_at = uses, cells, started
-        namespaces = {device.wwid for device in self.usage.namespaces}
-        self._namespace_users = namespace_users(namespaces, uses, self._guests, self._namespace_users, self._polled)
-        in_use = {wwid: bool(map_uses) for wwid, map_uses in uses.items() if wwid not in namespaces}
-        self._map_usage = MapUsage(in_use, frozenset(self.usage.uses.keys() - namespaces), started)
-        before, released = self._namespace_usage, self.users.releases.usage
-        self._namespace_usage = released
-        if changed or guests_changed or (before.in_use, before.devices) != (released.in_use, released.devices):
-            self._detail_cache.clear()
-            self._state.poll.set()
-
-    def _remote_luns(self, storage: Storage, lvm_state: LvmState) -> dict[str, Sequence[str]]:
-        """Return the other nodes that have a locally missing volume group, with its LUNs there. Empty unless the group is missing."""
-        if lvm_state.report is None or lvm_state.report.named(storage.options.get("vgname", "")):
-            return {}
-        return {node: group.on for node, group in remote_volume_groups(self._view, self._state.name, storage.id).items()}
 
     def _stale_cells(self) -> list[Cell]:
         """Return the cells to publish when polls fail or hang. Each storage is unknown, with its last known state attached."""
@@ -418,20 +337,3 @@ class StorageLoop:
                 cells_by_id.setdefault(storage.id, unknown)
         stale = (mark_unknown(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())
         return [*stale, *(cell for cell in self._cells if cell.kind != STORAGE)]
-
-    def _with_uses(self, cell: Cell, is_current: bool) -> Cell:
-        if cell.kind == NVME_SUBSYSTEM:
-            return with_namespace_users(cell, self._namespace_users, is_current=is_current)
-        uses = self._uses.get(cell.id) if cell.kind == MULTIPATH_MAP else None
-        if uses is None or not (uses or is_current):
-            return cell
-        guests = self._guests.get(cell.id) if is_current else None
-        cached = self._detail_cache.get(cell.id)
-        if cached is None or cached[0] is not cell.detail or cached[1] != (uses, guests):
-            cached = self._detail_cache[cell.id] = (cell.detail, (uses, guests), with_uses(cell, uses, guests).detail)
-        return msgspec.structs.replace(cell, detail=cached[2])
-
-
-def _usable_paths(cell: Cell) -> int:
-    usable: int = cell.detail.get("paths", {}).get("usable", 0)
-    return usable

@@ -14,7 +14,7 @@ import pytest
 from agent.cluster.diagnosis.cause_hints import REFUSED_HINT
 from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.view.san.outages import _with_refusal
-from agent.host.storage import poll
+from agent.host.storage import cell_annotator
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.hosts import Hosts
@@ -234,7 +234,7 @@ def test_a_maintenance_says_when_paths_are_given_up_and_silences_the_storages():
 
 
 def test_the_guests_of_an_older_agent_are_unknown():
-    with patch.object(poll, "with_namespace_users", lambda cell, *_, **__: cell), running() as night:
+    with patch.object(cell_annotator, "with_namespace_users", lambda cell, *_, **__: cell), running() as night:
         night.fail("n2-hba0", seconds=60)
         [problem] = problems(night)
         assert problem["guests_unknown"] == ["n2"] and night.cluster.get("/v1/guests")["gaps"]

@@ -501,7 +501,7 @@ async def test_a_persistent_opener_is_reported(rig: Rig) -> None:
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
     rig.program("dmsetup", "echo 253 0 0")
-    await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop._uses.get(A) == ())
+    await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop.uses.get(A) == ())
 
 
 @pytest.mark.slow
@@ -535,10 +535,10 @@ async def test_sessions_are_reported_while_the_logins_wait_for_the_disk(rig: Rig
         await has_returned.wait()
         return rig.allowed
 
-    monkeypatch.setattr("agent.host.storage.poll.LOGIN_START_SECONDS", 0.01)
+    monkeypatch.setattr("agent.host.storage.login_starter.LOGIN_START_SECONDS", 0.01)
     rig.program("iscsiadm", "exit 0")
     await rig.wait_for_scans()
-    rig.loop._allowed = allowed
+    rig.loop._logins._allowed = allowed
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("the target is reported", lambda: calls and "tgt" in rig.cells())
     await rig.wait_for_scans(3)
@@ -603,7 +603,7 @@ async def test_a_held_node_does_not_log_in_to_the_target_of_a_trial(rig: Rig, kn
     before = rig.view.host_config
     rig.program("iscsiadm", "exit 0")
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    rig.view.config.is_held, rig.loop._desired_config = lambda _: True, desired
+    rig.view.config.is_held, rig.loop._logins._desired_config = lambda _: True, desired
     await rig.wait_for_scans(5)
     assert rig.calls("iscsiadm") == []
 
@@ -724,7 +724,7 @@ async def test_a_requested_scan_does_not_wait_for_lvm_and_ignores_a_probe(rig: R
         hanging.set()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr(rig.loop._lvm_cache, "refresh", hang)
+    monkeypatch.setattr(rig.loop._volume_groups, "refresh", hang)
     monkeypatch.setattr(poll, "PROBE_SECONDS", 0.0)
     await rig.until("LVM hangs", hanging.is_set)
     rig.program("dmsetup", f"mkdir {rig.root}/probed && echo 253 0 1 || echo 253 0 0")

@@ -1,0 +1,62 @@
+"""The part of a storage poll that compares this host's volume groups with the configuration and with the other nodes."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.remote_usage import remote_volume_groups
+from agent.host.storage.lvm_cache import LvmCache, MapSummary
+from agent.host.storage.volume_history import volume_history
+from apply.config.expected_nodes import storage_nodes
+from apply.config.model import Model, Storage
+from apply.options.option import Scope
+from apply.volumes.usage import HostUsage
+from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell
+from store.health.cells import Cell
+
+
+class VolumeGroups:
+    """The volume groups of the node `name`. A poll calls `refresh`, then `update_history`, and then reads the state and the cells."""
+
+    def __init__(self, name: str, view: ClusterView, lvm_cache: LvmCache) -> None:
+        self._name = name
+        self._view = view
+        self._lvm_cache = lvm_cache
+        self._history: Mapping[str, VolumeHistory] = {}
+
+    @property
+    def state(self) -> LvmState:
+        """The latest LVM state."""
+        return replace(self._lvm_cache.state, history=self._history)
+
+    def invalidate(self) -> None:
+        """Make the next refresh query LVM, regardless of recent results."""
+        self._lvm_cache.invalidate()
+
+    async def refresh(self, model: Model, storages: Sequence[Storage], usage: HostUsage, maps: MapSummary, missing: frozenset[str]) -> None:
+        """Query LVM if that is due. `missing` has the storages of Proxmox VE whose group LVM's last report lacks."""
+        lvm_storages = [storage for storage in storages if storage.type == Scope.LVM]
+        elsewhere = (storage.id for storage in lvm_storages if self._remote_luns(storage, self._lvm_cache.state))
+        self._lvm_cache.note_found_elsewhere(missing.union(elsewhere))
+        await self._lvm_cache.refresh(usage, maps, lvm_storages, self._shared_groups(model, lvm_storages))
+
+    def update_history(self) -> None:
+        """Read the history of the volumes from the cluster's view. It is needed only if LVM reports twins."""
+        report = self._lvm_cache.state.report
+        has_twins = report is not None and bool(report.twins())
+        self._history = volume_history(self._view, self._name) if has_twins else {}
+
+    def cell(self, storage: Storage, model: Model, lvm_state: LvmState, wall: float) -> Cell:
+        """Return the cell of an LVM storage."""
+        return group_cell(storage, model, lvm_state, wall, self._remote_luns(storage, lvm_state))
+
+    def _shared_groups(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
+        """Return the volume groups of these storages that other nodes use too."""
+        others = self._view.config.members - {self._name}
+        return frozenset(storage.options.get("vgname", "") for storage in storages if storage_nodes(storage, model, others))
+
+    def _remote_luns(self, storage: Storage, lvm_state: LvmState) -> dict[str, Sequence[str]]:
+        """Return the other nodes that have a locally missing volume group, with its LUNs there. Empty unless the group is missing."""
+        if lvm_state.report is None or lvm_state.report.named(storage.options.get("vgname", "")):
+            return {}
+        return {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
