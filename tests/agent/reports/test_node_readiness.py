@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from agent.host.health.poll import PollLoop
+from agent.host.health.grace_periods import GracePeriods
 from apply.reconcile.journal_store import JOURNAL_KIND
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.transports.site import running_site
@@ -44,7 +44,7 @@ def test_a_node_that_boots_with_a_path_missing_stays_in_maintenance():
         site.hosts.fail(site.hosts.links("n2")[0].host.name, vanish=True)
         site.wait(20)
         assert awaited(site) == ["not-reporting"]
-        with patch.object(PollLoop, "is_booting", return_value=True):
+        with patch.object(GracePeriods, "is_booting", return_value=True):
             site.cluster.start("n2", "agent")
             site.wait(12)
             assert awaited(site) == ["unsettled"]

@@ -14,7 +14,8 @@ from agent.base.settings.schema import MultipathSettings
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from agent.host.health import baseline_recovery, poll_pacing
 from agent.host.health import poll as poll_loop
-from agent.host.health.poll import BOOT_GRACE_SECONDS, PollLoop
+from agent.host.health.grace_periods import BOOT_GRACE_SECONDS
+from agent.host.health.poll import PollLoop
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
@@ -318,7 +319,7 @@ async def test_problems_of_a_map_are_remembered_while_polls_fail(memory_cluster:
         handed.append(cells)
         return cells
 
-    watched.loop._add_storage_cells = storages
+    watched.loop._grace._add_storage_cells = storages
     answer, collector = watched.loop.collector.poll, watched.loop.collector
     hanging = Cell(MULTIPATH_MAP, W, "failed", ("no-paths",), {"flags": ["io-hangs"], "alias": None})
     before = Cell(MULTIPATH_MAP, W, "unknown", ("daemon-down",), {"last": {"state": "failed", "flags": ["io-hangs"]}})
@@ -448,7 +449,7 @@ async def test_a_changed_report_of_an_idle_map_has_the_current_time(memory_clust
     for _ in range(3):
         before = await watched.poll()
     for more in ({"used_by": ["pv:vg"]}, {}):
-        watched.loop._add_storage_cells = lambda cells, more=more: [
+        watched.loop._grace._add_storage_cells = lambda cells, more=more: [
             msgspec.structs.replace(cell, detail=cell.detail | more) if more else cell for cell in cells
         ]
         begun = time.time()

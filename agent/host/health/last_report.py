@@ -1,0 +1,82 @@
+"""The health report that this node has published last, and the amendments to it that need no new poll."""
+
+import time
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.config_view import ConfigView
+from agent.host.health.map_format import MapFormat
+from agent.host.health.publisher import HealthPublisher
+from apply.cells.apply_outcome import ApplyOutcome, apply_cell
+from apply.cells.path_reasons import PATH_REASONS_CELL
+from apply.health.maps.inputs import same_for_health
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
+
+
+class _Report(NamedTuple):
+    """The cells of a report, and the configuration for which they are valid."""
+
+    config: ConfigView
+    cells: list[Cell]
+
+
+class LastReport:
+    """The last report. It can be amended from the end of one poll to the start of the next."""
+
+    def __init__(self, view: ClusterView, map_format: MapFormat, publisher: HealthPublisher) -> None:
+        self._view = view
+        self._format = map_format
+        self._publisher = publisher
+        self._polled: Sequence[Cell] = ()
+        self._amendable: _Report | None = None
+        """None during a poll, and if the configuration has changed during the last one."""
+
+    def begin_poll(self) -> None:
+        """Accept no amendment until the next report."""
+        self._amendable = None
+
+    def publish(self, config: ConfigView, cells: list[Cell], wall: float) -> None:
+        """Publish the cells of the poll that began at `wall` with `config`."""
+        self._publisher.publish(self._format.encode(self._stamp_changed(cells, wall)))
+        self._amendable = _Report(config, cells) if config is self._view.host_config else None
+
+    def amend_outcome(self, config: ConfigView, outcome: ApplyOutcome) -> bool:
+        """Publish the report with the outcome of applying `config`. Return False if that needs a new poll instead."""
+        if self._amendable is None:
+            return False
+        before, cells = self._amendable
+        if MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]:
+            return False  # the map may be pending due to the old outcome
+        has_same_health = same_for_health(before.model, config.model) and before.expected == config.expected
+        if not has_same_health:
+            return False
+        outcome_cell = apply_cell(outcome, time.time())
+        index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
+        self._amend(config, [*cells[:index], outcome_cell, *cells[index + 1 :]])
+        return True
+
+    def amend_reasons(self, reasons: Sequence[Cell]) -> None:
+        """Publish the report with new reasons for its down paths, if it can be amended."""
+        if self._amendable is None:
+            return
+        config, cells = self._amendable
+        other_cells = [cell for cell in cells if cell.key != PATH_REASONS_CELL]
+        self._amend(config, [*other_cells, *reasons])
+
+    def _amend(self, config: ConfigView, cells: list[Cell]) -> None:
+        self._amendable = _Report(config, cells)
+        self._publisher.publish(self._format.encode(cells))
+
+    def _stamp_changed(self, cells: list[Cell], wall: float) -> list[Cell]:
+        """Set `observed_at` to this poll's time on map cells that differ from the last poll. Unchanged maps keep their time."""
+        changed = changed_by_identity(self._polled, cells)
+        if changed is None:
+            changed = cells
+        self._polled = cells
+        outdated = {cell.key for cell in changed if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
+        if not outdated:
+            return cells
+        return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in outdated else cell for cell in cells]
