@@ -42,7 +42,8 @@ def selects(step, test):
 
 
 @pytest.mark.parametrize(
-    "step", ["./scripts/lint", "./scripts/test", "./scripts/test --rest", ".ci/newest-python .ci/as-user ./scripts/test"]
+    "step",
+    ["./scripts/lint", ".ci/lint-new-files", "./scripts/test", "./scripts/test --rest", ".ci/newest-python .ci/as-user ./scripts/test"],
 )
 def test_the_ordinary_run_has_the_linters_the_quick_run_and_the_other_tests_once(step):
     assert steps().count(step.split()) == 1
