@@ -9,7 +9,7 @@ from typing import NamedTuple
 from agent.cluster.san.arrays.contradictions import Contradiction, find_contradictions
 from agent.cluster.san.arrays.controllers import LABEL, assign
 from agent.cluster.san.arrays.families import UNKNOWN_FAMILY, port_profiles
-from agent.cluster.san.arrays.identity import Array, Arrays, luns_by_ports
+from agent.cluster.san.arrays.identity import Array, group_into_arrays, luns_by_ports
 from agent.cluster.san.labels import PortLabel, independence_id
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology
 from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
@@ -58,7 +58,8 @@ class San:
         self.links: Mapping[Link, LinkStatus] = {link: status for node in self.nodes.values() for link, status in _links_of(node).items()}
         self.confirmed = confirmed
         """The IDs of the admins' confirmations."""
-        self.arrays = Arrays(luns_by_ports(self.nodes.values()), port_profiles(node.ports for node in self.nodes.values()), self.labels)
+        profiles = port_profiles(node.ports for node in self.nodes.values())
+        self.arrays = group_into_arrays(luns_by_ports(self.nodes.values()), profiles, self.labels)
         self._controllers, self.proposals = assign(self.arrays, self.labels)
         self._topology: Topology = Topology(
             links=tuple(self.links),

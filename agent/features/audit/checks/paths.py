@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
 from agent.cluster.san.arrays.families import port_profiles
-from agent.cluster.san.arrays.identity import Arrays
+from agent.cluster.san.arrays.identity import Arrays, group_into_arrays
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.san.ports import path_ends
 from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
@@ -113,7 +113,7 @@ def identify_arrays(evidence: AuditEvidence) -> Arrays:
             if ports := frozenset(array_port for _, array_port in paths if array_port):
                 luns[ports].update(wwids)
     labels = evidence.config.port_labels if evidence.config is not None else {}
-    return Arrays(luns, port_profiles(map(evidence.cells.port_facts, evidence.nodes)), labels)
+    return group_into_arrays(luns, port_profiles(map(evidence.cells.port_facts, evidence.nodes)), labels)
 
 
 def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:

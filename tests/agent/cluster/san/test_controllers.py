@@ -5,7 +5,7 @@ import pytest
 from agent.cluster.san.arrays import controllers
 from agent.cluster.san.arrays.controllers import Controller
 from agent.cluster.san.arrays.families import port_profiles
-from agent.cluster.san.arrays.identity import Arrays
+from agent.cluster.san.arrays.identity import group_into_arrays
 from agent.cluster.san.labels import PortLabel
 from apply.cells.ports import AMBIGUOUS, ArrayPort, PortFacts
 
@@ -15,7 +15,7 @@ PORTAL = "iscsi:10.0.0.1:3260"
 
 def assign(facts, labels, arrays=()):
     """Return the controllers and proposals. The ports in each of the `arrays` share a LUN."""
-    return controllers.assign(Arrays({frozenset(ports): ports[:1] for ports in arrays}, port_profiles(facts), labels), labels)
+    return controllers.assign(group_into_arrays({frozenset(ports): ports[:1] for ports in arrays}, port_profiles(facts), labels), labels)
 
 
 def pure(ending: str, system: str = "000bb02") -> ArrayPort:
