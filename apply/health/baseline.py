@@ -11,6 +11,7 @@ A restart can start the learning window again if the LUN's paths changed in the 
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, StrEnum
 from math import isfinite
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -87,6 +88,22 @@ class AttachmentRecord(msgspec.Struct, frozen=True):
         return self.faulted if self.last_path is msgspec.UNSET else self.last_path is LastPath.FAILED
 
 
+class PolledHours(NamedTuple):
+    """A count of the clock hours in which this node has polled. Neither downtime nor a jump of the clock adds more than one.
+
+    `last_hour` is in hours since 1970. The fields are stored by their position.
+    """
+
+    total: int
+    last_hour: int
+
+    def including(self, hour: int) -> "PolledHours":
+        """Return the count after a poll in `hour`."""
+        if hour == self.last_hour:
+            return self
+        return PolledHours(self.total + 1, hour)
+
+
 class Baseline(msgspec.Struct, frozen=True):
     """The expected paths of one map. The field names are stored.
 
@@ -95,7 +112,7 @@ class Baseline(msgspec.Struct, frozen=True):
     - `accepted`: the active acceptance. It is the baseline's `source` until more paths are learned.
     - `before`: the paths that were known when an expiring acceptance was applied.
     - `applied`: the id of the last acceptance, so that each is applied only once.
-    - `absent`: for each missing path, the number of hours in which a poll missed it, and the last such hour (hours since 1970).
+    - `absent`: for each missing path, the hours in which a poll missed it.
     - `priority`: the highest priority seen on a path that served I/O.
     - `agreed`: the last path count on which this node and all others agreed.
     - `off`: the hours in which the LUN was not configured, counted like `absent`. None while it is configured, and for a tracked
@@ -111,10 +128,10 @@ class Baseline(msgspec.Struct, frozen=True):
     accepted: Acceptance | None = None
     before: tuple[str, ...] = ()
     applied: str = ""
-    absent: Mapping[str, tuple[int, int]] = {}
+    absent: Mapping[str, PolledHours] = {}
     priority: int = 0
     agreed: int = 0
-    off: tuple[int, int] | None = None
+    off: PolledHours | None = None
     successors: Mapping[str, tuple[str, ...]] = {}
     disk: DiskRecord = DiskRecord()
     attachment: AttachmentRecord | msgspec.UnsetType = msgspec.UNSET
@@ -195,9 +212,9 @@ def forget_absent_paths(baseline: Baseline, present: Collection[str], now: float
     if len(lost) == len(baseline.identities):
         return baseline
     hour = int(now // 3600)
-    counted = {name: baseline.absent.get(name, (0, hour)) for name in lost}
-    absent = {name: (hours + (last != hour), hour) for name, (hours, last) in counted.items()}
-    gone = {name for name, (hours, _) in absent.items() if hours >= days * 24}
+    just_lost = PolledHours(total=0, last_hour=hour)
+    absent = {name: baseline.absent.get(name, just_lost).including(hour) for name in lost}
+    gone = {name for name, hours in absent.items() if hours.total >= days * 24}
     if not gone and absent == baseline.absent:
         return baseline
     identities = tuple(name for name in baseline.identities if name not in gone)
@@ -272,13 +289,13 @@ def drop_unconfigured(
         if name in configured:
             result[name] = replace(baseline, off=None, attachment=msgspec.UNSET) if baseline.off or baseline.attachment else baseline
             continue
-        if baseline.attachment and (baseline.off is None or baseline.off[0] >= UNCONFIGURED_RETENTION_HOURS):
+        if baseline.attachment and (baseline.off is None or baseline.off.total >= UNCONFIGURED_RETENTION_HOURS):
             result[name] = replace(baseline, off=None) if baseline.off else baseline
             continue
         hour = int(now // 3600)
-        hours, last = baseline.off or (0, hour)
-        off = (hours + (last != hour), hour)
-        if hours < UNCONFIGURED_RETENTION_HOURS:
+        previous = baseline.off or PolledHours(total=0, last_hour=hour)
+        if previous.total < UNCONFIGURED_RETENTION_HOURS:
+            off = previous.including(hour)
             result[name] = baseline if baseline.off == off else replace(baseline, off=off)
         elif name in accepted:
             result[name] = _only_applied(baseline)
@@ -293,7 +310,7 @@ def without_attachment(baseline: Baseline, *, accepted: bool) -> Baseline | None
 
 
 def _only_applied(baseline: Baseline) -> Baseline:
-    return Baseline(applied=baseline.applied, off=(UNCONFIGURED_RETENTION_HOURS, 0))
+    return Baseline(applied=baseline.applied, off=PolledHours(total=UNCONFIGURED_RETENTION_HOURS, last_hour=0))
 
 
 def record_agreement(baseline: Baseline, peers: Sequence[int]) -> Baseline:
