@@ -145,7 +145,9 @@ class _Reading:
 
     def _address_verdict(self, flow: Flow) -> Verdict:
         """Return the verdict on the source of a flow. Its manager may have failed over another interface."""
-        boot, verdict, service = self._boot, self._verdicts.address(flow), self._verdicts.service(flow.source.interface)
+        boot = self._boot
+        verdict = self._verdicts.address(flow)
+        service = self._verdicts.managers.service(flow.source.interface)
         would_be_set = verdict.result == RETURNS or verdict.faults == OTHER_PREFIX
         if not would_be_set or service is None:
             return verdict
@@ -153,24 +155,26 @@ class _Reading:
         if not boot.starts.has_failed(unit) or boot.starts.brought_up(unit, [flow.source.created], or_earlier=True):
             return verdict
         has_worked = boot.starts.brought_up(unit, (address.created for address in self._netlink.addresses()))
-        may_be_new = boot.last.changed(host_path(boot.root, file) for file in self._verdicts.files())
+        may_be_new = boot.last.changed(host_path(boot.root, file) for file in self._verdicts.managers.files())
         if has_worked and may_be_new:
             return verdict
         return with_objection(verdict, boot.starts.failure(unit, "the address did not come up during it"))
 
     def _interface(self, name: str) -> Layer:
         if (Kind.INTERFACE, name) not in self._layers:
-            link, verdict = self._verdicts.links[name], self._verdicts.interface(name)
+            managers = self._verdicts.managers
+            link = self._verdicts.links[name]
+            verdict = self._verdicts.interface(name)
             if link.kind in _MODULES:
                 verdict = with_objection(verdict, self._boot.module_obstacle([_MODULES[link.kind]]))
             is_absent = verdict.result == DOES_NOT_RETURN and verdict.code == INTERFACE_NOT_STARTED
-            below = [] if is_absent else [self._interface(lower) for lower in link.lowers if self._verdicts.is_attached(lower, name)]
-            if service := self._verdicts.service(name):
+            below = [] if is_absent else [self._interface(lower) for lower in link.lowers if managers.is_attached(lower, name)]
+            if service := managers.service(name):
                 below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service, may_fail_in_part=True))
             if link.kind == OPEN_VSWITCH:
                 below += [self._boot.service(unit) for unit in _OPEN_VSWITCH_UNITS if self._boot.units.exists(unit)]
             self._layers[Kind.INTERFACE, name] = InterfaceLayer(
-                Kind.INTERFACE, name, verdict, below, service=service, unmarked_in=self._verdicts.unmarked_in(name)
+                Kind.INTERFACE, name, verdict, below, service=service, unmarked_in=managers.unmarked_in(name)
             )
         return self._layers[Kind.INTERFACE, name]
 
