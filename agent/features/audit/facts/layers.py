@@ -25,6 +25,7 @@ from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.older_network import boot_network_facts
+from agent.features.audit.layers.swap import SwapAreas
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
 from agent.features.audit.model.namespaces import NodeNamespaces
@@ -267,7 +268,8 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer, *, is_local: bool) -> 
     devices = Devices(boot, scan.backings, maps, volumes, Names(boot, scan.backings, maps, answers.signatures))
     mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
     guests = Guests(devices, mounts, wires, hypervisor, platform)
-    tops = [*mounts.layers(), *guests.guests(), *guests.storages(answers.own_groups)]
+    swap_areas = SwapAreas(devices, mounts)
+    tops = [*mounts.layers(), *swap_areas.layers(), *guests.guests(), *guests.storages(answers.own_groups)]
     # A host is emptied before its reboot, so what nothing uses now must return too.
     mapped = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
     tops += [layer for device in mapped if (layer := devices.of(device.kernel)) is not None]
