@@ -56,6 +56,8 @@ class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
     since: float = 0.0
     count: int = 1
     wwid: str = ""
+    former_queueing: str = ""
+    """As in `Finding`. The notes of earlier versions lack it, so they stay until they expire."""
 
     def to_finding(self) -> Finding:
         """Return the error without its history."""
@@ -142,7 +144,8 @@ def merge_error_history(errors: Iterable[Finding], before: Iterable[ApplyError],
     for error in dict.fromkeys(errors):
         old = previous.get((error.code, error.message))
         since, count = (now, 1) if old is None else (old.since, old.count + counted)
-        result.append(ApplyError(error.code, error.message, error.hint or hint_for(error.code), since, count, error.wwid))
+        hint = error.hint or hint_for(error.code)
+        result.append(ApplyError(error.code, error.message, hint, since, count, error.wwid, error.former_queueing))
     return tuple(result)
 
 

@@ -101,6 +101,7 @@ from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
 from scripts.golden.host.repairs import repair_files
 from scripts.golden.host.retirement import retirement_files
+from scripts.golden.host.side_effects import side_effect_files
 from scripts.golden.host.storage_lock import storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
 from scripts.golden.host.usable import idle_files, io_cause_files, usable_files
@@ -207,7 +208,7 @@ def main(arguments: Sequence[str]) -> None:
             )
             create_files(directory, {"outage_mounts-1": outage_mount_files, "audit_layers-1": layer_fact_files})
             create_files(directory, {"current_mounts-1": current_mount_files, "kernel_mounts-1": kernel_mount_files})
-            create_files(directory, {"kept_names-1": kept_name_files, "activity-1": activity_files})
+            create_files(directory, {"kept_names-1": kept_name_files, "activity-1": activity_files, "side_effects-1": side_effect_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

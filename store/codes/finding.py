@@ -78,6 +78,8 @@ class Finding(NamedTuple):
     """Of a validation result: the item of the option's value that causes it, if it is a single one."""
     sources: tuple[Source, ...] = ()
     """Of a finding that repeats warnings of the audit: their places."""
+    former_queueing: str = ""
+    """Of an apply's side effect on the queueing of a map: the value before the apply."""
 
     @property
     def hint(self) -> str:

@@ -4,6 +4,7 @@ Path groups are not compared here: `apply.reconcile.maps.repair_rules` repairs t
 """
 
 from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 from apply.cells.apply_outcome import ApplyError
 from apply.files.render import OVERRIDES_DROP_IN, rendered_text
@@ -17,7 +18,13 @@ from store.codes.finding import Finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
 from store.document import changed_keys
 
-SideEffect = tuple[Code, str]
+
+class SideEffect(NamedTuple):
+    """One unrequested change of a map. `former_queueing` is set if the return of that value undoes the change."""
+
+    code: Code
+    text: str
+    former_queueing: str = ""
 
 
 def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[Finding]:
@@ -31,10 +38,12 @@ def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[
         old, new = before.maps[wwid], after.maps.get(wwid)
         old_paths, new_paths = before.paths.get(wwid, {}), after.paths.get(wwid, {})
         if new is None:
-            changes = [(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(attempt, wwid) else []
+            changes = [SideEffect(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(attempt, wwid) else []
         else:
             changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
-        notes += [Finding(code, f"side effect of an apply on {map_title(wwid, old)}: {text}", ids=(wwid,)) for code, text in changes]
+        for change in changes:
+            message = f"side effect of an apply on {map_title(wwid, old)}: {change.text}"
+            notes.append(Finding(change.code, message, ids=(wwid,), former_queueing=change.former_queueing))
     for wwid in sorted(after.maps.keys() - before.maps.keys()):
         # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
         if wwid in before.paths and wwid not in attempt.names and not (attempt.desired.empty or _is_leaving(attempt, wwid)):
@@ -50,23 +59,21 @@ def _is_leaving(attempt: Attempt, wwid: str) -> bool:
 
 def is_undone(note: ApplyError, live: DaemonSnapshot | None) -> bool:
     """Return whether a map has the queueing again whose change a note reports."""
-    mpath = live.maps.get(note.wwid) if live is not None else None
-    return mpath is not None and _queueing_was(mpath.queueing) in note.message
-
-
-def _queueing_was(queueing: str) -> str:
-    return f"its queueing changed from `{queueing}`"
+    if live is None or not note.former_queueing:
+        return False
+    mpath = live.maps.get(note.wwid)
+    return mpath is not None and mpath.queueing == note.former_queueing
 
 
 def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> Iterator[SideEffect]:
     if 0 < new.size < old.size:
-        yield MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes"
+        yield SideEffect(MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes")
     elif new.size > old.size > 0:
-        yield MAP_CHANGED, "the map grew to the size of its LUN"
+        yield SideEffect(MAP_CHANGED, "the map grew to the size of its LUN")
     if new.name != old.name and not (attempt.desired.empty or wwid in attempt.names or _is_leaving(attempt, wwid)):
-        yield MAP_CHANGED, f"the map was renamed to {new.name}"
+        yield SideEffect(MAP_CHANGED, f"the map was renamed to {new.name}")
     if new.read_only != old.read_only:
-        yield (MAP_HARMED, "the map became read-only") if new.read_only else (MAP_CHANGED, "the map became writable")
+        yield SideEffect(MAP_HARMED, "the map became read-only") if new.read_only else SideEffect(MAP_CHANGED, "the map became writable")
     if not _edits_queueing(attempt, wwid) and not _restores_queueing(attempt, wwid, old, new):
         yield from _queueing_changes(old, new)
 
@@ -90,24 +97,24 @@ def _queueing_changes(old: MapState, new: MapState) -> Iterator[SideEffect]:
     counting = old.queueing.endswith(" sec") or new.queueing.endswith(" sec")
     if old.queues and not new.queues:
         if not (new.queueing == "off" and not new.active_paths and old.queueing.endswith((" chk", " sec"))):
-            yield MAP_HARMED, "the map no longer queues I/O when no path is usable"
+            yield SideEffect(MAP_HARMED, "the map no longer queues I/O when no path is usable")
     elif new.queues and not old.queues:
         if counting:
-            yield MAP_CHANGED, "the map queues I/O again until its retries run out"
+            yield SideEffect(MAP_CHANGED, "the map queues I/O again until its retries run out")
         elif old.active_paths or not new.queueing.endswith(" chk"):
-            yield MAP_HARMED, "the map now queues I/O when no path is usable"
+            yield SideEffect(MAP_HARMED, "the map now queues I/O when no path is usable")
     elif old.queues and old.queueing != new.queueing:
         # Until a path check has finished, multipathd shows `off` instead of the number of retries, although the map queues.
         unchecked = any(state.queueing == "off" and not state.active_paths for state in (old, new))
         if not (counting or unchecked) or "on" in (old.queueing, new.queueing):
-            yield MAP_HARMED, f"{_queueing_was(old.queueing)} to `{new.queueing}`"
+            yield SideEffect(MAP_HARMED, f"its queueing changed from `{old.queueing}` to `{new.queueing}`", former_queueing=old.queueing)
 
 
 def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[SideEffect]:
     old, new = ({device: path for device, path in paths.items() if path.listed} for paths in (old, new))
     if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
-        yield MAP_CHANGED, f"multipathd no longer treats {abbreviate_names(reinstated)} as marginal"
+        yield SideEffect(MAP_CHANGED, f"multipathd no longer treats {abbreviate_names(reinstated)} as marginal")
     if lost := old.keys() - new.keys():
-        yield MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}"
+        yield SideEffect(MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}")
     if gained := new.keys() - old.keys():
-        yield MAP_CHANGED, f"multipathd now also uses {abbreviate_names(gained)}"
+        yield SideEffect(MAP_CHANGED, f"multipathd now also uses {abbreviate_names(gained)}")

@@ -1,9 +1,15 @@
 """Changes of multipathd's queueing value while the kernel keeps queueing."""
 
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
 import pytest
 
+from apply.cells.apply_outcome import ApplyOutcome, merge_error_history
 from apply.multipathd.map_states import parse_map_line
-from apply.reconcile.maps.side_effects import _queueing_changes
+from apply.reconcile.maps.side_effects import _queueing_changes, is_undone, side_effects
+from scripts.golden.host.side_effects import OUTCOME
 
 
 def queueing_map(queueing, active_paths):
@@ -14,5 +20,22 @@ def queueing_map(queueing, active_paths):
 @pytest.mark.parametrize(("queueing", "codes"), [("11 chk", []), ("on", ["map-harmed"])])
 def test_off_during_the_first_path_checks_stands_for_a_number_of_retries(queueing, codes):
     checked, unchecked = queueing_map(queueing, 2), queueing_map("off", 0)
-    assert [code for code, _ in _queueing_changes(checked, unchecked)] == codes
-    assert [code for code, _ in _queueing_changes(unchecked, checked)] == codes
+    assert [change.code for change in _queueing_changes(checked, unchecked)] == codes
+    assert [change.code for change in _queueing_changes(unchecked, checked)] == codes
+
+
+def test_a_stored_note_keeps_the_former_queueing():
+    record = Path(__file__).parents[3] / "data/golden/side_effects-1/outcome.record"
+    assert msgspec.msgpack.decode(record.read_bytes(), type=ApplyOutcome) == OUTCOME
+
+
+@pytest.mark.parametrize(("queueing", "expected"), [("5 chk", True), ("on", False), ("15 chk", False)])
+def test_a_note_is_undone_when_the_former_queueing_returns(monkeypatch, queueing, expected):
+    def snapshot(value):
+        return SimpleNamespace(maps={"wwid": queueing_map(value, 2)}, paths={})
+
+    for rule in ("_edits_queueing", "_restores_queueing"):
+        monkeypatch.setattr(f"apply.reconcile.maps.side_effects.{rule}", lambda *_: False)
+    findings = side_effects(SimpleNamespace(forced_with_stale_paths=set()), snapshot("5 chk"), snapshot("on"))
+    [note] = merge_error_history(findings, (), 0.0, counted=False)
+    assert is_undone(msgspec.structs.replace(note, message="other words"), snapshot(queueing)) is expected
