@@ -8,8 +8,7 @@ import pytest
 from agent.base.statedir import bootstrap
 from apply.multipathd.control import DaemonControl
 from scripts.cluster.nodes import wait_for
-from tests.agent.test_recheck_wwid import A, in_effect
-from tests.agent.test_versions import Peer
+from tests.agent.mixed_versions import A, Peer, in_effect
 
 LUN = f'[[lun]]\nwwid = "{A}"\nvendor = "LAB"\nproduct = "SANDISK1"\nrev = "4.0"\nsize_bytes = 67108864\n[[lun.path]]\ndev = "sda"\n'
 RHEL_8 = 'release = "0.8.4"\nbackports = "recheck_wwid eh_deadline"\n'

@@ -7,14 +7,7 @@ import pytest
 
 from agent.base.statedir import bootstrap
 from scripts.cluster.nodes import wait_for
-from tests.agent.test_versions import Peer
-
-A = "360014050000000100004000800000000"
-
-
-def in_effect(node: Any) -> str:
-    live = node.node.view.multipathd
-    return "" if live is None else str(live.config.merged("defaults").get("recheck_wwid"))
+from tests.agent.mixed_versions import A, Peer, in_effect
 
 
 def test_it_is_recommended_at_level_3_and_applied_at_level_4(

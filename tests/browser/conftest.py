@@ -1,22 +1,21 @@
 """Fixtures for a browser, a live cluster, and logged-in pages that must finish without errors."""
 
 import os
-import re
 import shutil
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
-from scripts.cluster.nodes import Cluster, Node, running, wait_for
-from scripts.cluster.sample import device
+from scripts.cluster.nodes import Cluster, Node, running
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns, label_ports
 from scripts.cluster.scenario import load_sample, write_sample_luns
 from tests.browser.axe import broken_rules, source
+from tests.browser.sample import Sample, config_text
+from tests.browser.visit import Visit
 
 ARGUMENTS = (
     "--headless",
@@ -63,63 +62,6 @@ def browser() -> Iterator[Browser]:
         started.close()
 
 
-@dataclass(frozen=True)
-class Sample:
-    """A cluster with its initial configuration and overrides."""
-
-    cluster: Cluster
-    config: str
-    overrides: str
-
-    def settle(self) -> None:
-        """Wait until every node sees all nodes online, in sync and healthy, with the initial configuration and all paths."""
-        wait_for("every node sees the sample, healthy", lambda: all(self._settled(node) for node in self.cluster.nodes), 60)
-
-    def _settled(self, node: Node) -> bool:
-        status, nodes = node.get("/v1/status"), node.get("/v1/nodes")["nodes"]
-        return (
-            status["cluster_state"] == "healthy"
-            and len(status["luns"]) == 2
-            and all(c["paths"]["usable"] == c["paths"]["expected"] == 2 for lun in status["luns"] for c in lun["nodes"].values())
-            and len(nodes) == len(self.cluster.nodes)
-            and all(each["state"] == "online" and not each["maintenance"] for each in nodes)
-            and all(each["apply"]["state"] == "in-sync" and each["daemon"] == "running" for each in nodes)
-            and config_text(node) == self.config
-            and node.get("/v1/overrides")["text"] == self.overrides
-            and not node.get("/v1/conflicts")["conflicts"]
-            and node.get("/v1/rollout")["done"]
-        )
-
-    def restore(self) -> None:
-        """Restore the paths of every host and the initial configuration."""
-        for node in self.cluster.nodes:
-            for number in (0, 1):
-                for fabric in (1, 2):
-                    node.ask_host(f"add path {device(number, fabric)}")
-                    node.ask_host(f"reinstate path {device(number, fabric)}")
-        wait_for_same_config(self.cluster)
-        first = self.cluster.nodes[0]
-        for path, text in (("/v1/config", self.config), ("/v1/overrides", self.overrides)):
-            found = first.ask("GET", path, accept="text/plain")
-            if found.body.decode() != text:
-                answer = first.ask("PUT" if text else "DELETE", path, text or None, if_match=found.digest)
-                assert answer.status == 200, answer
-
-
-def wait_for_same_config(cluster: Cluster) -> None:
-    """Wait until every node has the same configuration."""
-
-    def same() -> bool:
-        return len({(n.ask("GET", "/v1/config").digest, n.ask("GET", "/v1/overrides").digest) for n in cluster.nodes}) == 1
-
-    wait_for("one configuration on every node", same)
-
-
-def config_text(node: Node) -> str:
-    """Return the node's configuration as text."""
-    return node.ask("GET", "/v1/config", accept="text/plain").body.decode()
-
-
 @pytest.fixture(scope="session")
 def sample(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sample]:
     """Three nodes with the sample configuration, for all tests."""
@@ -160,28 +102,6 @@ def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         add_luns(cluster, san)
         label_ports(cluster, san)
         yield cluster, san
-
-
-@dataclass
-class Visit:
-    """An open page. `allowed` lists patterns of console messages that the test causes, such as refusals and lost connections."""
-
-    page: Page
-    allowed: list[str] = field(default_factory=list)
-    errors: list[str] = field(default_factory=list)
-
-    def listen(self) -> None:
-        """Record the page's errors and console warnings."""
-        self.page.on("console", self._on_console)
-        self.page.on("pageerror", lambda error: self.errors.append(f"error: {error}"))
-
-    def _on_console(self, message: ConsoleMessage) -> None:
-        if message.type in ("error", "warning"):
-            self.errors.append(f"{message.type}: {message.text}")
-
-    def unexpected(self) -> list[str]:
-        """Return the recorded errors that match no allowed pattern."""
-        return [error for error in self.errors if not any(re.search(pattern, error) for pattern in self.allowed)]
 
 
 @pytest.fixture(scope="session")

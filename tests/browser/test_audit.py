@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 from agent.cli.commands.audit.page import report_page
 from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.sample import write_hand_made_lun
-from tests.agent.features.audit.test_folds import blacklisted_report
+from tests.agent.features.audit.blacklisting import blacklisted_report
 
 
 def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible):

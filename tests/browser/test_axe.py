@@ -10,8 +10,8 @@ from playwright.sync_api import Locator, Page, expect
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from tests.browser.axe import broken_rules, source
+from tests.browser.configuration_panel import DEVICE, STALE, go, option, see, write_overrides
 from tests.browser.navigation import open_panel
-from tests.browser.test_configuration import DEVICE, STALE, go, option, see, write_overrides
 
 Check = Callable[[Page, str], None]
 

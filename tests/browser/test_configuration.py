@@ -9,26 +9,16 @@ from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster, Node
 from scripts.cluster.sample import LUN_A, LUN_B
+from tests.browser.configuration_panel import DEVICE, STALE, Held, go, option, save, saved, sections, see, seen_wwid, write_overrides
 
 REFUSED = r"status of 422"
-STALE = r"status of 412"
 MARKUP = '<script>alert(1)</script><img src=x onerror="alert(1)">'
-DEVICE = 'devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "FlashArray"\n\t\tno_path_retry 7\n\t}\n}\n'
 PARTS = ("luns", "defaults", "storages", "overrides", "preview")
-
-
-def sections(node: Node) -> dict[str, dict[str, str]]:
-    return {section["id"]: section["options"] for section in node.get("/v1/config")["sections"]}
 
 
 def write_config(node: Node, text: str) -> None:
     digest = node.ask("GET", "/v1/config").digest
     answer = node.ask("PUT", "/v1/config", text, if_match=digest)
-    assert answer.status == 200, answer
-
-
-def write_overrides(node: Node, text: str) -> None:
-    answer = node.ask("PUT", "/v1/overrides", text, if_match=node.ask("GET", "/v1/overrides").digest)
     assert answer.status == 200, answer
 
 
@@ -50,27 +40,9 @@ def panel(visit: Any) -> Callable[..., Page]:
     return open_part
 
 
-def go(page: Page, part: str) -> None:
-    page.locator(f".tabs a[data-part={part}]").click()
-    page.wait_for_selector(f".tabs a[data-part={part}][aria-current]")
-    expect(page.locator(".configuration .panel-head .muted").first).to_have_text(re.compile(r"[0-9a-f]{8}$"))
-
-
-def option(page: Page, name: str) -> Locator:
-    return page.locator(".part:visible").get_by_label(name, exact=True)
-
-
 def field(page: Page, name: str) -> Locator:
     """Return the container of an option, with its name, control, help and errors."""
     return page.locator(".part:visible .option", has=page.get_by_label(name, exact=True))
-
-
-def save(page: Page) -> None:
-    page.locator(".save-bar button[type=submit]").click()
-
-
-def saved(page: Page) -> None:
-    expect(page.locator(".save-bar")).to_be_hidden()
 
 
 def agree(page: Page) -> None:
@@ -299,33 +271,6 @@ def test_the_preview_shows_the_files_of_every_node_and_writes_nothing(nodes: lis
 
 
 # -- a save uses a snapshot of the draft -------------------------------------------------------------------------------
-
-
-class Held:
-    """Delays the dry run that precedes a save until the test releases it."""
-
-    def __init__(self, page: Page) -> None:
-        self.page = page
-        self.routes: list[Any] = []
-        page.route(re.compile("dry_run=true.*|preview=true.*dry_run"), self._take)
-
-    def _take(self, route: Any) -> None:
-        if "preview=true" in route.request.url:
-            self.routes.append(route)
-        else:
-            route.continue_()
-
-    def wait(self) -> None:
-        expect(self.page.locator(".save-bar button[type=submit]")).to_have_text("Saving …")
-        for _ in range(100):
-            if self.routes:
-                return
-            self.page.wait_for_timeout(50)
-        raise AssertionError("no dry run came")
-
-    def let_go(self) -> None:
-        while self.routes:
-            self.routes.pop().continue_()
 
 
 def test_changes_made_after_the_click_are_not_part_of_the_save(nodes: list[Node], panel: Any) -> None:
@@ -639,19 +584,6 @@ def test_a_read_only_user_sees_everything_and_can_change_nothing(nodes: list[Nod
 
 
 # -- many LUNs, conflicts, reasons ------------------------------------------------------------------------------------
-
-
-def seen_wwid(number: int) -> str:
-    return f"3600140500000000000000000000{number:05x}"
-
-
-def see(page: Page, count: int) -> None:
-    """Fake a scan result with `count` LUNs."""
-    luns = [
-        {"wwid": seen_wwid(n), "vendor": "ACME" if n % 2 else "PURE", "product": "Box", "size_bytes": 2**34, "nodes": {"n1": {"paths": 2}}}
-        for n in range(count)
-    ]
-    page.route("**/v1/luns/scan", lambda route: route.fulfill(json={"luns": luns}))
 
 
 @pytest.mark.parametrize("size", [pytest.param((1280, 800), marks=pytest.mark.nightly), (360, 740)], ids=["wide", "narrow"])

@@ -7,7 +7,7 @@ from playwright.sync_api import Page, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_A, LUN_B
-from tests.browser.test_configuration import Held, go, option, save, saved, sections, seen_wwid
+from tests.browser.configuration_panel import Held, go, option, save, saved, sections, seen_wwid
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from store.codes.maps import MERGED_LUNS, MORE_THAN_PEERS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import CODE_TABLE
+from tests.browser.responses import brief
 
 
 def row(page: Page, wwid: str) -> Any:
@@ -19,12 +20,6 @@ def row(page: Page, wwid: str) -> Any:
 def cell(page: Page, wwid: str, column: int) -> Any:
     """The cell of a LUN in the column of a node, counted from 1."""
     return row(page, wwid).locator(".cell").nth(column - 1)
-
-
-def brief(wwid: str, cells: dict[str, Any], **more: Any) -> dict[str, Any]:
-    """Return a matrix row in the brief format."""
-    about = {"vendor": "PURE", "product": "FlashArray", "size_bytes": 2**36, "configured": True, "storages": [], "expected_nodes": []}
-    return {"kind": "multipath.map", "id": wwid, "state": "healthy", "since": "2026-01-01T00:00:00Z", **about, "cells": cells, **more}
 
 
 # -- flags ------------------------------------------------------------------------------------------------------------

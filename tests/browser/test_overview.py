@@ -12,7 +12,7 @@ from scripts.cluster.san import SimulatedSan
 from tests.agent.features.incidents.seeding import seed_incident
 from tests.browser.navigation import TAB_OF, open_panel
 from tests.browser.problems import problem, show_problems
-from tests.browser.test_san_diagram import large_san
+from tests.browser.responses import large_san
 
 SLOW_MS = 30_000
 DESKTOP = {"viewport": {"width": 1280, "height": 720}}

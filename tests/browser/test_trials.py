@@ -8,8 +8,8 @@ from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import device
-from tests.browser.conftest import config_text, wait_for_same_config
-from tests.browser.test_configuration import option
+from tests.browser.configuration_panel import option
+from tests.browser.sample import config_text, wait_for_same_config
 
 SLOW_MS = 40_000
 ENDED = "status of (404|422)"

@@ -7,8 +7,7 @@ import pytest
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import LUN_A, write_luns
-from tests.cluster.conftest import QUICK
-from tests.cluster.test_monitoring import run
+from tests.cluster.agents import QUICK, run
 
 pytestmark = pytest.mark.slow
 

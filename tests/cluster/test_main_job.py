@@ -6,7 +6,7 @@ import pytest
 
 from scripts.cluster.nodes import Cluster, running, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
-from tests.cluster.conftest import QUICK
+from tests.cluster.agents import QUICK
 
 
 @pytest.fixture(scope="module")

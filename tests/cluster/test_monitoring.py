@@ -14,21 +14,15 @@ from typing import Any
 from urllib.parse import urlencode
 
 import pytest
-from click.testing import CliRunner
 
-from agent.cli.root import root
 from agent.reports.metrics import METRICS
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 from tests.agent.reports.scrapes import DASHBOARD, PROBLEM_RULES, RULES, promtool, tool
+from tests.cluster.agents import run
 
 pytestmark = pytest.mark.slow
-
-
-def run(node: Node, words: str) -> tuple[int, str]:
-    done = CliRunner().invoke(root, ["--socket", str(node.socket), *words.split()], catch_exceptions=False)
-    return done.exit_code, done.output
 
 
 def fetch(address: str, path: str = "/metrics") -> tuple[int, str]:

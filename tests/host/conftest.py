@@ -18,6 +18,7 @@ from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.image import usual, why_not
 from scripts.hostlab.lab import populate_share, running
 from scripts.hostlab.node import Node
+from tests.host.requirements import skip_or_fail
 
 HERE = Path(__file__).parent
 LONGEST_FIRST = (
@@ -57,13 +58,6 @@ def release() -> str:
 def real_host(release: str) -> None:
     """Skip the test without a lab, or fail if `PATHMESH_REQUIRE_LAB` is set."""
     skip_or_fail(why_not(release))
-
-
-def skip_or_fail(reason: str) -> None:
-    if reason and os.environ.get("PATHMESH_REQUIRE_LAB"):
-        pytest.fail(reason)
-    if reason:
-        pytest.skip(reason)
 
 
 @contextmanager

@@ -2,16 +2,11 @@
 
 import pytest
 
-from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.image import RELEASES
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import begin, each, wait_cells, wait_online
-
-
-def log_in(host):
-    discoveries = [f"iscsiadm -m discovery -t sendtargets -p {portal}" for portal in PORTALS]
-    host.guest.run(" && ".join([*discoveries, "iscsiadm -m node -o update -n node.startup -v automatic", "iscsiadm -m node --login"]))
+from tests.host.steps import log_in
 
 
 @pytest.mark.nightly

@@ -10,7 +10,7 @@ from scripts.hostlab.node import begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import SharedArray, log_in, lun
 from tests.host.path_users import check_users_beside_a_map
 from tests.host.releases import on_both_releases
-from tests.host.test_tasks import wait_part
+from tests.host.steps import wait_part
 
 OTHER, RAW, MOUNTED = map(lun, (1, 2, 3))
 ALIASES = {OTHER: "other", RAW: "raw", MOUNTED: "mounted"}

@@ -8,8 +8,8 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.node import WWIDS
 from scripts.hostlab.san import lun
 from store.codes.entry import Effect
-from tests.agent.features.audit.test_report import BY_CODE
-from tests.host.conftest import skip_or_fail
+from tests.agent.features.audit.reports import BY_CODE
+from tests.host.requirements import skip_or_fail
 
 ROOT = lun(255)
 GRUB = "/boot/grub/grub.cfg"

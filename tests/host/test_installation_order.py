@@ -12,7 +12,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin
 from scripts.hostlab.san import TARGET, SharedArray, lun
-from tests.host.test_storages import storage
+from tests.host.steps import storage
 
 POOL = lun(1)
 RESTART = "systemctl restart pathmesh"

@@ -7,7 +7,7 @@ import pytest
 
 from scripts.hostlab.mutation import disks, table
 from scripts.hostlab.mutation.runner import run_mutants
-from tests.host.conftest import skip_or_fail
+from tests.host.requirements import skip_or_fail
 
 SEED, COUNT = 1, 10
 

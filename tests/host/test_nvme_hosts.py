@@ -19,9 +19,9 @@ from scripts.hostlab.nvme.lab import NvmeLab
 from scripts.hostlab.nvme.target import PORTS
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
 from store.codes.hints import commands_in
-from tests.host.conftest import skip_or_fail
 from tests.host.path_reasons import problems_with_paths, repairs_in, wait_step
 from tests.host.reboots.nvme import BOOTS, KEYED_ID, NvmeBench, Setup
+from tests.host.requirements import skip_or_fail
 
 pytestmark = pytest.mark.nightly
 

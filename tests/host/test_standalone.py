@@ -13,8 +13,8 @@ from scripts.hostlab.network import Net
 from scripts.hostlab.node import begin, each, wait_cells, wait_in_sync, wait_online
 from scripts.manual.real_hosts import INSTALL_ARCHIVE
 from scripts.standalone.outputs import Outputs
-from tests.host.conftest import skip_or_fail
-from tests.host.test_booting_guest import log_in
+from tests.host.requirements import skip_or_fail
+from tests.host.steps import log_in
 
 FILE, ARCHIVE, *_ = Outputs.inside(TREE / "dist")
 ALERTS = "/var/lib/pathmesh/saved-alerts"

@@ -8,19 +8,9 @@ import pytest
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import Node, begin
 from scripts.hostlab.san import TARGET, lun, serve_iscsi
+from tests.host.steps import storage, uses
 
 A, B = lun(1), lun(2)
-
-
-def storage(node: Node, name: str) -> Any:
-    """Return the status of a storage on this node."""
-    [found] = [entry for entry in node.get("/v1/storages")["storages"] if entry["id"] == name]
-    return found["status"][node.name]
-
-
-def uses(node: Node, wwid: str) -> list[str]:
-    """Return the users of a LUN in the storage `san`."""
-    return [use for volume in node.get("/v1/storages/san/volumes")["volumes"] if volume["wwid"] == wwid for use in volume["used_by"]]
 
 
 def refused(node: Node, *words: str) -> str:

@@ -6,7 +6,6 @@ The first node is also the array, which saves booting a third guest. Each step s
 import re
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import Any
 
 import pytest
 
@@ -15,12 +14,12 @@ from scripts.hostlab.image import RELEASES, image
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin, each, wait_cells, wait_in_sync, wait_online
 from scripts.hostlab.san import SharedArray, log_in, lun
+from tests.host.steps import TASK_SECONDS, wait_part
 
 POOL, OLD, DEAD, NEW, SUCCESSOR = map(lun, range(1, 6))
 ALIASES = {POOL: "pool", OLD: "old", DEAD: "dead"}
 """The LUNs that exist from the start, in the order of their LUN numbers."""
 MIB = 1 << 20
-TASK_SECONDS = 120
 RETIRED = "Retired on all nodes. You can now unmap it on the array."
 
 WRITER = """
@@ -35,18 +34,6 @@ WRITER = """
 def start_task(node: Node, *words: str) -> str:
     """Run a `lun` command without waiting, and return the ID of its task."""
     return node.run("lun", *words, "--no-wait", "-o", "json").json()["task"]["id"]
-
-
-def wait_part(viewer: Node, task: str, of: str, state: str) -> Any:
-    """Wait until the viewer shows a node's part of a task in this state, and return that part."""
-
-    def part() -> Any:
-        return next(row for row in viewer.get(f"/v1/tasks/{task}")["nodes"] if row["node"] == of)
-
-    try:
-        return wait_for(f"{of}'s part is {state}", lambda: (row := part())["state"] == state and row, TASK_SECONDS, 0.3)
-    except AssertionError as error:
-        raise AssertionError(f"{error}; {part()}") from None
 
 
 def wait_done(nodes: list[Node], task: str) -> None:

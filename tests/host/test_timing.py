@@ -9,7 +9,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.checks.fault_latency import Stopwatch
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import lun
-from tests.host.test_storages import uses
+from tests.host.steps import uses
 
 A, BLANK, ATTACHED = lun(1), lun(2), lun(3)
 NEVER_MS = 3_000_000

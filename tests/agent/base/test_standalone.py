@@ -14,8 +14,8 @@ from agent.cli.root import root
 from agent.cli.setup import service
 from agent.features.alerts.notify import client, worker
 from apply.host.run_command import HostProgramRunner
-from tests.agent.cli.conftest import runner
-from tests.agent.conftest import make_settings
+from tests.support.command_line import runner
+from tests.support.nodes import make_settings
 
 
 @pytest.fixture

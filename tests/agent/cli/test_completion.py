@@ -6,15 +6,10 @@ from typing import Any
 
 import pytest
 
+from tests.support.command_line import completions
+
 LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
 LUN_B = "360014050000000100004000800000000"
-
-
-def completions(run: Any, line: str) -> list[str]:
-    words = ["pathmesh", *line.split(" ")]
-    result = run(env={"_PATHMESH_COMPLETE": "bash_complete", "COMP_WORDS": "\n".join(words), "COMP_CWORD": str(len(words) - 1)})
-    assert (result.exit_code, result.stderr) == (0, "")
-    return [each.removeprefix("plain,") for each in result.stdout.split()]
 
 
 @pytest.mark.parametrize(

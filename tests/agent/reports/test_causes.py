@@ -8,128 +8,30 @@ from typing import Any
 
 import pytest
 
-from agent.cli.screens.filters import NO_FILTER
-from agent.cli.screens.status import SCREEN_LINES, status_screen
-from agent.cli.terminal.console import Console
-from agent.cluster.diagnosis.impact.collect import impact_on_node, no_storages
+from agent.cli.screens.status import SCREEN_LINES
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.events.cause_events import SETTLE_SECONDS, CauseEvents
 from agent.cluster.events.matrix_events import MatrixEvents
 from agent.cluster.san.faults.remainder import Remainder
 from agent.cluster.view.connectivity import Connectivity
-from agent.cluster.view.san.path_labels import path_labeller
 from agent.edits.san_maintenance import set_part_maintenance
-from agent.features.alerts.message import AlertMessage, compose
-from agent.features.alerts.origin import Origin
-from agent.features.alerts.problem_tracker import ProblemTracker
-from agent.features.alerts.schedule import Schedule
 from agent.reports.check import check_document
-from agent.reports.metrics import metrics_text
 from agent.reports.own_node.doctor import doctor_findings
 from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from apply.cells.multipath_map import no_paths
 from apply.health.path_history import PathHistory, record_poll
-from store.codes.maps import ALL_PATHS_FAILED, BELOW_EXPECTED, FLAPPING, IO_HANGS, PATH_FAILED, PATH_SLOW, RECOVERING, SINGLE_PATH
+from store.codes.maps import BELOW_EXPECTED, FLAPPING, IO_HANGS, PATH_FAILED, PATH_SLOW
 from store.codes.storages import PROXMOX_LUN_DEGRADED, SESSION_MISSING
 from store.errors import UsageError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
 from store.health.matrix import Freshness, RowInputs
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
+from tests.agent.reports import reported_san
+from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, NODES, PORTS, IsDown, San, lun_cell, path, ports
 
 pytestmark = pytest.mark.anyio
-
-NODES = ("n1", "n2", "n3")
-LUNS = [f"3600a{number:02}" for number in range(12)]
-A0, A1, B0, B1 = PORTS = [f"50014380242b0{fabric}0{controller}" for fabric in (1, 2) for controller in (0, 1)]
-IsDown = Callable[[str, str, str], bool]
-
-
-def path(node: str, port: str) -> str:
-    return f"fc:0x2100000e1e000{node[1]}0{port[-3]}>0x{port}"
-
-
-def lun_cell(node: str, wwid: str, is_down: IsDown, recovering: bool = False) -> Cell:
-    listed = [{"id": path(node, port), "class": "failed" if is_down(node, wwid, port) else "active"} for port in PORTS]
-    usable = sum(item["class"] == "active" for item in listed)
-    state = "failed" if not usable else "degraded" if usable < 4 or recovering else "healthy"
-    reasons = {0: (ALL_PATHS_FAILED,), 1: (PATH_FAILED, SINGLE_PATH), 4: (PATH_FAILED, RECOVERING) * recovering}.get(usable, (PATH_FAILED,))
-    counts = {**no_paths(), "usable": usable, "active": usable, "failed": 4 - usable, "visible": 4, "expected": 4}
-    guests = {"running": [{"type": "vm", "id": 100 + int(node[1]), "name": "db"}], "omitted": 0, "complete": True}
-    detail = {"paths": counts, "path_list": listed, "baseline": sorted(item["id"] for item in listed), "used_by": ["vm"], "guests": guests}
-    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail)
-
-
-def ports(*down: str) -> IsDown:
-    return lambda _node, _wwid, port: port in down
-
-
-class San:
-    """Three nodes with twelve LUNs of four paths, as n1 sees them."""
-
-    def __init__(self, cluster: Any, eventually: Any) -> None:
-        self._cluster, self._eventually = cluster, eventually
-        self.n1 = cluster["n1"]
-        self.extra: dict[str, list[Cell]] = {}
-        """Further cells for the next reports, by node."""
-        self._tracker, self._schedule, self._now = ProblemTracker(0), Schedule("n1", 5, 86_400), 0
-        shown = self.n1.shown()
-        self.problems, self._collector = shown.problems, alert_collector(shown)
-
-    async def report(self, is_down: IsDown, recovering: bool = False) -> None:
-        cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] + self.extra.get(name, []) for name in NODES}
-        for name in NODES:
-            self._cluster[name].runner.observe([*cells[name], Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
-
-        def arrived() -> bool:
-            for node in self._cluster.nodes.values():
-                node.tick()
-            seen = [(cell, self.n1.view.cell(name, cell.kind, cell.id)) for name in NODES for cell in cells[name]]
-            same = all(got and (got.state, got.detail.get("paths")) == (cell.state, cell.detail.get("paths")) for cell, got in seen)
-            return same and len(self.n1.view.fresh_nodes()) == len(NODES)
-
-        await self._eventually("n1 has all reports", arrived)
-
-    async def maintain(self, part: str, on: bool = True, expires: int | None = None) -> None:
-        await self.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
-        await set_part_maintenance(self.n1.view, self.n1.writer, part, on=on, expires_seconds=expires)
-
-    async def check(self) -> Any:
-        return SimpleNamespace(**await check_document(self.n1.shown(), lun=None, on=None, storage=None, per_lun=False))
-
-    async def metrics(self, name: str) -> list[str]:
-        return [
-            line
-            for line in (await metrics_text(self.n1.shown(host=SimpleNamespace(path_io=dict)))).decode().splitlines()
-            if line.startswith(f"pathmesh_{name}{{")
-        ]
-
-    def screen(self) -> str:
-        return "\n".join(status_screen(Console(), NO_FILTER, self.n1.status()))
-
-    async def alerts(self, seconds: int) -> list[AlertMessage]:
-        """Let the time pass, and return the messages that are sent."""
-        scan, sent = await self._collector.collect(), []
-        for self._now in range(self._now + 1, self._now + seconds + 1):  # noqa: B020
-            snapshot = self._tracker.update(scan.problems, scan.epochs, self._now, healthy=scan.healthy)
-            if due := self._schedule.due(snapshot, {}, NODES, self._now):
-                self._schedule.record_success(due, self._now, self._now)
-                view = self.n1.view
-                origin = Origin("san", "n1", outages=view.outages(), label_paths=path_labeller(view), impact_of=self._impact_of)
-                sent.append(compose(due, origin._replace(problems=self.n1.shown().problems.snapshot().whole), 0))
-        return sent
-
-    def _impact_of(self, wwid: str, node: str) -> Any:
-        row = self.n1.view.matrix.rows(MULTIPATH_MAP).get(wwid)
-        return impact_on_node(node, [row] if row else [], no_storages)
-
-
-@pytest.fixture
-async def san(memory_cluster: Any, eventually: Any) -> San:
-    san = San(memory_cluster(*NODES), eventually)
-    await san.report(ports())
-    return san
 
 
 async def test_a_dead_array_port_is_named_once_and_the_json_keeps_the_symptoms(san: San) -> None:
@@ -241,7 +143,7 @@ async def test_a_problem_that_changes_no_path_is_reported_during_maintenance(san
         detail = {**cell.detail, "paths": {**cell.detail["paths"], "expected": 6}}
         return Cell(cell.kind, cell.id, cell.state, (*cell.reasons, BELOW_EXPECTED), detail)
 
-    monkeypatch.setitem(globals(), "lun_cell", expecting_six)
+    monkeypatch.setattr(reported_san, "lun_cell", expecting_six)
     await san.report(ports(A0))
     assert (await san.check()).status == "WARNING"
 
@@ -322,7 +224,7 @@ async def test_slow_paths_are_folded_under_their_port(san: San, monkeypatch: pyt
         detail = {**build(node, wwid, ports()).detail, "slow_paths": [path(node, A0)]}
         return Cell(MULTIPATH_MAP, wwid, "degraded", (PATH_SLOW,), detail)
 
-    monkeypatch.setitem(globals(), "lun_cell", slow_cell)
+    monkeypatch.setattr(reported_san, "lun_cell", slow_cell)
     await san.report(ports())
     (cause,) = san.n1.status()["causes"]
     assert (cause["kind"], cause["paths"], cause["parts"][0]) == ("sick", 36, f"fc:{A0}")
@@ -361,7 +263,7 @@ def flap(monkeypatch: pytest.MonkeyPatch, flaps: IsDown) -> None:
         cell, paths = build(node, wwid, *arguments), [path(node, port) for port in PORTS if flaps(node, wwid, port)]
         return Cell(cell.kind, wwid, "degraded", (*cell.reasons, FLAPPING), {**cell.detail, "flapping_paths": paths}) if paths else cell
 
-    monkeypatch.setitem(globals(), "lun_cell", flapping_cell)
+    monkeypatch.setattr(reported_san, "lun_cell", flapping_cell)
 
 
 async def test_a_flapping_port_is_one_cause_whether_it_is_up_or_down(san: San, monkeypatch: pytest.MonkeyPatch) -> None:

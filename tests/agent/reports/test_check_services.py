@@ -7,10 +7,15 @@ import pytest
 from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
 from agent.reports.check_services import check_services
 from store.health.matrix import Freshness
-from tests.agent.cluster.problems.test_grouped import no_flapping  # noqa: F401
+from tests.agent.cluster.problems.two_agents import allow_repeated_failures
 from tests.agent.features.incidents.night import running_night
 
 PORT = "Pathmesh array port ct0-a"
+
+
+@pytest.fixture
+def no_flapping(monkeypatch):
+    allow_repeated_failures(monkeypatch)
 
 
 def services(night, *options):

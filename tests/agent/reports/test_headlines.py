@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.sources import Contribution
 from agent.reports import headlines as report
 from agent.reports.headlines import headlines_json
-from tests.agent.reports.test_causes import A0, LUNS, San, ports
+from tests.agent.reports.reported_san import A0, LUNS, San, ports
 
 pytestmark = pytest.mark.anyio
 

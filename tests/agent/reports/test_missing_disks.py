@@ -8,7 +8,7 @@ import pytest
 
 from agent.features.audit.report.local import local_report_json
 from store.codes.hints import commands_in
-from tests.agent.cluster.problems.test_reasons import running
+from tests.agent.cluster.problems.faulty_hosts import running
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 pytestmark = pytest.mark.slow

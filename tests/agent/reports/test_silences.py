@@ -19,9 +19,8 @@ from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.pasting import commands_in
-from tests.agent.reports.test_causes import A0, A1, B0, LUNS, PORTS, San, ports, san  # noqa: F401
+from tests.agent.reports.reported_san import A0, A1, B0, LUNS, San, ports
 
-# ruff: noqa: F811
 pytestmark = pytest.mark.anyio
 HOUR = 3600
 

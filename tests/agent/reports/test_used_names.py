@@ -15,8 +15,8 @@ from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP, Cell
-from tests.agent.conftest import LiveNode, make_settings
-from tests.agent.features.audit.test_command import checks, run
+from tests.agent.features.audit.commands import checks, run
+from tests.support.nodes import LiveNode, make_settings
 
 A, B = "3624a93700000000000000000000000a1", "3624a93700000000000000000000000b2"
 LOST, GIVEN, UNCHECKED = "used-name-lost", "used-name-given", "used-names-unchecked"

@@ -57,7 +57,6 @@ from store.document import SAN_PREFIX
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import decode_stream, encode_stream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
-from tests.agent.conftest import MemoryLog
 from tests.agent.problems_of import alerts_of, problems_of
 from tests.agent.sequences.tasks import SimulatedTasks
 from tests.agent.sequences.truth import (
@@ -73,6 +72,7 @@ from tests.agent.sequences.truth import (
     PathState,
     Truth,
 )
+from tests.support.memory_nodes import MemoryLog
 
 
 class Clock:

@@ -2,7 +2,6 @@
 
 import contextlib
 import grp
-import http.client
 import json
 import os
 import pwd
@@ -23,52 +22,13 @@ from agent.web.headers import SECURITY_HEADERS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 from store.limits import limit
+from tests.agent.web.client import Browser, connects, link
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 ADMINS = 1
 """A group that exists on every host and that `STRANGER` is not a member of."""
 STRANGER = next(user.pw_uid for user in pwd.getpwall() if user.pw_uid not in (0, os.geteuid()) and user.pw_gid != ADMINS)
 """A local user who is neither root nor the user that runs the agent."""
-
-
-class Browser:
-    """A minimal HTTP client that sends the same headers as a browser."""
-
-    def __init__(self, address: str) -> None:
-        self.address = address
-        self.cookie = ""
-
-    def ask(self, method: str, path: str, body: Any = None, **headers: str | None) -> tuple[int, dict[str, str], bytes]:
-        host, _, port = self.address.rpartition(":")
-        connection = http.client.HTTPConnection(host, int(port), timeout=10)
-        sent: dict[str, str | None] = {"host": self.address}
-        if method not in ("GET", "HEAD"):
-            sent["origin"] = f"http://{self.address}"
-        if self.cookie:
-            sent["cookie"] = self.cookie
-        data = json.dumps(body) if body is not None else None
-        if data is not None:
-            sent["content-type"] = "application/json"
-        sent |= {name.replace("_", "-"): value for name, value in headers.items()}
-        with contextlib.closing(connection):
-            connection.putrequest(method, path, skip_host=True, skip_accept_encoding=True)
-            for name, value in {**sent, "content-length": str(len(data or ""))}.items():
-                if value is not None:
-                    connection.putheader(name, value)
-            connection.endheaders((data or "").encode())
-            response = connection.getresponse()
-            return response.status, {k.lower(): v for k, v in response.getheaders()}, response.read()
-
-    def code(self, method: str, path: str, body: Any = None, **headers: str | None) -> tuple[int, str]:
-        """Return the status and, for a refusal, the error code."""
-        status, answered, data = self.ask(method, path, body, **headers)
-        return status, json.loads(data)["code"] if answered.get("content-type") == "application/problem+json" else ""
-
-    def log_in(self, url: str) -> None:
-        status, headers, _ = self.ask("POST", "/login", {"link": url.partition("#")[2]})
-        assert status == 204
-        assert headers["set-cookie"].endswith("; HttpOnly; SameSite=Strict")
-        self.cookie = headers["set-cookie"].partition(";")[0]
 
 
 @pytest.fixture(scope="module")
@@ -81,19 +41,6 @@ def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_
     with live_node(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         yield node
-
-
-def connects(address: str) -> bool:
-    host, _, port = address.rpartition(":")
-    with socket.create_connection((host, int(port)), 1):
-        return True
-
-
-def link(node: Any) -> str:
-    answer = node.ask("POST", "/v1/web/links")
-    assert answer.status == 200, answer
-    assert answer.json["expires_seconds"] == limit("web_link_seconds")
-    return str(answer.json["url"])
 
 
 @contextlib.contextmanager

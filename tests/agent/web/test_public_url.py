@@ -17,7 +17,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 from store.errors import PathmeshError
 from store.limits import limit
-from tests.agent.web.test_app import Browser, connects, link
+from tests.agent.web.client import Browser, connects, link
 
 HOST = "san.example"
 PUBLIC = f"https://{HOST}"

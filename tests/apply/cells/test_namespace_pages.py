@@ -20,7 +20,7 @@ from scripts.revisions import extract_revision
 from store.health.cells import NVME_SUBSYSTEM, Cell, pack
 from store.health.streams import Truncation, truncate_cell
 from store.limits import limit
-from tests.apply.health.nvme.test_cells import diagnose, subsystem
+from tests.apply.health.nvme.subsystems import diagnose, subsystem
 
 UP, HALF = ("optimized", "non-optimized"), ("optimized", "inaccessible")
 

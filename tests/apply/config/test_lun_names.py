@@ -15,7 +15,7 @@ from apply.config.lun_names import LunNames, WwidDigits, closest_name
 from apply.config.model import build_model
 from apply.options.wwid import device_path, parse_wwid
 from store.errors import UsageError
-from tests.apply.config.checks.test_unseen_luns import VisibleLuns, hints
+from tests.apply.config.visible_luns import VisibleLuns, hints
 
 A = "3600140500000000c0000000000000003"
 B = "3600140500000000d0000000000000004"

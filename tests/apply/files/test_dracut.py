@@ -6,14 +6,14 @@ import pytest
 
 from store.codes.distributions import with_initramfs_command
 from store.codes.table import hint_for
-from tests.apply.files.test_initramfs import ALIAS, HOOK, Host, boot_from_lun
+from tests.apply.files.initramfs_host import ALIAS, HOOK, InitramfsHost, boot_from_lun
 
 ADDED = 'add_dracutmodules+=" multipath "\n'
 
 
-def stale_host(root: Path, settings: str, image: str = "boot/initramfs-6.1.img") -> Host:
+def stale_host(root: Path, settings: str, image: str = "boot/initramfs-6.1.img") -> InitramfsHost:
     """Return a host whose drop-in has changed since dracut built the image."""
-    host = Host(root)
+    host = InitramfsHost(root)
     host.hook.unlink()
     host.write(root / "usr/lib/dracut/modules.d/90multipath/module-setup.sh", '/etc/multipath.conf "$config_dir"/*')
     host.write(root / "usr/lib/dracut/dracut.conf.d/01-dist.conf", 'hostonly="yes"\n')

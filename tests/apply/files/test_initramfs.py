@@ -6,49 +6,18 @@ from pathlib import Path
 import pytest
 
 from apply.files.header import with_header
-from apply.files.host_paths import HostPaths
-from apply.files.initramfs import Initramfs
+from tests.apply.files.initramfs_host import ALIAS, HOOK, InitramfsHost, boot_from_lun
 
-HOOK = "cp /etc/multipath.conf $DESTDIR/etc/\ncp /etc/multipath/wwids $DESTDIR/etc/multipath/\n"
 WITH_DROP_INS = HOOK + "cp -r /etc/multipath/conf.d $DESTDIR/etc/multipath/\n"
 
 
-class Host:
-    """A fake host whose clock advances one second per write."""
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.now = 1_700_000_000
-        self.paths = HostPaths(root / "etc" / "multipath", root / "state")
-        self.paths.conf_dir.mkdir(parents=True)
-        self.image = root / "boot" / "initrd.img-6.1"
-        self.hook = root / "usr/share/initramfs-tools/hooks/multipath"
-        self.drop_in = self.paths.conf_dir / "90-pathmesh.conf"
-        self.write(self.hook, HOOK)
-        self.write(self.paths.wwids)
-        self.write(self.drop_in)
-
-    def write(self, path: Path, text: str = "x") -> None:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
-        self.pass_time(path)
-
-    def pass_time(self, *paths: Path) -> None:
-        self.now += 1
-        for path in (*paths, self.paths.conf_dir):
-            os.utime(path, (self.now, self.now))
-
-    def note(self) -> str:
-        return "\n".join(Initramfs(self.paths, self.root, "6.1").notes())
-
-
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    return Host(tmp_path)
+def host(tmp_path: Path) -> InitramfsHost:
+    return InitramfsHost(tmp_path)
 
 
 @pytest.mark.parametrize("pinned", [True, False])
-def test_the_lines_of_attached_volumes_are_ignored_where_the_host_keeps_find_multipaths(host: Host, pinned: bool) -> None:
+def test_the_lines_of_attached_volumes_are_ignored_where_the_host_keeps_find_multipaths(host: InitramfsHost, pinned: bool) -> None:
     main = with_header("defaults {\n" + '\tfind_multipaths "strict"\n' * pinned + '\tuser_friendly_names "no"\n}\n').decode()
     host.write(host.drop_in, main)
     host.write(host.image)
@@ -59,7 +28,7 @@ def test_the_lines_of_attached_volumes_are_ignored_where_the_host_keeps_find_mul
     assert "outdated allow-list" in host.note(), "the configured LUNs may have changed"
 
 
-def test_a_newer_allow_list_is_reported_until_the_image_is_rebuilt(host: Host) -> None:
+def test_a_newer_allow_list_is_reported_until_the_image_is_rebuilt(host: InitramfsHost) -> None:
     host.write(host.image)
     assert host.note() == ""
     host.write(host.paths.wwids)
@@ -71,7 +40,7 @@ def test_a_newer_allow_list_is_reported_until_the_image_is_rebuilt(host: Host) -
     assert host.note() == ""
 
 
-def test_drop_ins_count_where_the_hook_copies_them(host: Host) -> None:
+def test_drop_ins_count_where_the_hook_copies_them(host: InitramfsHost) -> None:
     host.write(host.image)
     host.write(host.drop_in)
     assert host.note() == "", "Debian's hook leaves them out"
@@ -88,7 +57,7 @@ def test_drop_ins_count_where_the_hook_copies_them(host: Host) -> None:
     assert "outdated configuration (conf.d)." in host.note(), "it is in the image still"
 
 
-def test_a_newer_main_file_is_reported_if_the_hook_copies_it(host: Host) -> None:
+def test_a_newer_main_file_is_reported_if_the_hook_copies_it(host: InitramfsHost) -> None:
     host.write(host.paths.main_conf)
     host.write(host.image)
     assert host.note() == ""
@@ -98,7 +67,7 @@ def test_a_newer_main_file_is_reported_if_the_hook_copies_it(host: Host) -> None
     assert host.note() == ""
 
 
-def test_newer_bindings_are_reported_if_they_contain_a_name(host: Host) -> None:
+def test_newer_bindings_are_reported_if_they_contain_a_name(host: InitramfsHost) -> None:
     host.write(host.image)
     host.write(host.paths.bindings, "# Multipath bindings, Version : 1.0\n")
     assert host.note() == ""
@@ -108,16 +77,13 @@ def test_newer_bindings_are_reported_if_they_contain_a_name(host: Host) -> None:
     assert host.note() == ""
 
 
-def test_nothing_is_reported_without_the_package_or_an_image(host: Host) -> None:
+def test_nothing_is_reported_without_the_package_or_an_image(host: InitramfsHost) -> None:
     assert host.note() == ""
     host.write(host.image)
     host.write(host.paths.wwids)
     assert host.note()
     host.hook.unlink()
     assert host.note() == ""
-
-
-ALIAS = 'multipaths {\n\tmultipath {\n\t\twwid "3600a"\n\t\talias "system"\n\t}\n}\n'
 
 
 @pytest.mark.parametrize(
@@ -127,7 +93,7 @@ ALIAS = 'multipaths {\n\tmultipath {\n\t\twwid "3600a"\n\t\talias "system"\n\t}\
         ("etc/kernel/cmdline", "root=/dev/mapper/system-part2"),
     ],
 )
-def test_a_root_alias_from_a_drop_in_is_reported_until_the_image_contains_it(host: Host, file: str, text: str) -> None:
+def test_a_root_alias_from_a_drop_in_is_reported_until_the_image_contains_it(host: InitramfsHost, file: str, text: str) -> None:
     host.write(host.drop_in, ALIAS)
     host.write(host.image)
     assert host.note() == "", "nothing refers to the alias"
@@ -144,23 +110,12 @@ def test_a_root_alias_from_a_drop_in_is_reported_until_the_image_contains_it(hos
     "root",
     ["root=UUID=5f1c", "root=/dev/mapper/system-root", "root=/dev/mapper/mpatha", "root=/dev/mapper/systems", "noroot=/dev/mapper/x"],
 )
-def test_a_root_with_an_unmanaged_name_is_ignored(host: Host, root: str) -> None:
+def test_a_root_with_an_unmanaged_name_is_ignored(host: InitramfsHost, root: str) -> None:
     host.write(host.drop_in, ALIAS + ALIAS.replace("system", "mpatha").replace("3600a", "3600b"))
     host.write(host.paths.bindings, "mpatha 3600b\n")
     host.write(host.root / "boot/grub/grub.cfg", f"linux /vmlinuz {root} ro")
     host.write(host.image)
     assert host.note() == ""
-
-
-def boot_from_lun(host: Host, name: str, uuid: str = "mpath-3600a") -> None:
-    """Build the image, and boot with `name` as the root device. /dev has no such name, as after multipathd has renamed the map."""
-    host.write(host.image)
-    host.write(host.root / "proc/stat", f"cpu 1\nbtime {host.now + 1}\n")
-    host.write(host.root / "proc/cmdline", f"root=/dev/mapper/{name} ro")
-    host.write(host.root / "proc/self/mountinfo", f"30 1 253:0 / / rw - ext4 /dev/mapper/{name} rw\n")
-    host.write(host.root / "sys/block/dm-0/dm/uuid", uuid)
-    (host.root / "sys/dev/block").mkdir(parents=True)
-    (host.root / "sys/dev/block/253:0").symlink_to("../../block/dm-0")
 
 
 @pytest.mark.parametrize(("suffix", "uuid"), [("", "mpath-3600a"), ("-part2", "part2-mpath-3600a"), ("2", "part2-mpath-3600a")])
@@ -170,7 +125,7 @@ def boot_from_lun(host: Host, name: str, uuid: str = "mpath-3600a") -> None:
     [(False, "system", False), (False, "renamed", True), (True, "system", True), (True, "renamed", False), (True, "vg-other", False)],
 )
 def test_a_renamed_root_must_match_in_the_image_and_the_boot_loader(
-    host: Host, suffix: str, uuid: str, file: str, is_rebuilt: bool, wanted: str, fails: bool
+    host: InitramfsHost, suffix: str, uuid: str, file: str, is_rebuilt: bool, wanted: str, fails: bool
 ) -> None:
     host.write(host.paths.main_conf, ALIAS)
     boot_from_lun(host, f"system{suffix}", uuid)
@@ -181,7 +136,7 @@ def test_a_renamed_root_must_match_in_the_image_and_the_boot_loader(
     assert (f"boot-name: /{file} has root=/dev/mapper/{wanted}" in host.note()) == ("boot-name" in host.note()) == fails
 
 
-def test_an_image_whose_names_are_unknown_is_only_outdated(host: Host) -> None:
+def test_an_image_whose_names_are_unknown_is_only_outdated(host: InitramfsHost) -> None:
     host.write(host.paths.main_conf, ALIAS)
     boot_from_lun(host, "system")
     host.write(host.root / "boot/grub/grub.cfg", "root=/dev/mapper/system")
@@ -200,7 +155,7 @@ def test_an_image_whose_names_are_unknown_is_only_outdated(host: Host) -> None:
         ("vg-root", "LVM-a", False),
     ],
 )
-def test_the_names_of_a_root_without_an_alias(host: Host, name: str, uuid: str, fails: bool) -> None:
+def test_the_names_of_a_root_without_an_alias(host: InitramfsHost, name: str, uuid: str, fails: bool) -> None:
     host.write(host.paths.bindings, "bound 3600a\n")
     boot_from_lun(host, name, uuid)
     host.write(host.root / "boot/grub/grub.cfg", f"root=/dev/mapper/{name}")

@@ -9,7 +9,7 @@ from apply.config.model import Model, PathmeshDefaults
 from apply.health.collect import BASELINES
 from apply.health.maps.inputs import MapUsage
 from store.health.cells import MULTIPATH_MAP
-from tests.apply.health.test_collect import FakeDaemon, Node, W
+from tests.apply.health.captured_node import FakeDaemon, Node, W
 
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 

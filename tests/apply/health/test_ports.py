@@ -2,7 +2,6 @@
 
 import shutil
 import sys
-from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -13,7 +12,6 @@ from agent.cluster.san.paths import InUse, PathState, Pattern, SanPath
 from agent.cluster.san.ports import path_ends
 from agent.host.hba_ports import port_sysfs
 from apply.cells.ports import AMBIGUOUS, MAX_ARRAY_PORTS, MAX_LOCAL_LUNS, ArrayPort, HostPort, LocalLun, PortFacts
-from apply.health.baseline import Baseline
 from apply.health.classify import PathClass
 from apply.health.observation import MapView, PathView
 from apply.health.ports import RESCAN_SECONDS, PortCollector, decode_ports
@@ -26,6 +24,7 @@ from apply.simulated.tree.host import HostTree
 from scripts.golden.host.ports import FACTS, port_files
 from store.health.cells import Cell
 from store.limits import limit
+from tests.apply.health.port_host import PortHost
 from tests.apply.host.iscsi_tree import IscsiTree
 
 pytestmark = pytest.mark.anyio
@@ -36,50 +35,9 @@ HOST = HostPort("fc:2100000e1e000101", "0000:3b:00", "up", "100000051e000001")
 ARRAY = ArrayPort("fc:524a937000bb0211", "PURE", "FlashArray", "524a937000bb0200", [7])
 
 
-class Host:
-    """A sysfs tree, the records of its node, and a collector."""
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.stored: dict[str, bytes] = {}
-        self.writes = 0
-        self.addresses: list[tuple[str, str]] = []
-        self.restart()
-
-    def restart(self) -> None:
-        self.collector = PortCollector(PortSysfs(self.root, lambda: self.addresses), self, path_ends)
-
-    async def load(self, kind: str) -> dict[str, bytes]:
-        return dict(self.stored)
-
-    async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
-        self.stored |= put
-        self.writes += 1
-
-    def write(self, name: str, content: str | bytes | Path) -> None:
-        file = self.root / name
-        file.parent.mkdir(parents=True, exist_ok=True)
-        if isinstance(content, Path):
-            (self.root / content).mkdir(parents=True, exist_ok=True)
-            file.symlink_to(self.root / content)
-        else:
-            file.write_bytes(content if isinstance(content, bytes) else f"{content}\n".encode())
-
-    def port_group(self, dev: str, group: int) -> None:
-        self.write(f"block/{dev}/device/vpd_pg83", bytes([0, 0x83, 0, 16, 1, 0x14, 0, 4, 0, 0, 0, 9, 1, 0x15, 0, 4, 0, 0, 0, group]))
-
-    async def poll(
-        self, maps: Mapping[str, MapView], expected: Iterable[str] = (), now: float = 0, subsystems: Iterable[Subsystem] = ()
-    ) -> PortFacts:
-        await self.collector.load()
-        self.collector.scan(maps, [*subsystems], {"a": Baseline(tuple(expected))}, now)
-        cells = await self.collector.cells(now)
-        return msgspec.json.decode(msgspec.json.encode(cells[0].detail), type=PortFacts) if cells else PortFacts([], [])
-
-
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    host = Host(tmp_path)
+def host(tmp_path: Path) -> PortHost:
+    host = PortHost(tmp_path)
     host.write("class/fc_host/host3", Path("devices/pci0000:3a/0000:3a:02.0/0000:3b:00.1/host3/fc_host/host3"))
     for name, text in {"port_name": "0x2100000e1e000101", "port_state": "Online", "fabric_name": "0x100000051e000001"}.items():
         host.write(f"class/fc_host/host3/{name}", text)
@@ -92,14 +50,14 @@ def lun(*paths: tuple[str, str], vendor: str = "PURE", wwnn: str = "0x524a937000
     return MapView(Map(vend=vendor, prod="FlashArray"), views, False)
 
 
-async def test_each_port_is_described_once_for_all_luns(host: Host) -> None:
+async def test_each_port_is_described_once_for_all_luns(host: PortHost) -> None:
     maps = {"a": lun(("sda", FC_PATH)), "b": lun(("sdb", FC_PATH))}
     assert await host.poll(maps) == PortFacts([HOST], [ARRAY])
     host.port_group("sdc", 8)
     assert (await host.poll({**maps, "c": lun(("sdc", FC_PATH))})).array_ports[0].port_groups == [7, 8]
 
 
-async def test_a_poll_without_new_devices_reads_only_the_link_state(host: Host) -> None:
+async def test_a_poll_without_new_devices_reads_only_the_link_state(host: PortHost) -> None:
     await host.poll({"a": lun(("sda", FC_PATH))})
     host.port_group("sda", 8)
     host.write("class/fc_host/host3/fabric_name", "0x100000051e000002")
@@ -110,7 +68,7 @@ async def test_a_poll_without_new_devices_reads_only_the_link_state(host: Host) 
     assert (await host.poll(failed, now=RESCAN_SECONDS)).host_ports[0].fabric_name == "100000051e000002"
 
 
-async def test_the_ports_of_lost_paths_are_remembered_while_they_are_expected(host: Host) -> None:
+async def test_the_ports_of_lost_paths_are_remembered_while_they_are_expected(host: PortHost) -> None:
     await host.poll({"a": lun(("sda", FC_PATH))}, [FC_PATH])
     host.write("class/fc_host/host3/fabric_name", "0xffffffffffffffff")
     host.write("class/fc_host/host3/port_state", "Linkdown")
@@ -123,13 +81,13 @@ async def test_the_ports_of_lost_paths_are_remembered_while_they_are_expected(ho
     assert await host.poll({}, now=RESCAN_SECONDS) == PortFacts([], [])
 
 
-async def test_a_port_that_is_cabled_directly_to_the_array_leaves_its_fabric(host: Host) -> None:
+async def test_a_port_that_is_cabled_directly_to_the_array_leaves_its_fabric(host: PortHost) -> None:
     await host.poll({})
     host.write("class/fc_host/host3/fabric_name", "0x0")
     assert (await host.poll({}, now=RESCAN_SECONDS)).host_ports == [msgspec.structs.replace(HOST, fabric_name="")]
 
 
-async def test_a_damaged_record_does_not_stop_the_report(host: Host) -> None:
+async def test_a_damaged_record_does_not_stop_the_report(host: PortHost) -> None:
     host.stored = {"node": b"\xc1"}
     maps = {"a": lun(("sda", FC_PATH))}
     assert (await host.poll(maps)).array_ports == [ARRAY]
@@ -137,7 +95,7 @@ async def test_a_damaged_record_does_not_stop_the_report(host: Host) -> None:
 
 
 @pytest.mark.parametrize(("second_card", "adapter"), [("0000:5e:00.1", "0000:5e:00"), ("0000:af:00.0", "")])
-async def test_an_iscsi_port_names_the_physical_interfaces_below_its_bridge(host: Host, second_card: str, adapter: str) -> None:
+async def test_an_iscsi_port_names_the_physical_interfaces_below_its_bridge(host: PortHost, second_card: str, adapter: str) -> None:
     for upper, lower in (("vmbr1", "bond0"), ("vmbr1", "tap100i0"), ("bond0", "ens1"), ("bond0", "ens2")):
         host.write(f"class/net/{upper}/lower_{lower}", Path("class/net", lower))
     host.write("class/net/ens1/device", Path("devices/pci0000:5d/0000:5e:00.0"))
@@ -163,14 +121,14 @@ async def test_an_iscsi_port_covers_the_interface_of_its_route(
     tmp_path: Path, route: str, nics: list[str], adapter: str, physical: str
 ) -> None:
     IscsiTree(tmp_path).session(1)
-    host = Host(tmp_path / "sys")
+    host = PortHost(tmp_path / "sys")
     host.write("class/net/ens1/device", Path("devices/pci0000:5d/0000:5e:00.0"))
     host.write("class/net/ens2/device", Path("devices/pci0000:5d/0000:af:00.0"))
     host.collector = PortCollector(PortSysfs(host.root, lambda: [("10.0.1.11", "ens1")], lambda _: route), host, path_ends)
     assert (await host.poll({})).host_ports == [HostPort("iscsi:10.0.1.11", adapter, interface="ens1", nics=nics, physical=physical)]
 
 
-async def test_an_nvme_connection_without_a_host_address_names_its_source(host: Host) -> None:
+async def test_an_nvme_connection_without_a_host_address_names_its_source(host: PortHost) -> None:
     host.write("class/nvme/nvme1/transport", "tcp")
     host.write("class/nvme/nvme1/address", "traddr=10.0.2.1,trsvcid=4420,src_addr=10.0.2.11")
     host.addresses = [("10.0.2.11", "eth2")]
@@ -181,7 +139,7 @@ async def test_an_nvme_connection_without_a_host_address_names_its_source(host: 
     assert facts.host_ports[1] == HostPort(source, interface="eth2")
 
 
-async def test_the_cell_of_a_host_with_too_many_ports_fits_into_a_message(host: Host) -> None:
+async def test_the_cell_of_a_host_with_too_many_ports_fits_into_a_message(host: PortHost) -> None:
     paths = [(f"sd{n}", f"iscsi:10.0.1.11>10.0.{n}.1:3260,1,iqn.{'x' * 219}") for n in range(200)]
     facts = await host.poll({"a": lun(*paths, vendor="v" * 256)})
     assert len(facts.array_ports) == MAX_ARRAY_PORTS and len(msgspec.msgpack.encode(facts)) < limit("cell_bytes")
@@ -194,7 +152,7 @@ def test_the_golden_files_are_read_and_written_unchanged() -> None:
     assert dict(port_files()) == {file.name: file.read_bytes() for file in GOLDEN.iterdir()}
 
 
-async def test_nvme_connections_from_two_addresses_have_no_known_host_port(host: Host) -> None:
+async def test_nvme_connections_from_two_addresses_have_no_known_host_port(host: PortHost) -> None:
     pattern = Pattern((SanPath("", "nvme:10.0.2.1:4420", PathState.LOST),), InUse.YES, 1, True)
     controller = Controller("nvme1", "nvme:tcp:->10.0.2.1:4420", "tcp", "live")
     for number, host_port in ((1, "nvme:10.0.2.11"), (2, "")):
@@ -219,12 +177,12 @@ def test_a_simulated_host_shows_its_network_ports(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("state", "link"), [("Error", "down"), ("Bypassed", "down"), ("Marginal", "up"), ("Unknown", "")])
-async def test_the_port_states_of_lpfc(host: Host, state: str, link: str) -> None:
+async def test_the_port_states_of_lpfc(host: PortHost, state: str, link: str) -> None:
     host.write("class/fc_host/host3/port_state", state)
     assert (await host.poll({"a": lun(("sda", FC_PATH), cls=PathClass.FAILED)})).host_ports[0].link == link
 
 
-async def test_nvme_does_not_replace_the_scsi_names_of_a_shared_port(host: Host) -> None:
+async def test_nvme_does_not_replace_the_scsi_names_of_a_shared_port(host: PortHost) -> None:
     controller = Controller("nvme1", "nvme:fc:pn-0x2100000e1e000101>pn-0x524a937000bb0211", "fc", "live")
     subsystems = [Subsystem("nqn.x", "Pure Storage FlashArray", "", "", "", (controller,), ())]
     for maps in ({"a": lun(("sda", FC_PATH))}, {}):
@@ -242,7 +200,7 @@ async def test_nvme_does_not_replace_the_scsi_names_of_a_shared_port(host: Host)
         ("css0/0.0.0010/0.0.1900", "zfcp", "NPort (fabric via point-to-point)", ""),
     ],
 )
-async def test_a_virtual_port_names_its_physical_port(host: Host, parent: str, driver: str, port_type: str, physical: str) -> None:
+async def test_a_virtual_port_names_its_physical_port(host: PortHost, parent: str, driver: str, port_type: str, physical: str) -> None:
     host.write("class/fc_host/host7", Path("devices", parent, "host7/fc_host/host7"))
     host.write("class/fc_host/host7/port_name", "0xc05076ffe680a960")
     host.write("class/fc_host/host7/port_type", port_type)
@@ -266,7 +224,7 @@ async def test_a_simulated_host_shows_virtual_ports_and_local_adapters(tmp_path:
     ]
     """
     root = simulate(tmp_path, text.replace(b"size_bytes", b'vendor = "v", product = "p", size_bytes'))
-    host = Host(root / "sys")
+    host = PortHost(root / "sys")
     host.addresses = list(port_sysfs(root).addresses())
     facts = await host.poll({"b": lun(("sdb", "other:b"))}, [f"iscsi:10.0.1.{number}>iqn.x" for number in (1, 2, 3)])
     assert [(port.adapter, port.physical) for port in facts.host_ports] == [
@@ -296,14 +254,14 @@ async def test_a_simulated_host_shows_virtual_ports_and_local_adapters(tmp_path:
         ("ata1/host8/target8:0:0/8:0:0:0", "ahci", "fc:->-", None),
     ],
 )
-async def test_a_lun_is_local_only_with_proof(host: Host, location: str, driver: str, identity: str, internal: bool | None) -> None:
+async def test_a_lun_is_local_only_with_proof(host: PortHost, location: str, driver: str, identity: str, internal: bool | None) -> None:
     host.write("block/sdy/device", Path("devices/pci0000:17/0000:18:00.0", location))
     host.write("class/scsi_host/host8/proc_name", driver)
     facts = await host.poll({"a": lun(("sdy", identity))}, [identity])
     assert facts.local_luns == (msgspec.UNSET if internal is None else [LocalLun("a", "0000:18:00", internal)])
 
 
-async def test_every_path_of_a_local_lun_needs_proof(host: Host) -> None:
+async def test_every_path_of_a_local_lun_needs_proof(host: PortHost) -> None:
     host.write("block/nvme0n1/device/transport", "pcie")
     path = ("nvme0n1", "nvme:pcie:->0000:3d:00.0")
     facts = await host.poll({str(number): lun(path) for number in range(MAX_LOCAL_LUNS + 1)})
@@ -311,7 +269,7 @@ async def test_every_path_of_a_local_lun_needs_proof(host: Host) -> None:
     assert not (await host.poll({"a": lun(path), "b": lun(path, ("-", "phantom")), "c": lun()}, [FC_PATH])).local_luns
 
 
-async def test_two_sas_cards_behind_one_pcie_port_have_no_known_adapter(host: Host) -> None:
+async def test_two_sas_cards_behind_one_pcie_port_have_no_known_adapter(host: PortHost) -> None:
     bridge = Path("devices/pci0000:ae/0000:ae:00.0")
     host.write(f"{bridge}/driver", Path("bus/pci/drivers/pcieport"))
     host.write("class/sas_host/host0", bridge / "0000:af:00.0/host0/sas_host/host0")
@@ -340,7 +298,7 @@ async def test_a_port_covers_the_interfaces_that_answer_for_its_address(tmp_path
         return f"{name} {network:08X} 00000000 0001 0 0 0 {mask:08X} 0 0 0"
 
     IscsiTree(tmp_path).session(1)
-    host = Host(tmp_path / "sys")
+    host = PortHost(tmp_path / "sys")
     host.addresses = [("10.0.1.11", "ens1")]
     for name in ("ens1", "ens2"):
         host.write(f"class/net/{name}/device", Path("devices", name))

@@ -13,7 +13,7 @@ from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.allow_list import WWIDS_FILE_HEADER
 from apply.reconcile.plan import DesiredState
-from tests.apply.reconcile.test_host import HAND, IMPATIENT, A, B, C, Crash, Host, desired, dying_at
+from tests.apply.reconcile.restartable_host import HAND, IMPATIENT, A, B, C, Crash, RestartableHost, desired, dying_at
 
 LunSettings = tuple[str | None, str | None]
 """The alias and the `no_path_retry` of a LUN."""
@@ -35,7 +35,7 @@ def wanted(configuration: Configuration) -> DesiredState:
 
 async def maps_after(root: Path, release: str, configurations: Sequence[Configuration]) -> tuple[list[str], list[str]]:
     """Apply each configuration once, and return the maps and the allow-list."""
-    host = Host(root)
+    host = RestartableHost(root)
     host.timing = IMPATIENT
     host.paths.wwids.write_bytes(WWIDS_FILE_HEADER)
     host.luns.write_text(f'release = "{release}"\n{host.luns.read_text()}')
@@ -65,7 +65,7 @@ def test_the_maps_do_not_depend_on_how_edits_are_batched(
 @pytest.mark.anyio
 @pytest.mark.parametrize("saw_the_removal", [False, True])
 async def test_an_alias_is_refused_only_while_its_old_map_is_in_use(tmp_path: Path, saw_the_removal: bool) -> None:
-    host, replaced = Host(tmp_path / "h"), desired(Lun(B, "x"), Lun(HAND), digest="d3")
+    host, replaced = RestartableHost(tmp_path / "h"), desired(Lun(B, "x"), Lun(HAND), digest="d3")
     async with host.running():
         await host.converge(desired(Lun(A, "x"), Lun(HAND)))
         host.used[A] = "mounted on /srv"
@@ -81,7 +81,7 @@ async def test_an_alias_is_refused_only_while_its_old_map_is_in_use(tmp_path: Pa
 @pytest.mark.anyio
 @pytest.mark.parametrize("point", ["apply.files.allow_list_file.appended", "apply.installed", "apply.reconfigured", "apply.pruned"])
 async def test_an_interrupted_replacement_is_completed(tmp_path: Path, point: str) -> None:
-    host, replaced = Host(tmp_path / "h"), desired(Lun(B, "x"), digest="d2")
+    host, replaced = RestartableHost(tmp_path / "h"), desired(Lun(B, "x"), digest="d2")
     async with host.running():
         await host.converge(desired(Lun(A, "x")))
         with pytest.raises(Crash):
@@ -92,7 +92,7 @@ async def test_an_interrupted_replacement_is_completed(tmp_path: Path, point: st
 @pytest.mark.anyio
 @pytest.mark.parametrize("lines", ["", f"/{A}/\n"])
 async def test_an_alias_from_an_interrupted_apply_can_be_given_to_another_lun(tmp_path: Path, lines: str) -> None:
-    host, replaced = Host(tmp_path / "h"), desired(Lun(B, "x"), digest="d3")
+    host, replaced = RestartableHost(tmp_path / "h"), desired(Lun(B, "x"), digest="d3")
     host.paths.wwids.write_bytes(WWIDS_FILE_HEADER + lines.encode())
     async with host.running():
         await host.converge(desired(Lun(B)))

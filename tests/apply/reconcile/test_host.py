@@ -2,146 +2,33 @@
 
 import copy
 import itertools
-import json
 import os
-import shutil
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from apply.cells.apply_outcome import ApplyOutcome, ApplyState
-from apply.config.model import Lun, Model
+from apply.cells.apply_outcome import ApplyState
+from apply.config.model import Lun
 from apply.files.allow_list import WWIDS_FILE_HEADER
 from apply.files.allow_list_file import read_allow_list
 from apply.files.header import with_body
-from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, render_drop_ins
-from apply.multipathd.control import DaemonControl, DaemonTiming
-from apply.reconcile.host import ReconcileHost
-from apply.reconcile.journal import JournalState
-from apply.reconcile.journal_store import JournalStore
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile
+from apply.multipathd.control import DaemonTiming
 from apply.reconcile.plan import DesiredState
-from apply.reconcile.reconciler import Reconciler
 from scripts.memory_records import MemoryRecords
 from store.failpoints import FAILPOINTS
-from tests.apply.reconcile.hosts import SimulatedHost
+from tests.apply.reconcile.restartable_host import HAND, IMPATIENT, TIMING, A, B, C, Crash, D, E, RestartableHost, desired, dying_at
 
 pytestmark = pytest.mark.anyio
 
-A, B, C, D, E, HAND = (f"3600000000000000{n}" for n in "abcdef")
-TIMING = DaemonTiming(reconfigure=10.0, settle=5.0, poll=0.005)
-IMPATIENT = DaemonTiming(reconfigure=10.0, settle=0.15, poll=0.005)
-"""A short settle time for tests with a persistent error, which wait for all of it."""
-
-
-class Crash(BaseException):
-    """A simulated crash of the process."""
-
-
-def lun_table(wwid: str, number: int, *, paths: int = 2, open_: bool = False) -> str:
-    rows = "".join(
-        f'[[lun.path]]\ndev = "sd{chr(97 + number)}{chr(97 + n)}"\nhcil = "{n}:0:0:{number}"\n'
-        f'host_wwpn = "0x{n:02}"\ntarget_wwpn = "0x9{n}"\n'
-        for n in range(paths)
-    )
-    return (
-        f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nrev = "1"\nsize_bytes = 67108864\nopen = {json.dumps(open_)}\n{rows}'
-    )
-
-
-class Host(SimulatedHost):
-    """A simulated host with the files and records that survive a restart of the agent."""
-
-    def __init__(self, root: Path) -> None:
-        super().__init__(root)
-        self.etc.mkdir(parents=True)
-        self.records = MemoryRecords()
-        self.now = 1_000_000.0
-        self.timing = TIMING
-        self.attached: frozenset[str] = frozenset()
-        self.visible()
-
-    def set_root(self, root: Path) -> None:
-        super().set_root(root)
-        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys")
-
-    def visible(self, *wwids: str, opened: Iterable[str] = ()) -> None:
-        chosen = wwids or (A, B, C, D, E, HAND)
-        self.luns.write_text("".join(lun_table(w, n, open_=w in opened) for n, w in enumerate(chosen)))
-
-    def copied(self, root: Path) -> "Host":
-        """Return a new host with copies of the files and records. The daemon must not be running."""
-        shutil.copytree(self.root, root, ignore=shutil.ignore_patterns("*.host"))  # the daemon builds its sysfs tree again
-        other = copy.copy(self)
-        other.set_root(root)
-        other.records = copy.deepcopy(self.records)
-        other.used = dict(self.used)
-        return other
-
-    async def read_files(self) -> None:
-        """Reconfigure the daemon from outside Pathmesh."""
-        daemon = DaemonControl(self.client, TIMING)
-        await daemon.reconfigure()
-        await daemon.wait_idle()
-
-    def agent(self, reach: Callable[[str], None] | None = None, *, accept_renames: bool = False) -> Reconciler:
-        return Reconciler(
-            self.paths,
-            DaemonControl(self, self.timing),
-            self.records,
-            lambda: self.now,
-            failpoint=reach or self.points.append,
-            accept_renames=accept_renames,
-            host=ReconcileHost(in_use=self, attached=lambda: self.attached),
-        )
-
-    async def converge(self, wanted: DesiredState, *, force: bool = False) -> ApplyOutcome:
-        self.asked.clear()
-        self.points.clear()
-        return await self.agent().converge(wanted, force=force)
-
-    async def remembered(self) -> JournalState:
-        return await JournalStore(self.records).load()
-
-    def files(self) -> dict[str, bytes]:
-        return {path.name: path.read_bytes() for path in self.paths.conf_dir.iterdir()} if self.paths.conf_dir.is_dir() else {}
-
-    async def state(self) -> Mapping[str, object]:
-        """Return the state that must be the same after an apply, whether or not it was interrupted."""
-        remembered = await self.remembered()
-        outcome = remembered.outcome
-        return {
-            "files": self.files(),
-            "allowed": self.active,
-            "names": await self.names(),
-            "owned": {wwid: row.confirmed for wwid, row in remembered.owned.items()},
-            "journal": remembered.journal,
-            "pruning": remembered.pruning,
-            "committed": remembered.committed,
-            "kept": {path.name: path.read_bytes() for path in self.paths.backup_dir.iterdir()},
-            "outcome": (outcome.state, outcome.desired, outcome.applied, [e.code for e in outcome.errors]) if outcome else None,
-        }
-
 
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    return Host(tmp_path / "h")
-
-
-def desired(
-    *luns: Lun, digest: str = "d1", overrides: str = "", may_remove: bool = True, blocked: Iterable[str] = (), **defaults: str
-) -> DesiredState:
-    model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, overrides=overrides, empty=not (luns or overrides or defaults))
-
-    def rendering(kept: Mapping[str, str]) -> Rendered:
-        return render_drop_ins(model, digest=digest, tools_version=(0, 9, 4), retained=kept)
-
-    why = dict.fromkeys(blocked, "its configuration is in conflict")
-    return DesiredState(digest, rendering({}), model.enabled_wwids, may_remove, why, model.empty, rendering=rendering)
+def host(tmp_path: Path) -> RestartableHost:
+    return RestartableHost(tmp_path / "h")
 
 
 FIRST = desired(Lun(A, "a"), Lun(B, "b"), Lun(E), Lun(HAND), digest="d1", polling_interval="5")
@@ -152,20 +39,12 @@ SECOND = desired(
 EMPTY = desired(digest="d0")
 
 
-def dying_at(point: str) -> Callable[[str], None]:
-    def reach(name: str) -> None:
-        if name == point:
-            raise Crash(name)
-
-    return reach
-
-
-def write_foreign_lines(host: Host) -> None:
+def write_foreign_lines(host: RestartableHost) -> None:
     """Write an allow-list with two foreign lines and one disabled line."""
     host.paths.wwids.write_bytes(WWIDS_FILE_HEADER + f"/{HAND}/\n#{A}/\n/{C}/\n".encode())
 
 
-async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
+async def test_from_nothing_to_in_sync_and_idempotent(host: RestartableHost) -> None:
     async with host.running():
         outcome = await host.converge(FIRST)
         assert (outcome.state, outcome.applied, outcome.errors, outcome.added) == (ApplyState.IN_SYNC, "d1", (), (A, B, E, HAND))
@@ -180,7 +59,7 @@ async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
         assert {path: path.stat().st_mtime_ns for path in host.etc.rglob("*")} == before
 
 
-async def test_hand_made_lines_are_never_adopted_nor_removed(host: Host) -> None:
+async def test_hand_made_lines_are_never_adopted_nor_removed(host: RestartableHost) -> None:
     write_foreign_lines(host)
     async with host.running():
         assert (await host.converge(FIRST)).added == (A, B, E)
@@ -194,7 +73,7 @@ async def test_hand_made_lines_are_never_adopted_nor_removed(host: Host) -> None
         assert await host.names() == {C: C, HAND: HAND}
 
 
-async def test_a_hand_removed_line_comes_back_and_a_duplicate_stays(host: Host) -> None:
+async def test_a_hand_removed_line_comes_back_and_a_duplicate_stays(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.paths.wwids.write_text(host.paths.wwids.read_text().replace(f"/{A}/", f"#{A}/") + f"/{B}/\n")
@@ -205,7 +84,7 @@ async def test_a_hand_removed_line_comes_back_and_a_duplicate_stays(host: Host) 
         assert (await host.remembered()).owned.keys() == {A}
 
 
-async def test_names_are_swapped_in_two_steps(host: Host) -> None:
+async def test_names_are_swapped_in_two_steps(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         outcome = await host.converge(desired(Lun(A, "b"), Lun(B, "a"), Lun(E), Lun(HAND), digest="d2"))
@@ -214,7 +93,7 @@ async def test_names_are_swapped_in_two_steps(host: Host) -> None:
         assert await host.names() == {A: "b", B: "a", E: E, HAND: HAND}
 
 
-async def test_names_that_stuck_in_a_swap_are_freed_though_the_files_are_right(host: Host) -> None:
+async def test_names_that_stuck_in_a_swap_are_freed_though_the_files_are_right(host: RestartableHost) -> None:
     """The daemon was reconfigured while busy and refused the names. It never retries on its own."""
     swapped = desired(Lun(A, "b"), Lun(B, "a"), Lun(E), Lun(HAND), digest="d2")
     async with host.running():
@@ -235,7 +114,7 @@ def named(names: Mapping[str, str]) -> str:
     return f"multipaths {{\n{rows}}}\n"
 
 
-async def reread(host: Host, *texts: str) -> None:
+async def reread(host: RestartableHost, *texts: str) -> None:
     """Write each text to a foreign file and reconfigure the daemon. An empty text deletes the file."""
     local = host.paths.conf_dir / "99-local.conf"
     for text in texts:
@@ -243,7 +122,7 @@ async def reread(host: Host, *texts: str) -> None:
         await host.read_files()
 
 
-async def test_aliases_swapped_by_another_file_are_reported_and_left_alone(host: Host) -> None:
+async def test_aliases_swapped_by_another_file_are_reported_and_left_alone(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.timing = IMPATIENT
@@ -260,7 +139,7 @@ async def test_aliases_swapped_by_another_file_are_reported_and_left_alone(host:
         assert await host.names() == {A: "a", B: "b", E: E, HAND: HAND}
 
 
-async def test_an_alias_in_use_during_the_reconfigure_is_assigned_once_it_is_free(host: Host) -> None:
+async def test_an_alias_in_use_during_the_reconfigure_is_assigned_once_it_is_free(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.timing = IMPATIENT
@@ -274,7 +153,7 @@ async def test_an_alias_in_use_during_the_reconfigure_is_assigned_once_it_is_fre
 
 @pytest.mark.parametrize("wanted", [FIRST, SECOND, EMPTY], ids=["first", "change", "teardown"])
 @pytest.mark.parametrize("before", [None, FIRST], ids=["nothing", "first"])
-async def test_a_preview_matches_the_following_apply(host: Host, before: DesiredState | None, wanted: DesiredState) -> None:
+async def test_a_preview_matches_the_following_apply(host: RestartableHost, before: DesiredState | None, wanted: DesiredState) -> None:
     write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
@@ -292,7 +171,7 @@ async def test_a_preview_matches_the_following_apply(host: Host, before: Desired
         assert set(shown.released) == names.keys() - after.keys()
 
 
-async def test_a_preview_reports_blockers_and_unknowns(host: Host) -> None:
+async def test_a_preview_reports_blockers_and_unknowns(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         edited = host.files()[MAIN_DROP_IN] + b"# my note\n"
@@ -306,7 +185,7 @@ async def test_a_preview_reports_blockers_and_unknowns(host: Host) -> None:
     assert (blind.daemon, blind.append, blind.renamed) == (False, (D,), {})
 
 
-async def test_an_edit_irrelevant_to_multipathd_causes_no_write_and_no_reconfigure(host: Host) -> None:
+async def test_an_edit_irrelevant_to_multipathd_causes_no_write_and_no_reconfigure(host: RestartableHost) -> None:
     def stamps() -> dict[str, tuple[int, int]]:
         return {str(path): (path.stat().st_ino, path.stat().st_mtime_ns) for path in (host.paths.conf_dir, *host.paths.conf_dir.iterdir())}
 
@@ -325,7 +204,7 @@ async def test_an_edit_irrelevant_to_multipathd_causes_no_write_and_no_reconfigu
         assert host.files() == {}, "the file was still recognized as managed"
 
 
-async def test_a_line_in_use_is_put_back_and_deferred(host: Host) -> None:
+async def test_a_line_in_use_is_put_back_and_deferred(host: RestartableHost) -> None:
     host.visible(A, B, E, HAND, opened=[B])
     async with host.running():
         await host.converge(FIRST)
@@ -343,7 +222,7 @@ async def test_a_line_in_use_is_put_back_and_deferred(host: Host) -> None:
         assert (later.errors, later.removed, host.active) == ((), (B,), [A])
 
 
-async def test_force_retries_a_deferred_line_immediately_and_teardown_waits(host: Host) -> None:
+async def test_force_retries_a_deferred_line_immediately_and_teardown_waits(host: RestartableHost) -> None:
     host.visible(A, B, E, HAND, opened=[B])
     async with host.running():
         await host.converge(FIRST)
@@ -357,7 +236,7 @@ async def test_force_retries_a_deferred_line_immediately_and_teardown_waits(host
         assert (host.reconfigures, await host.names()) == (1, {})
 
 
-async def test_nothing_is_pruned_during_a_conflict_or_without_permission_to_remove(host: Host) -> None:
+async def test_nothing_is_pruned_during_a_conflict_or_without_permission_to_remove(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         blocked = await host.converge(desired(Lun(A, "a"), digest="d3", blocked=[B]))
@@ -373,7 +252,7 @@ async def test_nothing_is_pruned_during_a_conflict_or_without_permission_to_remo
         assert {**after, "outcome": None} == {**before, "outcome": None}
 
 
-async def test_an_edited_file_is_not_touched(host: Host) -> None:
+async def test_an_edited_file_is_not_touched(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         edited = host.files()[MAIN_DROP_IN] + b"# my note\n"
@@ -386,7 +265,7 @@ async def test_an_edited_file_is_not_touched(host: Host) -> None:
         assert host.active == sorted([A, B, E, HAND])
 
 
-async def test_a_local_override_is_named_and_healed(host: Host) -> None:
+async def test_a_local_override_is_named_and_healed(host: RestartableHost) -> None:
     async with host.running():
         host.timing = IMPATIENT
         local = host.paths.conf_dir / "99-local.conf"
@@ -404,7 +283,7 @@ async def test_a_local_override_is_named_and_healed(host: Host) -> None:
         assert (healed.state, healed.applied, host.reconfigures) == (ApplyState.IN_SYNC, "d1", 1)
 
 
-async def test_a_configuration_that_kills_maps_is_rolled_back(host: Host) -> None:
+async def test_a_configuration_that_kills_maps_is_rolled_back(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         good = await host.state()
@@ -427,7 +306,7 @@ DEVNODES, PROTOCOL = ('blacklist {\n\tdevnode "^sd"\n}\n', 'blacklist {\n\tproto
 
 
 @pytest.mark.parametrize("rule", [DEVNODES, PROTOCOL])
-async def test_a_blacklist_that_takes_working_maps_is_rolled_back(host: Host, rule: str) -> None:
+async def test_a_blacklist_that_takes_working_maps_is_rolled_back(host: RestartableHost, rule: str) -> None:
     """multipathd does not list hidden disks, but the kernel shows that they exist. A LUN added by the same edit makes no difference."""
     host.attached = frozenset({A, B, D, E, HAND})
     async with host.running():
@@ -444,7 +323,7 @@ async def test_a_blacklist_that_takes_working_maps_is_rolled_back(host: Host, ru
         assert {A, B, E, HAND} <= (await host.names()).keys()
 
 
-async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: Host) -> None:
+async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: RestartableHost) -> None:
     host.attached, host.used = frozenset({A, E}), {E: "mounted on /srv"}
     async with host.running():
         await host.converge(desired(Lun(A), Lun(E)))
@@ -454,7 +333,7 @@ async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: Host
         assert OVERRIDES_DROP_IN not in host.files() and (await host.names()).keys() == {A, E}
 
 
-async def test_a_rule_that_hides_a_foreign_map_writes_nothing(host: Host) -> None:
+async def test_a_rule_that_hides_a_foreign_map_writes_nothing(host: RestartableHost) -> None:
     write_foreign_lines(host)
     host.visible(A, B, C)
     wanted = desired(Lun(A), digest="d", overrides=f'blacklist {{\n\twwid "{C}"\n}}\n')
@@ -471,7 +350,7 @@ async def test_a_rule_that_hides_a_foreign_map_writes_nothing(host: Host) -> Non
         assert (await host.names()).keys() == {A, C}
 
 
-async def test_the_loss_of_a_foreign_map_causes_a_rollback(host: Host) -> None:
+async def test_the_loss_of_a_foreign_map_causes_a_rollback(host: RestartableHost) -> None:
     """The rollback does not depend on the result of the preflight check."""
     write_foreign_lines(host)
     host.attached = frozenset({A, B, C, E, HAND})
@@ -489,7 +368,7 @@ async def test_the_loss_of_a_foreign_map_causes_a_rollback(host: Host) -> None:
 REST = (Lun(B, "b"), Lun(E), Lun(HAND))
 
 
-async def test_a_name_in_use_stays_until_nothing_uses_it(host: Host) -> None:
+async def test_a_name_in_use_stays_until_nothing_uses_it(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.used[A] = "mounted on /"
@@ -511,7 +390,7 @@ async def test_a_name_in_use_stays_until_nothing_uses_it(host: Host) -> None:
         assert (A in await host.names(), A in host.active) == (False, False)
 
 
-async def test_a_map_in_use_keeps_its_exception_from_a_local_blacklist(host: Host) -> None:
+async def test_a_map_in_use_keeps_its_exception_from_a_local_blacklist(host: RestartableHost) -> None:
     (host.paths.conf_dir).mkdir()
     (host.paths.conf_dir / "10-local.conf").write_text('blacklist {\n\twwid ".*"\n}\n')
     host.attached = frozenset({A, B, E, HAND})
@@ -527,7 +406,7 @@ async def test_a_map_in_use_keeps_its_exception_from_a_local_blacklist(host: Hos
         assert ((await host.converge(EMPTY)).state, host.files().keys(), host.active) == (ApplyState.IN_SYNC, {"10-local.conf"}, [])
 
 
-async def test_options_of_a_lun_are_removed_only_once_it_is_free_and_with_permission_to_remove(host: Host) -> None:
+async def test_options_of_a_lun_are_removed_only_once_it_is_free_and_with_permission_to_remove(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(desired(Lun(A, "a", options={"no_path_retry": "18"}), Lun(B, "b")))
         host.used[A] = "swap"
@@ -541,7 +420,7 @@ async def test_options_of_a_lun_are_removed_only_once_it_is_free_and_with_permis
         assert "no_path_retry" not in host.files()[MAIN_DROP_IN].decode() and A not in await host.names()
 
 
-async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host: Host) -> None:
+async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host: RestartableHost) -> None:
     write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
@@ -575,7 +454,7 @@ async def test_a_crash_while_a_name_is_in_use_is_survived(tmp_path: Path, wanted
             assert await host.state() == end, f"after a crash at {point} (call {number})"
 
 
-async def test_a_name_that_a_rollback_puts_back_stays(host: Host) -> None:
+async def test_a_name_that_a_rollback_puts_back_stays(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.used[A] = "mounted on /"
@@ -587,7 +466,7 @@ async def test_a_name_that_a_rollback_puts_back_stays(host: Host) -> None:
         assert (await host.names())[A] == "a"
 
 
-async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(host: Host) -> None:
+async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(host: RestartableHost) -> None:
     write_foreign_lines(host)
     (host.paths.conf_dir).mkdir()
     (host.paths.conf_dir / "10-local.conf").write_text(f'multipaths {{\n\tmultipath {{\n\t\twwid "{HAND}"\n\t\talias "root"\n\t}}\n}}\n')
@@ -606,7 +485,7 @@ async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(h
         assert (outcome.state, (await host.names())[HAND]) == (ApplyState.IN_SYNC, "rootdisk")
 
 
-async def test_a_file_that_takes_precedence_over_the_overrides_is_named(host: Host) -> None:
+async def test_a_file_that_takes_precedence_over_the_overrides_is_named(host: RestartableHost) -> None:
     local = host.paths.conf_dir / "99-local.conf"
     host.paths.conf_dir.mkdir()
     device = 'devices {{\n\tdevice {{\n\t\tvendor "LAB"\n\t\tproduct "SAN"\n\t\tno_path_retry {}\n\t}}\n}}\n'
@@ -628,7 +507,7 @@ async def test_a_file_that_takes_precedence_over_the_overrides_is_named(host: Ho
         assert (await host.converge(wanted)).state is ApplyState.IN_SYNC
 
 
-async def test_a_first_apply_that_fails_leaves_no_file(host: Host) -> None:
+async def test_a_first_apply_that_fails_leaves_no_file(host: RestartableHost) -> None:
     write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
@@ -643,7 +522,7 @@ async def test_a_first_apply_that_fails_leaves_no_file(host: Host) -> None:
         assert set(host.active) == {C, HAND}
 
 
-async def test_a_lun_that_is_not_visible_is_a_note(host: Host) -> None:
+async def test_a_lun_that_is_not_visible_is_a_note(host: RestartableHost) -> None:
     host.visible(A)
     async with host.running():
         outcome = await host.converge(desired(Lun(A), Lun(B)))
@@ -653,7 +532,7 @@ async def test_a_lun_that_is_not_visible_is_a_note(host: Host) -> None:
         assert (later.notes, await host.names()) == ((), {A: A, B: B})
 
 
-async def test_without_multipath_tools(host: Host) -> None:
+async def test_without_multipath_tools(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
     outcome = await host.converge(SECOND)
@@ -671,7 +550,7 @@ async def test_without_multipath_tools(host: Host) -> None:
         assert (await host.converge(SECOND)).state is ApplyState.IN_SYNC
 
 
-async def test_teardown_without_multipath_tools(host: Host) -> None:
+async def test_teardown_without_multipath_tools(host: RestartableHost) -> None:
     write_foreign_lines(host)
     async with host.running():
         await host.converge(FIRST)
@@ -684,7 +563,7 @@ async def test_teardown_without_multipath_tools(host: Host) -> None:
     assert (quiet.state, quiet.changed) == (ApplyState.NOT_APPLICABLE, False)
 
 
-async def test_an_alias_that_is_already_in_use_writes_nothing(host: Host) -> None:
+async def test_an_alias_that_is_already_in_use_writes_nothing(host: RestartableHost) -> None:
     (host.root / "mapper").mkdir()
     (host.root / "mapper" / "a").touch()
     async with host.running():
@@ -693,7 +572,7 @@ async def test_an_alias_that_is_already_in_use_writes_nothing(host: Host) -> Non
         assert (host.files(), read_allow_list(host.paths.wwids).active) == ({}, frozenset())
 
 
-async def test_a_change_of_fabric_notifications_wants_a_restart(host: Host) -> None:
+async def test_a_change_of_fabric_notifications_wants_a_restart(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         fpin = desired(Lun(A), digest="d5", marginal_pathgroups="fpin")
@@ -702,7 +581,7 @@ async def test_a_change_of_fabric_notifications_wants_a_restart(host: Host) -> N
             assert (outcome.state, [n.code for n in outcome.notes]) == (ApplyState.IN_SYNC, ["restart-required"])
 
 
-async def test_lost_records_make_everything_foreign(host: Host) -> None:
+async def test_lost_records_make_everything_foreign(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.records = MemoryRecords()
@@ -715,7 +594,7 @@ async def test_lost_records_make_everything_foreign(host: Host) -> None:
         assert host.active == sorted([A, B, E, HAND])
 
 
-async def test_backups_identify_managed_files_when_the_records_are_lost(host: Host) -> None:
+async def test_backups_identify_managed_files_when_the_records_are_lost(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.records = MemoryRecords()
@@ -727,7 +606,7 @@ async def test_backups_identify_managed_files_when_the_records_are_lost(host: Ho
 
 
 @pytest.mark.parametrize("point", [None, "apply.install.renamed"])
-async def test_restored_records_do_not_disown_files_written_since(host: Host, point: str | None) -> None:
+async def test_restored_records_do_not_disown_files_written_since(host: RestartableHost, point: str | None) -> None:
     """This includes a copy that was made during an attempt and therefore has an open journal."""
     third = desired(Lun(A, "three"), Lun(B), Lun(E), Lun(HAND), digest="d3")
     async with host.running():
@@ -745,7 +624,7 @@ async def test_restored_records_do_not_disown_files_written_since(host: Host, po
         assert host.files() == {name: file.content for name, file in FIRST.rendered.files.items()}
 
 
-async def test_a_file_that_differs_from_its_backup_stays_foreign_when_the_records_are_lost(host: Host) -> None:
+async def test_a_file_that_differs_from_its_backup_stays_foreign_when_the_records_are_lost(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(FIRST)
         path = host.paths.conf_dir / MAIN_DROP_IN
@@ -756,7 +635,7 @@ async def test_a_file_that_differs_from_its_backup_stays_foreign_when_the_record
         assert path.read_bytes().endswith(b"# by hand\n")
 
 
-async def test_a_write_failure_is_reported_and_leaves_no_partial_state(host: Host) -> None:
+async def test_a_write_failure_is_reported_and_leaves_no_partial_state(host: RestartableHost) -> None:
     host.paths.conf_dir.write_text("not a directory")
     async with host.running():
         outcome = await host.converge(FIRST)
@@ -780,9 +659,9 @@ class Case:
     timing: DaemonTiming = TIMING
     used: Mapping[str, str] = field(default_factory=dict)
 
-    async def start(self, root: Path) -> Host:
+    async def start(self, root: Path) -> RestartableHost:
         """Return the initial host, which is copied for each crash."""
-        host = Host(root)
+        host = RestartableHost(root)
         write_foreign_lines(host)
         async with host.running():
             if self.before is not None:
@@ -811,7 +690,7 @@ def crash_at(number: int) -> Callable[[str], None]:
     return reach
 
 
-async def run_uninterrupted(tmp_path: Path, case: Case) -> tuple[Host, list[str], Mapping[str, object]]:
+async def run_uninterrupted(tmp_path: Path, case: Case) -> tuple[RestartableHost, list[str], Mapping[str, object]]:
     """Return the initial host of a case, the failpoints that an uninterrupted run reaches, and its final state."""
     start = await case.start(tmp_path / "start")
     host = start.copied(tmp_path / "undisturbed")
@@ -869,7 +748,7 @@ class Steps:
     threads. The simulated daemon runs in the main thread, so calls from that thread are ignored.
     """
 
-    def __init__(self, host: Host, patch: pytest.MonkeyPatch, dies_at: int = -1) -> None:
+    def __init__(self, host: RestartableHost, patch: pytest.MonkeyPatch, dies_at: int = -1) -> None:
         self.seen: list[str] = []
         self.crash_states: list[object] = []
         """The state that a crash at each step leaves behind: files, records, and the number of reconfigure commands."""
@@ -939,7 +818,7 @@ def distinct_steps(steps: Steps) -> Iterator[int]:
         yield from sorted({numbers[0], numbers[-1]})
 
 
-def assert_old_or_new(host: Host, case: Case) -> None:
+def assert_old_or_new(host: RestartableHost, case: Case) -> None:
     """Assert that after a crash each file is a complete old or new version, and that the foreign lines remain."""
     rendered = [side.rendered for side in (case.before, case.wanted) if side is not None]
     sides = [side.files for side in rendered]
@@ -1006,7 +885,7 @@ async def test_the_crash_cases_reach_every_point(tmp_path: Path) -> None:
     assert seen == {name for name in FAILPOINTS if name.startswith("apply.")}
 
 
-async def test_a_line_that_another_program_wrote_during_the_crash_stays_foreign(host: Host) -> None:
+async def test_a_line_that_another_program_wrote_during_the_crash_stays_foreign(host: RestartableHost) -> None:
     def crash(name: str) -> None:
         if name == "apply.files.allow_list_file.owned":
             raise Crash(name)
@@ -1024,7 +903,7 @@ async def test_a_line_that_another_program_wrote_during_the_crash_stays_foreign(
         assert host.active == sorted([A, C, HAND])
 
 
-async def test_two_files_are_removed_and_one_comes_back(host: Host) -> None:
+async def test_two_files_are_removed_and_one_comes_back(host: RestartableHost) -> None:
     async with host.running():
         await host.converge(SECOND)
         assert sorted(host.files()) == [MAIN_DROP_IN, OVERRIDES_DROP_IN]

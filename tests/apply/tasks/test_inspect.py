@@ -1,181 +1,31 @@
 """The inspection of a LUN, on a directory that has the layout of a real host, with recorded answers in place of its programs."""
 
-import asyncio
-import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from apply.cells.tasks import DiskUsers, LunInspection
-from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramOutput
-from apply.host.scsi.devices import Answer, Identity, ScsiDevice
-from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
-from apply.syntax.reader import read_conf
+from apply.host.scsi.devices import Answer, Identity
 from apply.tasks import inspect
-from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
-from apply.tasks.retire.refusals import refusals
-from apply.tasks.task import Operation, Task
-from apply.volumes.vg_report import PVS_FIELDS
+from apply.tasks.task import Operation
 from store.errors import UnavailableError
+from tests.apply.tasks.inspected_host import OTHER, SILENT, THIS, UNMAPPED, WWID, InspectedHost, codes
 
 pytestmark = pytest.mark.anyio
 
-WWID, OTHER = (f"36001405{digit * 25}" for digit in "ab")
-GROUP_UUID, VOLUME_UUID = "G" * 32, "V" * 32
-THIS, SILENT, UNMAPPED = Identity(Answer.IDENTIFIED, frozenset({WWID})), Identity(Answer.SILENT), Identity(Answer.UNMAPPED)
 REUSED = Identity(Answer.IDENTIFIED, frozenset({OTHER}))
 
 
-class Host:
-    """A host that boots from vda. The map `old` (dm-0) has the paths sda and sdb, and an unused partition map (dm-1).
-
-    It stands in for multipathd, the SCSI devices and the programs.
-    """
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.numbers: dict[str, str] = {}
-        self.answers = {"sda": THIS, "sdb": THIS}
-        self.checker = "ready"
-        self.has_map = True
-        self.open_counts: Callable[[], dict[str, int]] = lambda: {"dm-0": 1}
-        self.reports: dict[str, list[dict[str, str]]] = {"pvs": [], "lvs": [], "segments": []}
-        self.signatures: list[dict[str, str]] = []
-        self.unreadable: set[str] = set()
-        self.features = self.defaults = ""
-        self.hypervisors: Hypervisors | None = None
-        self.lvm_hangs = False
-        self.calls: list[tuple[str, ...]] = []
-        for name in ("vda", "sda", "sdb"):
-            self.add(name)
-        self.add("sdb1", parent="sdb")
-        self.add("dm-0", "old", f"mpath-{WWID}", on=("sda", "sdb"))
-        self.add("dm-1", "old-part1", f"part1-mpath-{WWID}", on=("dm-0",))
-        self.mount("vda", "/")
-
-    def write(self, path: str, text: str) -> None:
-        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
-        with (self.root / path).open("a") as file:
-            file.write(f"{text}\n")
-
-    def link(self, path: str, target: Path | str) -> None:
-        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / path).symlink_to(target)
-
-    def add(self, kernel: str, name: str = "", uuid: str = "", *, on: Sequence[str] = (), parent: str = "") -> None:
-        directory = f"sys/block/{parent}/{kernel}"
-        self.numbers[kernel] = f"8:{len(self.numbers)}"
-        self.write(f"{directory}/dev", self.numbers[kernel])
-        self.write(f"dev/{kernel}", "")
-        if parent:
-            self.write(f"{directory}/partition", "1")
-        if name:
-            self.write(f"{directory}/dm/name", name)
-            self.write(f"{directory}/dm/uuid", uuid)
-        for lower in on:
-            self.link(f"sys/block/{lower}/holders/{kernel}", self.root / directory)
-
-    def add_volume(self, on: str = "dm-1") -> None:
-        self.add("dm-2", "my--vg-data", f"LVM-{GROUP_UUID}{VOLUME_UUID}", on=(on,))
-
-    def mount(self, kernel: str, where: str) -> None:
-        self.write("proc/self/mountinfo", f"1 1 {self.numbers[kernel]} / {where} rw - ext4 /dev/{kernel} rw")
-
-    def process(self, pid: int, program: str, target: str, cgroup: str = "/user.slice") -> None:
-        self.write(f"proc/{pid}/comm", program)
-        self.write(f"proc/{pid}/cgroup", f"0::{cgroup}")
-        self.link(f"proc/{pid}/fd/3", target if target.startswith("/") else self.root / "dev" / target)
-
-    def udev(self, kernel: str, **properties: str) -> None:
-        for key, value in properties.items():
-            self.write(f"run/udev/data/b{self.numbers[kernel]}", f"E:{key}={value}")
-
-    def physical_volume(self, kernel: str | None, uuid: str) -> None:
-        major, minor = self.numbers[kernel].split(":") if kernel else ("-1", "-1")
-        row = dict.fromkeys(PVS_FIELDS, "") | dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0")
-        row |= {"pv_name": f"/dev/{kernel}", "pv_major": major, "pv_minor": minor, "pv_uuid": uuid, "pv_in_use": "used"}
-        self.reports["pvs"].append(row | {"vg_name": "my-vg", "vg_uuid": GROUP_UUID, "pv_missing": "" if kernel else "missing"})
-
-    def inactive_volume(self) -> None:
-        self.signatures = [{"type": "dos"}]
-        self.physical_volume("dm-1", "P1")
-        self.reports["lvs"].append({"vg_uuid": GROUP_UUID, "vg_name": "my-vg", "lv_name": "vm-1", "lv_uuid": "I" * 32})
-        place = {"pe_start": "1048576", "vg_extent_size": "4194304", "pvseg_start": "2", "seg_start": "0"}
-        self.reports["segments"].append({"pv_uuid": "P1", "vg_name": "my-vg", "lv_name": "vm-1", **place})
-
-    async def inspect(self, *, has_tools: bool = True) -> LunInspection:
-        fake: Any = self
-        paths = HostPaths(self.root / "etc/multipath", self.root / "state")
-        facts = await self.hypervisors.read() if self.hypervisors else HypervisorFacts()
-        programs = fake if has_tools else None
-        inspector = inspect.LunInspector(root=self.root, paths=paths, daemon=fake, devices=fake, programs=programs, is_real=True)
-        return await inspector.inspect(WWID, facts)
-
-    async def read(self) -> DaemonSnapshot:
-        state = "active" if self.checker == "ready" else "failed"
-        group = PathGroup(paths=tuple(DaemonPath(dev, dm_st=state, chk_st=self.checker) for dev in self.answers))
-        maps = (Map(WWID, "old", "dm-0", dm_st="active", features=self.features, path_groups=(group,)),) if self.has_map else ()
-        return DaemonSnapshot(1, read_conf(f"defaults {{\n{self.defaults}\n}}\n"), Topology(maps), {})
-
-    async def disks(self) -> list[ScsiDevice]:
-        return [ScsiDevice(name, "1:0:0:1", "iqn.2004-04.com.example:a,1", frozenset({WWID}), 1, "running", ()) for name in self.answers]
-
-    async def identify(self, devices: Sequence[ScsiDevice]) -> list[Identity]:
-        return [self.answers[device.name] for device in devices]
-
-    async def has(self, name: str) -> bool:
-        return True
-
-    async def wait_for_readers(self, seconds: float) -> frozenset[int]:
-        return frozenset()
-
-    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
-        self.calls.append(argv)
-        if argv[0] == "dmsetup":
-            counts = self.open_counts().items()
-            return ProgramOutput(0, "".join(f"{self.numbers[name].replace(':', ' ')} {count}\n" for name, count in counts), "")
-        if argv[0] == "dd" and argv[1].removeprefix("if=/dev/") in self.unreadable:
-            return ProgramOutput(1, "", "Input/output error")
-        outputs = {
-            "blockdev": str(64 << 20),
-            "dd": "" if "of=/dev/null" in argv else "\0" * (4 << 20),
-            "partx": "1 2048 8192\n",
-            "wipefs": json.dumps({"signatures": self.signatures}),
-        }
-        if argv[0] in outputs:
-            return ProgramOutput(0, outputs[argv[0]], "")
-        if argv[0] == "blkid" and "--size" in argv:
-            return ProgramOutput(0, "ID_FS_TYPE=LVM2_member\n", "")
-        if argv[0] == "blkid":
-            return ProgramOutput(0, "ID_FS_UUID=inside\n", "") if str(9 << 20) in argv else ProgramOutput(2, "", "")
-        if self.lvm_hangs:
-            await asyncio.Event().wait()
-        if argv[1] == "version":
-            return ProgramOutput(0, "LVM version: 2.03.16(2)", "")
-        rows = self.reports["segments" if "--segments" in argv else argv[1]]
-        return ProgramOutput(0, json.dumps({"report": [{argv[1][:2]: rows}]}), "")
-
-    @property
-    def lvm_devices(self) -> set[str]:
-        """The device lists of all LVM queries."""
-        return {call[call.index("--devices") + 1] for call in self.calls if call[0] == "lvm" and call[1] != "version"}
-
-
 @pytest.fixture
-def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> InspectedHost:
     monkeypatch.setattr(inspect, "OPEN_COUNT_PAUSE_SECONDS", 0.0)
-    return Host(tmp_path)
+    return InspectedHost(tmp_path)
 
 
-def codes(inspection: LunInspection, operation: Operation = Operation.RETIRE, **fields: Any) -> list[str]:
-    return [reason.code for reason in refusals(Task(id="a", operation=operation, nodes=(), wwid=WWID, **fields), inspection)]
-
-
-async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: Host) -> None:
+async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: InspectedHost) -> None:
     host.process(10, "multipathd", "sda")
     host.process(11, "(udev-worker)", "dm-0")
     host.process(12, "mdadm", "dm-1")
@@ -187,17 +37,17 @@ async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: H
 
 
 @pytest.mark.parametrize(("samples", "is_user"), [([1, 1, 0], False), ([1] * inspect.OPEN_COUNT_SAMPLES, True)])
-async def test_an_unnamed_opener_counts_only_if_it_stays(host: Host, samples: list[int], is_user: bool) -> None:
+async def test_an_unnamed_opener_counts_only_if_it_stays(host: InspectedHost, samples: list[int], is_user: bool) -> None:
     counts = iter(samples)
     host.open_counts = lambda: {"dm-0": 1, "dm-1": next(counts)}
     assert [user.startswith("old-part1 is open by a user") for user in (await host.inspect()).users] == [True] * is_user
 
 
-USES: dict[str, Callable[[Host], object]] = {
+USES: dict[str, Callable[[InspectedHost], object]] = {
     "old is open by kvm (guest 104)": lambda host: host.process(10, "kvm", "dm-0", "/qemu.slice/104.scope"),
     "old-part1 is mounted on /srv/my data": lambda host: host.mount("dm-1", r"/srv/my\040data"),
     "old-part1 is used as swap": lambda host: host.write("proc/swaps", "Filename\n/dev/dm-1 partition"),
-    "logical volume my-vg/data is active": Host.add_volume,
+    "logical volume my-vg/data is active": InspectedHost.add_volume,
     "md0 is stacked on the LUN": lambda host: host.add("md0", on=("dm-0",)),
     "sda is open by dd": lambda host: host.process(10, "dd", "sda"),
     "sdb1 is mounted on /mnt": lambda host: host.mount("sdb1", "/mnt"),
@@ -207,13 +57,13 @@ USES: dict[str, Callable[[Host], object]] = {
 
 
 @pytest.mark.parametrize("user", USES)
-async def test_a_user_is_named(host: Host, user: str) -> None:
+async def test_a_user_is_named(host: InspectedHost, user: str) -> None:
     USES[user](host)
     inspection = await host.inspect()
     assert (inspection.users, codes(inspection)) == ((user,), ["retire-in-use"])
 
 
-async def test_the_programs_with_files_on_the_lun_are_named(host: Host) -> None:
+async def test_the_programs_with_files_on_the_lun_are_named(host: InspectedHost) -> None:
     host.mount("dm-1", "/srv")
     host.process(10, "dd", "/srv/image")
     host.process(11, "vi", "/srv2/text")
@@ -221,7 +71,7 @@ async def test_the_programs_with_files_on_the_lun_are_named(host: Host) -> None:
 
 
 @pytest.mark.parametrize("layout", ["lvm", "zfs", "btrfs", "fstab", "cmdline"])
-async def test_a_boot_disk_is_refused_even_if_it_is_dead(host: Host, layout: str) -> None:
+async def test_a_boot_disk_is_refused_even_if_it_is_dead(host: InspectedHost, layout: str) -> None:
     if layout == "lvm":
         host.add_volume()
         host.mount("dm-2", "/")
@@ -255,7 +105,7 @@ async def test_a_boot_disk_is_refused_even_if_it_is_dead(host: Host, layout: str
         *((spec, False) for spec in ("/dev/mapper/older", "/dev/vda", "UUID=elsewhere", "LABEL=root", "/dev/my-vg/vm-2", "nas:/old")),
     ],
 )
-async def test_fstab_and_crypttab_are_matched_by_every_name(host: Host, table: str, spec: str, listed: bool) -> None:
+async def test_fstab_and_crypttab_are_matched_by_every_name(host: InspectedHost, table: str, spec: str, listed: bool) -> None:
     host.inactive_volume()
     host.udev("dm-1", ID_FS_UUID="f00d", ID_FS_LABEL_ENC=r"my\x20data", ID_PART_ENTRY_UUID="beef")
     host.udev("sdb1", ID_FS_LABEL="root")
@@ -266,14 +116,14 @@ async def test_fstab_and_crypttab_are_matched_by_every_name(host: Host, table: s
     assert [entry.startswith(f"/etc/{table} ({spec} ") for entry in (await host.inspect()).listed_in] == [True] * listed
 
 
-async def test_an_unreadable_crypttab_may_name_the_lun(host: Host) -> None:
+async def test_an_unreadable_crypttab_may_name_the_lun(host: InspectedHost) -> None:
     assert codes(await host.inspect(), Operation.RETIRE) == []
     (host.root / "etc/crypttab").mkdir(parents=True)
     inspection = await host.inspect()
     assert codes(inspection, Operation.RETIRE) and "/etc/crypttab" in inspection.unknown[0]
 
 
-async def test_lvm_reads_only_this_lun_and_lists_inactive_volumes_and_other_disks(host: Host) -> None:
+async def test_lvm_reads_only_this_lun_and_lists_inactive_volumes_and_other_disks(host: InspectedHost) -> None:
     host.inactive_volume()
     inspection = await host.inspect()
     confirmed = ("my-vg/vm-1", "-dos/0")
@@ -288,7 +138,7 @@ async def test_lvm_reads_only_this_lun_and_lists_inactive_volumes_and_other_disk
     assert codes(inspection, confirmed_volumes=confirmed) == ["retire-shared-group"]
 
 
-async def test_without_a_map_lvm_reads_one_answering_path(host: Host) -> None:
+async def test_without_a_map_lvm_reads_one_answering_path(host: InspectedHost) -> None:
     for kernel in ("dm-0", "dm-1"):
         (host.root / "sys/block" / kernel).rename(host.root / kernel)
     host.has_map, host.answers["sda"] = False, SILENT
@@ -310,7 +160,7 @@ async def test_without_a_map_lvm_reads_one_answering_path(host: Host) -> None:
     ],
 )
 async def test_lvm_is_not_started_unless_a_path_serves_io(
-    host: Host, answers: tuple[Identity, ...], checker: str, unused: list[str], dead: list[str]
+    host: InspectedHost, answers: tuple[Identity, ...], checker: str, unused: list[str], dead: list[str]
 ) -> None:
     host.answers, host.checker = dict(zip(("sda", "sdb"), answers, strict=True)), checker
     inspection = await host.inspect()
@@ -318,14 +168,14 @@ async def test_lvm_is_not_started_unless_a_path_serves_io(
     assert {call[0] for call in host.calls} == {"dmsetup"}
 
 
-async def test_the_users_of_a_disk_that_reuses_the_number_do_not_count(host: Host) -> None:
+async def test_the_users_of_a_disk_that_reuses_the_number_do_not_count(host: InspectedHost) -> None:
     host.answers["sda"] = REUSED
     host.process(10, "dd", "sda")
     inspection = await host.inspect()
     assert (inspection.devices, inspection.users) == (("sdb",), ())
 
 
-async def test_a_hanging_lvm_makes_the_answer_unknown(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_hanging_lvm_makes_the_answer_unknown(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inspect, "READ_SECONDS", 0.01)
     host.inactive_volume()
     host.lvm_hangs = True
@@ -334,7 +184,7 @@ async def test_a_hanging_lvm_makes_the_answer_unknown(host: Host, monkeypatch: p
 
 
 @pytest.mark.parametrize("operation", [Operation.RETIRE, Operation.RETIRE_DEAD])
-async def test_a_failure_permits_nothing(host: Host, operation: Operation) -> None:
+async def test_a_failure_permits_nothing(host: InspectedHost, operation: Operation) -> None:
     def fail() -> dict[str, int]:
         raise UnavailableError("dmsetup is not installed on this host", code="program-missing")
 
@@ -346,7 +196,7 @@ async def test_a_failure_permits_nothing(host: Host, operation: Operation) -> No
 
 @pytest.mark.parametrize(("bound", "status", "expected"), [("", 0, []), ("db.service", 0, ["retire-in-use"]), ("", 1, ["retire-unknown"])])
 async def test_a_unit_that_would_stop_with_the_map_is_a_user(tmp_path, bound, status, expected):
-    class WithSystemd(Host):
+    class WithSystemd(InspectedHost):
         async def run(self, *argv, seconds, directory=None):
             if argv[0] != "systemctl":
                 return await super().run(*argv, seconds=seconds)

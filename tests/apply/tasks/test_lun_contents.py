@@ -7,16 +7,24 @@ from types import SimpleNamespace
 import pytest
 
 from apply.host.run_command import HostProgramRunner, ProgramOutput
-from apply.tasks import inspect
 from apply.tasks.entry import creation_changes
 from apply.tasks.inspection.contents import probe_contents
-from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.paths import PathVerdict
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.stale_paths import deletable_devices
 from apply.tasks.task import Operation, Task
-from tests.apply.tasks.test_inspect import OTHER, SILENT, UNMAPPED, WWID, Host, codes
+from tests.apply.tasks.inspected_host import (
+    DOMAIN,
+    OTHER,
+    REMOTE_VM,
+    SILENT,
+    UNMAPPED,
+    VM,
+    WWID,
+    codes,
+    host_with_hypervisors,
+)
 
 pytestmark = pytest.mark.anyio
 
@@ -25,10 +33,7 @@ SIZE = 16 << 20
 
 @pytest.fixture
 def host(tmp_path, monkeypatch):
-    monkeypatch.setattr(inspect, "OPEN_COUNT_PAUSE_SECONDS", 0.0)
-    host = Host(tmp_path)
-    host.hypervisors = Hypervisors(tmp_path, HostProgramRunner(), tmp_path / "etc/pve", tmp_path / "etc/pve/storage.cfg")
-    return host
+    return host_with_hypervisors(tmp_path, monkeypatch)
 
 
 class OnFile(HostProgramRunner):
@@ -103,9 +108,6 @@ async def test_fstab_counts_if_it_names_another_member_but_not_a_clone(host, spe
     host.link("dev/disk/by-uuid/f00d", "../../vdb")
     host.write("etc/fstab", f"{spec} /srv {kind} noauto 0 0")
     assert ("retire-listed" in codes(await host.inspect())) == listed
-
-
-VM, REMOTE_VM, DOMAIN = "pve/nodes/n1/qemu-server/104.conf", "pve/nodes/n2/qemu-server/104.conf", "libvirt/qemu/db.xml"
 
 
 @pytest.mark.parametrize(

@@ -9,32 +9,16 @@ from hypothesis import strategies as st
 from apply.cells.tasks import StepState
 from apply.multipathd.client import DaemonDown
 from apply.tasks.context import TaskWithdrawn
-from apply.tasks.task import Operation
 from store.failpoints import FAILPOINTS
-from tests.apply.tasks.fake_host import EXTENT, MIB, FakeHost, FakeLvm
+from tests.apply.tasks.fake_host import EXTENT, FakeHost
+from tests.apply.tasks.grown_lun import GROWTH, NEW, OLD, OTHER, SHARED, WWID, host_with_grown_lun, install_proxmox, resize
 
 pytestmark = pytest.mark.anyio
-
-WWID, OTHER = "3600a", "3600b"
-OLD, NEW = 64 * MIB, 128 * MIB
-GROWTH = ["rescan sda sdb", 'resize map "pool"']
 
 
 @pytest.fixture
 def host(tmp_path):
-    """A host whose LUN has grown on the array, with a physical volume on it, next to another LUN."""
-    host = FakeHost(root=tmp_path)
-    host.add_lun(WWID, OLD, "sda", "sdb", map_name="pool")
-    host.add_lun(OTHER, OLD, "sdx", map_name="other")
-    host.set_array_size(WWID, NEW)
-    host.set_array_size(OTHER, NEW)
-    host.lvm = FakeLvm(host, WWID, OLD - EXTENT)
-    host.lvm.add_volume("/dev/mapper/pool", f"mpath-{WWID}")
-    return host
-
-
-async def resize(host, pvresize_node=""):
-    return await host.run(Operation.RESIZE, wwid=WWID, pvresize_node=pvresize_node)
+    return host_with_grown_lun(tmp_path)
 
 
 async def test_the_map_grows_under_one_hold_of_the_lock(host):
@@ -227,15 +211,6 @@ async def test_a_volume_that_cannot_grow_fails_the_task_but_keeps_the_grown_map(
     state, progress = await resize(host, "n1")
     assert (state, progress.code, progress.size_bytes, lvm.resized) == (StepState.FAILED, "pvresize-failed", NEW, [])
     assert message in progress.message
-
-
-SHARED = "lvm: vms\n\tvgname data\n\tshared 1\n"
-
-
-def install_proxmox(host, storage_cfg):
-    (host.root / "etc/pve").mkdir(parents=True, exist_ok=True)
-    if storage_cfg is not None:
-        (host.root / "etc/pve/storage.cfg").write_text(storage_cfg)
 
 
 @pytest.mark.parametrize(

@@ -23,68 +23,19 @@ from apply.cells.guests import Guest, Guests
 from apply.health.identify_paths import identify_path
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
 from apply.volumes.inventory.device_cache import DeviceCache
-from apply.volumes.inventory.open_files import MIN_PAUSE_SECONDS, OpenFileScanner
+from apply.volumes.inventory.open_files import MIN_PAUSE_SECONDS
 from apply.volumes.usage import bounded_uses
 from scripts.golden.host.direct_disks import DISK, REPORT
 from store.health.cells import Cell, canonical_body
 from store.limits import limit
+from tests.apply.volumes.disk_host import FC, ISCSI, RAID, DiskHost
 
-FC, ISCSI, RAID = "pci0/0000:3b:00.0/host{n}/rport-{n}:0-0", "platform/host{n}/session{n}", "pci0/0000:02:00.0/host0"
 SAS = "pci0/0000:02:00.0/host0/port-0:{n}/end_device-0:{n}"
 
 
-class Host:
-    """A host whose disk `sdX` has the device number 8:16n, where n is the position of X in the alphabet."""
-
-    def __init__(self, root: Path) -> None:
-        self.root, self.now = root, 0.0
-        self.open_files = OpenFileScanner(root, lambda: self.now, lambda: 0.0)
-        self.scanner = DirectDiskScanner(root, identify_path, self.open_files, sleep=lambda _: None)
-        (root / "sys/block").mkdir(parents=True)
-        (root / "etc").mkdir()
-        self.mount()
-
-    def write(self, name: str, text: str = "") -> None:
-        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / name).write_text(text)
-
-    def disks(self, names: str, parent: str = FC, wwid: str = "naa.6001", size: int = 2048, serial: str = "S1") -> None:
-        for dev in names.split():
-            n = ord(dev[-1]) - ord("a")
-            device = f"sys/devices/{parent.format(n=n)}/target{n}:0:0/{n}:0:0:1"
-            block = f"{device}/block/{dev}"
-            files = {f"{device}/wwid": wwid, f"{device}/vpd_pg80": f"\0\0\0\2{serial}", f"{block}/size": str(size)}
-            files |= {f"{block}/dev": f"8:{16 * n}", f"{block}/{dev}1/dev": f"8:{16 * n + 1}", f"dev/{dev}": "", f"dev/{dev}1": ""}
-            files |= {f"sys/class/fc_host/host{n}/port_name": f"0x21{n}", f"sys/class/fc_remote_ports/rport-{n}:0-0/port_name": f"0x50{n}"}
-            for name, text in files.items():
-                self.write(name, text)
-            (self.root / block / "device").symlink_to("../..")
-            (self.root / "sys/block" / dev).symlink_to(self.root / block)
-
-    def add_map(self, paths: str) -> None:
-        for name, text in {"dev": "253:0", "dm/name": "pool", "dm/uuid": "mpath-36001"}.items():
-            self.write(f"sys/block/dm-0/{name}", text)
-        self.write("dev/dm-0")
-        for dev in paths.split():
-            self.write(f"sys/block/{dev}/holders/dm-0")
-
-    def process(self, pid: int, name: str, *devs: str, cgroup: str = "0::/") -> None:
-        self.write(f"proc/{pid}/comm", name)
-        self.write(f"proc/{pid}/cgroup", cgroup)
-        (self.root / f"proc/{pid}/fd").mkdir()
-        for descriptor, dev in enumerate(devs):
-            (self.root / f"proc/{pid}/fd/{descriptor}").symlink_to(self.root / "dev" / dev)
-
-    def mount(self, *numbers: str) -> None:
-        self.write("proc/self/mountinfo", "".join(f"36 1 {number} / /srv rw - ext4 /dev/root rw\n" for number in numbers))
-
-    def scan(self, **mapped: str) -> list[tuple[str, int, list[str]]]:
-        return sorted((disk.dev, disk.paths, list(disk.used_by)) for disk in self.scanner.scan(mapped).disks)
-
-
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    return Host(tmp_path)
+def host(tmp_path: Path) -> DiskHost:
+    return DiskHost(tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -98,7 +49,7 @@ def host(tmp_path: Path) -> Host:
         ({"sys/block/sdb/holders/dm-3": "", "sys/block/dm-3/dm/uuid": "CRYPT-x", "sys/block/dm-3/dm/name": "safe"}, "dm:safe"),
     ],
 )
-def test_each_use_is_found_with_the_identity_of_its_path(host: Host, files: dict[str, str], use: str) -> None:
+def test_each_use_is_found_with_the_identity_of_its_path(host: DiskHost, files: dict[str, str], use: str) -> None:
     host.disks("sda sdb")
     assert host.scan() == []
     for name, text in files.items():
@@ -106,7 +57,7 @@ def test_each_use_is_found_with_the_identity_of_its_path(host: Host, files: dict
     assert host.scanner.scan({}).disks == [DirectDisk("36001", "sdb", "fc:0x211>0x501", 2, (use,), guests=Guests((), 0, True))]
 
 
-def test_an_iscsi_disk_with_one_path_and_a_t10_identifier_is_listed(host: Host) -> None:
+def test_an_iscsi_disk_with_one_path_and_a_t10_identifier_is_listed(host: DiskHost) -> None:
     host.disks("sda", ISCSI, "t10.IET 01")
     host.mount("8:0")
     host.write("run/udev/data/b8:0", "E:ID_SERIAL=1IET_01\n")
@@ -119,7 +70,7 @@ def test_an_iscsi_disk_with_one_path_and_a_t10_identifier_is_listed(host: Host) 
     ]
 
 
-def test_the_guests_that_bypass_a_map_are_listed_even_if_multipathd_is_down(host: Host) -> None:
+def test_the_guests_that_bypass_a_map_are_listed_even_if_multipathd_is_down(host: DiskHost) -> None:
     host.disks("sda sdb")
     host.add_map("sda sdb")
     host.write("sys/block/sdb/device/vendor", "PURE  ")
@@ -141,13 +92,13 @@ def test_the_guests_that_bypass_a_map_are_listed_even_if_multipathd_is_down(host
         ("qemu-kvm", "0::/machine/qemu-1-db1.libvirt-qemu/emulator", Guest("libvirt", None, "db1")),
     ],
 )
-def test_a_guest_is_found_anywhere_in_the_cgroup_tree(host: Host, program: str, cgroup: str, guest: Guest) -> None:
+def test_a_guest_is_found_anywhere_in_the_cgroup_tree(host: DiskHost, program: str, cgroup: str, guest: Guest) -> None:
     host.disks("sda")
     host.process(7, program, "sda", cgroup=cgroup)
     assert host.scanner.scan({}).disks[0].guests == Guests((guest,), 0, True)
 
 
-def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: Host) -> None:
+def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: DiskHost) -> None:
     host.disks("sda")
     host.process(7, "qemu-kvm", "sda", cgroup=r"0::/machine.slice/machine-qemu\x2d1\x2ddb1.scope")
     host.write("run/libvirt/qemu/db_1.pid", "7")
@@ -156,14 +107,14 @@ def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: Host) -> None:
 
 @pytest.mark.parametrize("parent", [FC, SAS])
 @pytest.mark.parametrize("fact", ["device", "device/wwid"])
-def test_a_disk_without_an_identity_is_listed(host: Host, parent: str, fact: str) -> None:
+def test_a_disk_without_an_identity_is_listed(host: DiskHost, parent: str, fact: str) -> None:
     host.disks("sda", parent)
     host.mount("8:0")
     (host.root / "sys/block/sda" / fact).unlink()
     assert host.scan() == [("sda", 1, ["mount:/srv"])]
 
 
-def test_a_local_disk_with_a_map_is_not_listed(host: Host) -> None:
+def test_a_local_disk_with_a_map_is_not_listed(host: DiskHost) -> None:
     host.disks("sda", RAID)
     host.add_map("sda")
     host.mount("8:1")
@@ -188,7 +139,7 @@ def test_a_local_disk_with_a_map_is_not_listed(host: Host) -> None:
     ],
 )
 def test_only_paths_to_one_disk_are_counted(
-    host: Host, parent: str, wwid: str, other: dict[str, Any], mounted: list[str], paths: list[int]
+    host: DiskHost, parent: str, wwid: str, other: dict[str, Any], mounted: list[str], paths: list[int]
 ) -> None:
     host.disks("sda", parent, wwid)
     host.disks("sdb", parent, wwid, **other)
@@ -197,7 +148,7 @@ def test_only_paths_to_one_disk_are_counted(
 
 
 @pytest.mark.parametrize("suffix", ["", "_ENC"])
-def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_name_is_ignored(host: Host, suffix: str) -> None:
+def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_name_is_ignored(host: DiskHost, suffix: str) -> None:
     host.disks("sda sdb")
     for number in ("8:1", "8:17"):
         host.write(f"run/udev/data/b{number}", f"E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL{suffix}=rpool\nE:ID_FS_UUID{suffix}=77\n")
@@ -213,7 +164,7 @@ def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_nam
     assert host.scan() == [], "the paths of a map show the label and the writes of a pool on the map"
 
 
-def test_open_files_are_scanned_rarely_or_on_request_and_probes_are_ignored(host: Host) -> None:
+def test_open_files_are_scanned_rarely_or_on_request_and_probes_are_ignored(host: DiskHost) -> None:
     host.disks("sda sdb")
     for pid, program in enumerate(("(udev-worker)", "multipathd", "pvs")):
         host.process(pid, program, "sda")
@@ -229,7 +180,7 @@ def test_open_files_are_scanned_rarely_or_on_request_and_probes_are_ignored(host
     assert host.scanner.scan({}, full=True).disks
 
 
-def test_a_requested_scan_uses_no_cached_device(host: Host) -> None:
+def test_a_requested_scan_uses_no_cached_device(host: DiskHost) -> None:
     host.disks("sda sdb")
     devices = DeviceCache(host.root, math.inf)
     devices.set_listening(True)
@@ -239,7 +190,7 @@ def test_a_requested_scan_uses_no_cached_device(host: Host) -> None:
     assert host.scan() == [] and host.scanner.scan({}, full=True).disks
 
 
-def test_an_unknown_program_that_closes_the_disk_immediately_is_no_user(host: Host) -> None:
+def test_an_unknown_program_that_closes_the_disk_immediately_is_no_user(host: DiskHost) -> None:
     host.disks("sda sdb")
     host.process(7, "sg_turs", "sda")
     host.process(8, "dd", "sdb")
@@ -272,7 +223,7 @@ def test_the_largest_report_fits_its_cells_and_counts_the_omitted_disks() -> Non
 
 
 @pytest.mark.parametrize(("port_state", "path_state"), [("Online", "working"), ("Marginal", "working"), ("Blocked", "blocked")])
-def test_a_disk_behind_a_blocked_port_is_no_working_path(host: Host, port_state: str, path_state: str) -> None:
+def test_a_disk_behind_a_blocked_port_is_no_working_path(host: DiskHost, port_state: str, path_state: str) -> None:
     host.disks("sdb")
     host.mount("8:17")
     host.write("sys/class/fc_remote_ports/rport-1:0-0/port_state", port_state)
@@ -280,7 +231,7 @@ def test_a_disk_behind_a_blocked_port_is_no_working_path(host: Host, port_state:
     assert [path.state for path in direct_pattern(disk).paths] == [path_state]
 
 
-def test_a_full_scan_finds_a_disk_in_an_alua_transition_and_other_scans_follow_it(host: Host) -> None:
+def test_a_full_scan_finds_a_disk_in_an_alua_transition_and_other_scans_follow_it(host: DiskHost) -> None:
     def path_state(*, full: bool = False) -> str:
         [disk] = host.scanner.scan({}, full=full).disks
         return direct_pattern(disk).paths[0].state

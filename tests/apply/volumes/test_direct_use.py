@@ -6,7 +6,7 @@ import pytest
 
 from apply.host.sysfs import Sysfs
 from apply.volumes.direct_use import direct_use
-from tests.apply.volumes.test_direct_scan import Host
+from tests.apply.volumes.disk_host import DiskHost
 
 pytestmark = pytest.mark.anyio
 
@@ -38,7 +38,7 @@ async def test_a_mounted_partition_and_a_holder_are_direct_uses(root: Path) -> N
 
 async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(tmp_path: Path) -> None:
     root = tmp_path
-    host = Host(root)
+    host = DiskHost(root)
     host.disks("sda sdb")
     host.process(5, "multipathd", "sda", "sdb")
     host.process(7, "kvm", "sdb", cgroup="0::/qemu.slice/100.scope")

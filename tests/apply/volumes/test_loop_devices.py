@@ -13,7 +13,7 @@ import pytest
 from apply.volumes.inventory import loop_devices
 from apply.volumes.inventory.reader import Inventory
 from store.threads import start_daemon
-from tests.apply.volumes.test_inventory import OF_MAPS, OF_PATHS, LunHost, objecting
+from tests.apply.volumes.device_uses import OF_MAPS, OF_PATHS, LunHost, objecting
 
 UNREAD = ("/dev/loop0 (its backing file does not respond)",)
 

@@ -15,7 +15,7 @@ from store.replica.replica import Replica
 from store.replica.snapshot import ReplicaSnapshot
 from store.replica.snapshot_merge import merge_snapshot
 from store.replica.trials import Target, apply_target, start_record
-from tests.conftest import Scribe, Story
+from tests.support.edits import Scribe, Story
 
 GOLDEN = Path(__file__).parents[2] / "data/golden/trials-1"
 LUN, OTHER = "wwid/3600a", "wwid/3600b"

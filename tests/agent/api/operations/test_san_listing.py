@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.agent.cluster.view.san.test_index import ONE_DOWN, map_cell
+from tests.agent.cluster.view.san.fake_view import ONE_DOWN, map_cell
 
 
 def test_the_san_and_the_luns_of_a_part(api: Any) -> None:

@@ -11,7 +11,7 @@ import pytest
 from click.testing import Result
 
 from agent.cli.root import root
-from tests.agent.cli.conftest import runner
+from tests.support.command_line import runner
 
 Run = Callable[..., Result]
 FINDING = {"code": "floor-blocked", "severity": "warning", "message": "n3 has not\nreceived them", "hint": "bring it back"}

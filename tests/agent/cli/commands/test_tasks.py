@@ -10,7 +10,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, LunInspection, TaskProgress
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica import feature_level
-from tests.agent.cli.test_completion import completions
+from tests.support.command_line import completions
 
 A, NEW = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"]}

@@ -12,44 +12,12 @@ from agent.cli.screens.layout import wrap_lines, wrapped_table
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
-from agent.cluster.diagnosis.grouping import group_findings
-from store.codes.finding import Subject, finding
-from store.codes.maps import PATH_FAILED, SINGLE_PATH
-
-PORT = "fc:0x2100000e1e000101>0x50014380242b0101"
+from tests.agent.cli.screens.statuses import PORT, failed_port
 
 
 @pytest.fixture(autouse=True)
 def narrow_screen(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-
-
-def failed_port(*, aliases: bool = True, shared_path: bool = True) -> dict[str, Any]:
-    """Return the status of 6 nodes and 40 LUNs, where every LUN has a failed path on n5."""
-    names = [f"n{number}" for number in range(1, 7)]
-    healthy = {"state": "healthy", "paths": {"usable": 2, "expected": 2}}
-    degraded = {"state": "degraded", "paths": {"usable": 1, "expected": 2}, "reasons": [PATH_FAILED, SINGLE_PATH]}
-    luns: list[dict[str, Any]] = [
-        {
-            "wwid": f"36{number:031}",
-            "alias": f"vm-{number:02}" if aliases else None,
-            "state": "degraded",
-            "nodes": dict.fromkeys(names, healthy) | {"n5": degraded | {"failed_paths": [PORT if shared_path else f"iscsi:{number}"]}},
-        }
-        for number in range(40)
-    ]
-    findings = [finding(code, about=Subject.LUN, ids=(lun["wwid"],), nodes=("n5",)) for lun in luns for code in (PATH_FAILED, SINGLE_PATH)]
-    name_of = {lun["wwid"]: lun["alias"] or lun["wwid"] for lun in luns}
-    node = {"state": "online", "role": "admin", "apply": {"state": "in-sync"}, "daemon": "running", "age_seconds": 0.2}
-    return {
-        "cluster": "san",
-        "cluster_state": "degraded",
-        "node": "n1",
-        "counts": {"degraded": 40},
-        "findings": [grouped.json() for grouped in group_findings(findings, name_of.__getitem__)],
-        "luns": luns,
-        "nodes": [node | {"node": name, "cells": {"degraded" if name == "n5" else "healthy": 40}} for name in names],
-    }
 
 
 @pytest.mark.parametrize(("aliases", "shared_path"), [(True, True), (False, True), (True, False)])

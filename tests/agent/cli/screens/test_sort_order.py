@@ -1,18 +1,10 @@
 """The sort order on every screen: LUNs with the fewest usable paths come first, and a last path is always shown."""
 
-from typing import Any
-
 from agent.cli.screens import matrix
 from agent.cli.screens import status as status_screen
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.terminal.console import Console
-
-
-def lun(name: str, state: str, usable: int, expected: int = 4, **cell: Any) -> dict[str, Any]:
-    well = {"state": "healthy", "paths": {"usable": 2, "expected": 2}}
-    nodes = {"n1": well, "n2": {"state": state, "paths": {"usable": usable, "expected": expected}, **cell}}
-    return {"kind": "multipath.map", "id": name, "wwid": name, "state": state, "nodes": nodes}
-
+from tests.agent.cli.screens.statuses import lun, status
 
 LUNS = [
     lun("a", "healthy", 2, 2),
@@ -22,10 +14,6 @@ LUNS = [
     lun("e", "degraded", 1),
     lun("f", "failed", 0),
 ]
-
-
-def status(luns: list[dict[str, Any]]) -> list[str]:
-    return list(status_screen.status_screen(Console(), NO_FILTER, {"luns": luns}))
 
 
 def test_status_order() -> None:

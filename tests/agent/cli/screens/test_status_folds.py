@@ -7,8 +7,7 @@ import pytest
 from agent.cli.screens.filters import NO_FILTER, StatusFilter
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
-from tests.agent.cli.screens.test_layout import failed_port
-from tests.agent.cli.screens.test_sort_order import lun, status
+from tests.agent.cli.screens.statuses import failed_port, lun, status
 
 NOW = "2027-01-01T00:00:00Z"
 GUEST = {"type": "vm", "id": 101, "name": "", "node": "n5", "harm": "no-disk"}

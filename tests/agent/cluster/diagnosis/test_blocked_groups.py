@@ -9,8 +9,8 @@ from store.codes.entry import Severity
 from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, PATH_FAILED, SUSPENDED
 from store.codes.storages import LVM_BLOCKED
 from store.health.matrix import CellState, Freshness, RollUp
-from tests.agent.cluster.diagnosis.rows.test_storages import storage_cell
-from tests.agent.cluster.diagnosis.test_grouped_problems import codes, grouped, of_lun, of_storage
+from tests.agent.cluster.diagnosis.cells import storage_cell
+from tests.agent.cluster.diagnosis.findings import codes, grouped, of_lun, of_storage
 
 OWN_LUN_HANGS = storage_cell("degraded", IO_HANGS, vg="data")
 OTHER_LUN_HANGS = storage_cell("degraded", IO_HANGS, vg="data", flags=[LVM_BLOCKED])

@@ -7,7 +7,7 @@ import pytest
 from store.codes.entry import Code, Severity
 from store.health.cells import MULTIPATH_MAP, Cell, mark_unknown
 from store.health.matrix import Freshness, RollUp
-from tests.agent.cluster.diagnosis.rows.test_maps import MIB, A, seen
+from tests.agent.cluster.diagnosis.cells import MIB, A, seen
 
 BOTH = ("n1", "n2")
 E_SERIES = {"vendor": "NETAPP", "product": "INF-01-00"}

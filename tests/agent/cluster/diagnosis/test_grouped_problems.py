@@ -6,7 +6,6 @@ import pytest
 
 from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence, all_findings, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problems_in, with_problem_list
-from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import check_cluster
 from agent.cluster.diagnosis.outages import Outage, Outages
 from agent.cluster.diagnosis.scope import scope_to_node
@@ -15,7 +14,7 @@ from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun_cell
 from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Severity
-from store.codes.finding import Subject, finding
+from store.codes.finding import finding
 from store.codes.hints import commands_in
 from store.codes.host import DAEMON_DOWN
 from store.codes.maps import (
@@ -32,25 +31,7 @@ from store.codes.maps import (
 from store.codes.storages import MAP_UNKNOWN, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST
 from store.codes.table import CONDITIONS, OVERRULES_PATHS, RISKS_DATA
 from store.health.matrix import Freshness, RollUp
-from tests.agent.cluster.diagnosis.test_nagios import degraded_lun, evidence
-
-
-def of_lun(code, wwid="a", *nodes):
-    return finding(code, about=Subject.LUN, ids=[wwid], nodes=nodes or ["n1"])
-
-
-def of_storage(code, *nodes):
-    return finding(code, about=Subject.STORAGE, ids=["vmdata"], nodes=nodes or ["n1"])
-
-
-def grouped(*findings, **inputs):
-    """Return the problems of these findings. The storage `vmdata` uses the LUNs a and b."""
-    storages = StoragesOn(lambda wwid, _node: ["vmdata"] if wwid in "ab" else [])
-    return ProblemList(Evidence(NO_ROWS, {}, contributed=findings, storages_on=storages, **inputs)).problems
-
-
-def codes(problems):
-    return [(problem.code, set(problem.codes)) for problem in problems]
+from tests.agent.cluster.diagnosis.findings import codes, degraded_lun, evidence, grouped, of_lun, of_storage
 
 
 @pytest.mark.parametrize("name", SITUATIONS)

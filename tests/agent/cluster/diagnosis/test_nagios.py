@@ -5,15 +5,14 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import PluginStatus, check_cluster, check_lun_health, diagnose_current
-from agent.cluster.diagnosis.rows.builder import DIAGNOSERS
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
 from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun_cell
 from store.codes.finding import finding
 from store.codes.node_lifecycle import DATABASE_LOST
 from store.health.matrix import Freshness
+from tests.agent.cluster.diagnosis.findings import degraded_lun, evidence
 
 STATUSES = {
     **dict.fromkeys(SITUATIONS, PluginStatus.CRITICAL),
@@ -24,19 +23,6 @@ STATUSES = {
         PluginStatus.WARNING,
     ),
 }
-
-
-def evidence(*situations: Situation) -> Evidence:
-    first, rows = situations[0], [each.row() for each in situations]
-    reporters = {
-        name: Freshness.OFFLINE if name in first.offline else Freshness.FRESH for name in ("n1", "n2") if name not in first.in_maintenance
-    }
-    return Evidence({kind: {row.id: row for row in rows if row.kind == kind} for kind in DIAGNOSERS}, reporters, conflicts=first.conflicts)
-
-
-def degraded_lun(name: str, *usable: int, reason: str = "path-failed") -> Situation:
-    cells = (lun_cell("degraded", reason, paths=no_paths() | {"usable": count, "expected": 8}) for count in usable)
-    return Situation("", *(msgspec.structs.replace(cell, id=name) for cell in cells))
 
 
 @pytest.mark.parametrize("name", SITUATIONS)

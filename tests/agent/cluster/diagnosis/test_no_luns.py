@@ -20,8 +20,8 @@ from scripts.golden.host.port_reach import REACH_FACTS
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
+from tests.agent.features.audit.cells import lun
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_peers import lun
 from tests.apply.host.iscsi_tree import INITIATOR, IscsiTree
 
 WWPN, HOST_NQN = "2100000e1e000101", "nqn.2014-08.org.example:n1"

@@ -7,7 +7,7 @@ from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, Row
-from tests.apply.health.nvme.test_cells import NQN, ONE, diagnose, subsystem
+from tests.apply.health.nvme.subsystems import NQN, ONE, diagnose, subsystem
 
 HANDED_OVER = ("inaccessible", "optimized")
 

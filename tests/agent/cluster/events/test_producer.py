@@ -19,7 +19,7 @@ from agent.cluster.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
 from agent.edits.writer import ExpectedDigests
-from agent.features.tasks.events import TASK_KINDS, TaskEvents
+from agent.features.tasks.events import TASK_KINDS
 from agent.host import loops
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.tasks.entry import Operation, Task, creation_changes
@@ -33,50 +33,11 @@ from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, VALUE_BEATS_DELETION_LEVEL, level_value
+from tests.agent.cluster.events.recorder import A, EventRecorder, Journal
 
 pytestmark = pytest.mark.anyio
 
-A = "3624a9370e92ace0b12e941bf000cb4d5"
 KEY = WWID_PREFIX + A
-
-
-class Journal:
-    """An event store that discards all events."""
-
-    async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
-        return
-
-    async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
-        return []
-
-    async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
-        return []
-
-
-class EventRecorder:
-    """The event producer and log of an in-memory node. `new_events` returns the events since its last call."""
-
-    def __init__(self, node: Any) -> None:
-        self.node = node
-        self.events = EventLog(Journal())
-        self.producer = EventProducer(node.engine, node.view, self.events, node.members.status_of, [TaskEvents(node.view)])
-        self._fed = len(node.published)
-        self._read = 0
-        self.producer.on_start()
-        self.new_events()
-
-    def new_events(self, *, scan: bool = True) -> list[dict[str, Any]]:
-        fresh, self._fed = self.node.published[self._fed :], len(self.node.published)
-        for change in fresh:
-            self.producer.on_change(change)
-        if scan:
-            self.producer._log_matrix_changes()
-        found = [msgspec.json.decode(event.json()) for event in self.events._recent if event.cursor > self._read]
-        self._read = self.events.newest
-        return found
-
-    def of(self, *kinds: str) -> list[dict[str, Any]]:
-        return [event for event in self.new_events() if event["kind"] in kinds]
 
 
 def cell(state: str = "healthy", wwid: str = A, *reasons: str) -> Cell:

@@ -8,7 +8,7 @@ from agent.cluster.problems import awaited_groups
 from agent.features.incidents.observation import Observation
 from store.codes.storages import PV_MISSING, VG_ELSEWHERE, VG_MISSING
 from store.health.cells import STORAGE, Cell
-from tests.agent.reports.test_causes import A0, NODES, San, ports
+from tests.agent.reports.reported_san import A0, NODES, San, ports
 
 pytestmark = pytest.mark.anyio
 CELLS = {

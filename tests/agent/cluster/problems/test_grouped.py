@@ -7,8 +7,7 @@ import pytest
 
 from agent.cluster.problems.starts import SETTLE_SECONDS
 from agent.demo.setups.catalogue import SETUPS
-from tests.agent.cluster.problems.test_one_list import running
-from tests.agent.cluster.san.setups import cluster as virtual
+from tests.agent.cluster.problems.two_agents import allow_repeated_failures, problems, running
 from tests.agent.cluster.san.setups.admin import Admin, targets, true_labels
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.hosts import User
@@ -19,10 +18,6 @@ pytestmark = pytest.mark.slow
 LUN = "vm-02"
 ORDINARY_SETUPS = ("pure-fc", "nvme-tcp", "group-address")
 """One setup each for Fibre Channel, NVMe and iSCSI, the last with a label. The others run nightly."""
-
-
-def problems(night):
-    return night.cluster.get("/v1/status")["problems"]
 
 
 def guests(problem):
@@ -56,13 +51,7 @@ def problems_during(night, *faults, vanish=False):
 
 @pytest.fixture
 def no_flapping(monkeypatch):
-    """Let the same paths fail again and again without waiting ten minutes."""
-    make = virtual.make_settings
-
-    def make_settings(directory, **sections):
-        return make(directory, **sections | {"multipath": {**sections["multipath"], "flap_failures": 100}})
-
-    monkeypatch.setattr(virtual, "make_settings", make_settings)
+    allow_repeated_failures(monkeypatch)
 
 
 @pytest.mark.usefixtures("no_flapping")

@@ -6,8 +6,7 @@ import pytest
 
 from agent.features.audit.facts.usable import UsableReader
 from apply.cells.audit.usable import WRITES, UsableFacts
-from tests.agent.cluster.problems.test_grouped import problems
-from tests.agent.cluster.problems.test_one_list import running
+from tests.agent.cluster.problems.two_agents import problems, running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.features.incidents.night import running_night
 

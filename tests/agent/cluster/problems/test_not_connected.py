@@ -23,7 +23,7 @@ from apply.health.reasons.connections import RECORD_ID, RECORD_KIND, load_known
 from scripts.golden.host.path_reasons import CONTROLLER, FACTS, SESSION
 from store.health.cells import Cell
 from store.kv import MemoryRecords
-from tests.agent.cluster.problems.test_reasons import only_problem, running
+from tests.agent.cluster.problems.faulty_hosts import only_problem, running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 
 GOLDEN = Path(__file__).parents[3] / "data/golden/path_reasons-1"

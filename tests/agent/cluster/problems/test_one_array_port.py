@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.reasons.lookup import NO_REASONS
 from agent.features.alerts import loop as alerts
 from agent.features.alerts.destinations import Destination
 from apply.health.path_history import FLAP_FAILURES
-from tests.agent.cluster.problems.test_reasons import only_problem, running
+from tests.agent.cluster.problems.faulty_hosts import only_problem, running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 
 pytestmark = pytest.mark.slow

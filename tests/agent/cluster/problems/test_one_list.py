@@ -1,6 +1,5 @@
 """Every interface shows the one list of problems: the same codes with the same hints. Two agents run in virtual time."""
 
-import contextlib
 from unittest.mock import patch
 
 import pytest
@@ -10,42 +9,18 @@ from agent.features.audit.facts.usable import UsableReader
 from agent.features.trials.evidence import health_snapshot
 from agent.wiring import builder
 from apply.cells.audit.usable import WRITES, UsableFacts
-from scripts.cluster.san_sample import configure
 from store.codes.advice import Advice
 from store.codes.entry import Code, CodeEntry, Severity
 from store.codes.finding import Subject, finding
 from store.codes.table import _TABLE_POSITIONS, CODE_TABLE, CONDITIONS
-from tests.agent.cluster.san.setups import cluster as virtual
-from tests.agent.cluster.san.setups.hosts import Hosts, User
-from tests.agent.features.incidents.night import Night
+from tests.agent.cluster.problems.two_agents import running
+from tests.agent.cluster.san.setups.hosts import User
 from tests.agent.problems_of import alert_collector
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
 
 LUN = "vm-02"
 NEW_CODE = Code("lun-too-warm")
-
-
-@contextlib.contextmanager
-def running(**options):
-    """Yield a healthy cluster. Its attribute `n1` is the first agent's `Node`."""
-    nodes, open_agent = {}, virtual.open_agent
-
-    @contextlib.asynccontextmanager
-    async def open_and_remember(settings):
-        async with open_agent(settings) as agent:
-            nodes[settings.node.name] = agent.node
-            yield agent
-
-    with patch.object(virtual, "open_agent", open_and_remember), virtual.virtual_cluster() as cluster:
-        hosts = Hosts(cluster.directory, 2, 4, **options)
-        hosts.write()
-        with cluster.running():
-            configure(cluster.run, hosts)
-            cluster.wait(40)
-            night = Night(cluster, hosts)
-            night.n1 = nodes["n1"]
-            yield night
 
 
 def problems_everywhere(night):

@@ -19,7 +19,7 @@ from apply.cells.link_ages import LinkAges
 from apply.cells.ports import ArrayPort, PortFacts
 from scripts.memory_records import MemoryRecords
 from store.health.cells import SAN_PORTS, Cell
-from tests.agent.reports.test_causes import A0, A1, B0, B1, LUNS, San, path, ports
+from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, San, path, ports
 
 pytestmark = pytest.mark.anyio
 

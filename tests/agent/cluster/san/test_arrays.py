@@ -9,7 +9,7 @@ from agent.cluster.san.labels import independence_id, read_confirmations, read_l
 from agent.cluster.san.parts import PartKind
 from agent.cluster.san.paths import PathState
 from store.errors import UsageError
-from tests.agent.cluster.san.checks.test_ok_to_stop import C0, C1, ask, assert_unknown
+from tests.agent.cluster.san.questions import C0, C1, ask, assert_unknown
 from tests.agent.cluster.san.scenarios import FOUR_PATHS, scenario
 
 SECOND = ("a2", "b2", "a3", "b3")

@@ -13,7 +13,7 @@ from apply.cells.multipath_map import no_paths
 from apply.cells.ports import AMBIGUOUS, ArrayPort, PortFacts
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 from store.limits import limit
-from tests.agent.cluster.view.san.test_index import FakeView
+from tests.agent.cluster.view.san.fake_view import FakeView
 
 ONE, TWO = "nvme:tcp:10.0.0.5>10.0.0.10:4420", "nvme:tcp:10.0.1.5>10.0.1.10:4420"
 TOO_MANY = limit("paths_per_lun") + 1

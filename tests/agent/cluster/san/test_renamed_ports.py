@@ -10,7 +10,7 @@ from agent.cluster.san.paths import Group, InUse, PathState, Pattern, SanNode, S
 from apply.cells.ports import HostPort, PortFacts
 from apply.health.identify_paths import identify_path
 from apply.volumes.direct.disks import HostDisks
-from tests.apply.health.test_ports import Host
+from tests.apply.health.port_host import PortHost
 
 BRIDGE, CARD = "sas:0000:3a:00.0", "sas:0000:3b:00.0"
 
@@ -22,7 +22,7 @@ def node(name: str, port: str, *facts: HostPort) -> SanNode:
 
 @pytest.mark.parametrize(("driver", "port"), [("pcieport", BRIDGE), ("other", CARD)])
 def test_a_disk_without_a_map_names_its_adapter_as_multipathd_does(tmp_path: Path, driver: str, port: str) -> None:
-    host, bridge = Host(tmp_path / "sys"), Path("devices/pci0000:3a/0000:3a:00.0")
+    host, bridge = PortHost(tmp_path / "sys"), Path("devices/pci0000:3a/0000:3a:00.0")
     host.write(f"{bridge}/driver", Path("bus/pci/drivers", driver))
     host.write("block/sdc/device", bridge / "0000:3b:00.0/host0/port-0:0/end_device-0:0/target0:0:0/0:0:0:2")
     host.write("block/sdc/device/sas_address", "0x500c0ff0aaaa0000")

@@ -4,34 +4,15 @@ import time
 from collections.abc import Callable
 
 import pytest
-from msgspec.structs import replace
 
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
 from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import San
-from agent.cluster.san.paths import Group, InUse, LunAccess, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.paths import Group, InUse, Pattern, SanNode, SanPath
 from agent.features.audit.san.weaknesses import audit
 from apply.cells.ports import LocalLun, PortFacts
-from tests.agent.cluster.san.scenarios import Scenario, scenario
-
-FAILED, WORKING = PathState.FAILED, PathState.WORKING
-
-
-def direct(host: str, target: str, lun: str = "raw", in_use: InUse = InUse.YES) -> Group:
-    return Group(Pattern((SanPath(host, target, WORKING),), in_use, 1, True, LunAccess.DIRECT), frozenset({lun}))
-
-
-def with_disk(site: Scenario, lun: str = "raw", in_use: InUse = InUse.YES) -> San:
-    """Return the SAN in which n2 also uses a LUN directly, from h1 to a0."""
-    san, disk = site.san(), direct(site.host_id("n2", "h1"), site.target_id("a0"), lun, in_use)
-    return San([replace(node, groups=(*node.groups, disk)) if node.name == "n2" else node for node in san.nodes.values()], san.labels)
-
-
-def truncated(site: Scenario) -> San:
-    nodes = []
-    for node in site.san().nodes.values():
-        nodes.append(replace(node, groups=tuple(Group(pattern._replace(truncated=True), luns) for pattern, luns in node.groups)))
-    return San(nodes, site.labels)
+from tests.agent.cluster.san.scenarios import scenario
+from tests.agent.cluster.san.unlisted_paths import FAILED, WORKING, direct, truncated, with_disk
 
 
 @pytest.mark.parametrize(("lun", "paths", "luns"), [("raw", 61, 21), ("lun00", 60, 20)])

@@ -13,6 +13,7 @@ from gossip.runner import boottime_ms
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import CellState, Freshness, RollUp
 from store.replica.auth.members import MemberState, member_value
+from tests.support.memory_nodes import wait_until_fresh
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -22,17 +23,6 @@ pytestmark = pytest.mark.anyio
 
 def cell(state: str = "healthy", wwid: str = A) -> Cell:
     return Cell(MULTIPATH_MAP, wwid, state, () if state == "healthy" else ("path-lost",), {"alias": None})
-
-
-async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
-    """Wait until every node has a fresh report from every node."""
-
-    def fresh() -> bool:
-        for node in cluster.nodes.values():
-            node.tick()
-        return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
-
-    await eventually("all reports are fresh", fresh)
 
 
 async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually: Any) -> None:

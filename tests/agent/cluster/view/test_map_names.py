@@ -14,7 +14,7 @@ from apply.config.model import Model, Storage
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.limits import limit
-from tests.agent.cluster.view.test_cluster_view import wait_until_fresh
+from tests.support.memory_nodes import wait_until_fresh
 
 A, B = "3600140500000000a0000000000000001", "3600140500000000b0000000000000002"
 

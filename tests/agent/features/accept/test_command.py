@@ -12,29 +12,20 @@ from agent.cli.client import AgentClient
 from agent.cli.errors import ApiError
 from agent.cli.root import root
 from scripts.cluster.san_sample import configure
-from tests.agent.cli.conftest import runner
+from tests.agent.cluster.problems.two_agents import problems
 from tests.agent.cluster.san.setups.admin import Admin, targets
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
 from tests.agent.cluster.san.setups.hosts import Hosts
+from tests.agent.features.accept.listing import SETTLED, acceptances
 from tests.agent.features.incidents.night import Night, running_night
+from tests.support.command_line import runner
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
-
-SETTLED = 6 * POLL_SECONDS
-"""Longer than a LUN stays `recovering`."""
-
-
-def problems(night):
-    return night.cluster.get("/v1/status")["problems"]
 
 
 def audit_warnings(night):
     checks = night.cluster.get("/v1/audit?refresh=0")["checks"]
     return [(check["code"], item) for check in checks for item in check["warnings"] if not item["accepted"]]
-
-
-def acceptances(night):
-    return night.json("accept", "--list")["acceptances"]
 
 
 def paste(night, hint):

@@ -13,7 +13,7 @@ from scripts.golden.alerts import alert_port_files
 from store.codes.finding import Subject, finding
 from store.codes.maps import FLAPPING, PATH_FAILED
 from store.limits import limit
-from tests.agent.features.alerts.test_schedule import NAMES, World
+from tests.agent.features.alerts.schedules import NAMES, World
 
 
 def down(*array_ports, node="n3", code=PATH_FAILED):

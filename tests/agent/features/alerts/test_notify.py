@@ -31,8 +31,8 @@ from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, wait_for
 from store.codes.finding import Subject, finding
 from store.codes.maps import ALL_PATHS_FAILED, MAP_DIFFERS, PATH_FAILED
-from tests.agent.conftest import make_settings
 from tests.agent.features.alerts.receivers import MENTIONS, URLS, Services, mock_services, ntfy_server, redirected_worker
+from tests.support.nodes import make_settings
 
 MARKUP = "@everyone <!channel> <at>a</at> [b](http://c) *d* _e_ ~f~ `g` &lt; #h"
 SECONDS = 120

@@ -8,7 +8,7 @@ from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, Pro
 from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.short_message import short_body
 from store.codes.entry import Code
-from tests.agent.features.alerts.test_schedule import NAMES, World, lun
+from tests.agent.features.alerts.schedules import NAMES, World, lun
 
 
 def state(usable: int, codes: str, *, io_fails: bool = False) -> list[AlertProblem]:

@@ -8,13 +8,10 @@ import pytest
 
 from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
-from agent.cluster.san.checks.dependence import Doubt
-from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
+from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER, run_check
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.answers import blocks_reboot
-from agent.features.audit.report.document import report_json
-from agent.features.audit.report.folds import fold_report
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.failover import FailoverFacts, FailoverGroup, PathTimeouts
@@ -23,43 +20,18 @@ from store.health.cells import NODE_FACTS, Cell
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.problems.site import running_site
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_one_path import FC, NVME, POD, A, disk, lun, namespace
-from tests.agent.features.audit.test_one_path import host as with_disks
-from tests.agent.features.audit.test_report import BY_CODE, host, screen
+from tests.agent.features.audit.path_counts import FC, NVME, POD, A, disk, lun, namespace
+from tests.agent.features.audit.path_counts import host as with_disks
+from tests.agent.features.audit.reports import BY_CODE, DOUBT, GAP, SOUND, WARNING, giving, host, report_of, screen
 
 B = "3600b"
 FOUR = [f"fc:0x2100000e1e00010{own}>0x207000c0ff3a000{port}" for own, port in ((1, 1), (1, 3), (2, 2), (2, 4))]
 ONE_BY_DESIGN = {"expected": 1, "expected_source": "configured"}
 UNKNOWN_WAIT = "it is unknown how long I/O waits without a path"
-SOUND = host(lun(*FC))
-
-
-def giving(code, *results):
-    """Return a real check that has these results."""
-    return BY_CODE[code]._replace(run=lambda _: results, needs=(), compares_nodes=False)
-
-
-def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
-    evidence = replace(evidence_of(**nodes or {"n1": SOUND}), skipped={node: Doubt(why, "Wait") for node, why in (skipped or {}).items()})
-    outcomes = [run_check(check, evidence, Acceptances({})) for check in checks]
-    if accept:
-        items = [(outcome.check.code, item) for outcome in outcomes for item in outcome.acceptable]
-        stored = {f"san/accepted/{item.id}": acceptance_value(code, item.warning, item.places, "why") for code, item in items}
-        outcomes = [run_check(check, evidence, Acceptances(stored)) for check in checks]
-    report = report_json(outcomes, evidence, cluster="san", refreshed=True, strict_node=strict_node)
-    fold_report(report, outcomes, evidence)
-    for answer in report["answers"].values():
-        doubted = [node for node, own in answer["by_node"].items() if own == "cannot-tell"]
-        assert list(answer["doubts"]) == doubted and all(answer["doubts"].values())
-    return report
 
 
 def answers(report):
     return " ".join(report["answers"][question]["answer"] for question in ("failover", "reboot"))
-
-
-WARNING, GAP = Warn("n1", "x"), NotChecked("n1", "x")
-DOUBT = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True)
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,10 @@
 """`pathmesh audit` with an agent on a simulated host, and without an agent."""
 
 import csv
-import json
 
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
-from agent.cli.root import root
 from agent.cluster.problems.collector import OwnFindings
 from agent.features.audit.checks.core.objects import MAPS
 from agent.features.audit.checks.table import CHECKS
@@ -17,11 +15,11 @@ from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from store.codes.cluster import CATCHING_UP
 from store.codes.entry import Effect
 from store.codes.finding import finding
-from tests.agent.cli.conftest import runner
-from tests.agent.conftest import LiveNode, make_settings
-from tests.agent.features.audit.test_files import WWID, device, section
+from tests.agent.features.audit.commands import checks, run
+from tests.agent.features.audit.conf_sections import WWID, device, section
 from tests.agent.problems_of import alert_collector
-from tests.apply.volumes.test_direct_scan import Host
+from tests.apply.volumes.disk_host import DiskHost
+from tests.support.nodes import LiveNode, make_settings
 
 LUNS = f'[[lun]]\nwwid = "{WWID}"\nvendor = "DellEMC"\nproduct = "ME5"\nsize_bytes = 67108864\n' + "".join(
     f'[[lun.path]]\ndev = "sd{port}"\nhost_wwpn = "0x2100000e1e00010{port}"\nhost_adapter = "0000:3{port}:00.0"\n'
@@ -40,16 +38,6 @@ def node(tmp_path):
     with LiveNode(settings, luns=LUNS) as live:
         live.get("/v1/audit")  # waits for a poll
         yield live
-
-
-def run(settings, *words, status=0):
-    result = runner().invoke(root, ["--config", str(settings.source), *map(str, words)], catch_exceptions=False)
-    assert result.exit_code == status, result.stdout + result.stderr
-    return result.stdout if "--json" in words else result.stdout + result.stderr
-
-
-def checks(settings, *words, status=0):
-    return {check["code"]: check for check in json.loads(run(settings, "audit", "--json", *words, status=status))["checks"]}
 
 
 def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, tmp_path):
@@ -171,7 +159,7 @@ def test_without_multipath_tools_the_files_are_still_read_and_no_map_passes(tmp_
 @pytest.mark.parametrize("lasts", [True, False])
 def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch, lasts):
     settings = make_settings(tmp_path)
-    host = Host(settings.simulated_root)
+    host = DiskHost(settings.simulated_root)
     host.disks("sda sdb")
     host.write("proc/self/mountinfo", "30 1 8:0 / /srv rw - ext4 /dev/sda rw\n")
 
@@ -197,14 +185,14 @@ def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch
 )
 def test_the_local_audit_does_not_vouch_for_a_used_volume_on_a_removed_disk(tmp_path, uuid, below, user, is_doubted):
     settings = make_settings(tmp_path)
-    host = Host(settings.simulated_root)
+    host = DiskHost(settings.simulated_root)
     host.disks("sda")
     add_volume(host, uuid, below, user)
     assert doubts_about_volume(settings, "--local") == (["layer-not-persistent", "lun-with-one-path"] if is_doubted else [])
 
 
 def test_an_agent_that_never_saw_the_removed_disk_does_not_vouch_for_its_volume(node):
-    host = Host(node.settings.simulated_root)
+    host = DiskHost(node.settings.simulated_root)
     add_volume(host, "LVM-1", "nvme0n1", "holder")
     assert doubts_about_volume(node.settings) == ["layer-not-persistent", "lun-with-one-path"]
     (node.settings.simulated_root / "sys/block/dm-90/holders/md0").unlink()

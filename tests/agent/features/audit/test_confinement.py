@@ -8,7 +8,7 @@ import pytest
 from agent.features.audit.report.local import local_report_json
 from apply.host.confinement import runner
 from apply.host.run_command import HostProgramRunner
-from tests.agent.conftest import make_settings
+from tests.support.nodes import make_settings
 
 REPOSITORY = Path(__file__).parents[4]
 AUDIT = ("agent/features/audit/", "agent/host/readers/", "apply/volumes/boot/")

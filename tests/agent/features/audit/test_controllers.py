@@ -8,8 +8,8 @@ from agent.features.audit.checks.failover.controllers import single_controllers
 from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.ports import ArrayPort, PortFacts
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, SAN_PORTS, Cell
+from tests.agent.features.audit.cells import POD
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_peers import POD
 
 ANY_PORTS = [f"2{number}7000c0ff3a0000" for number in range(4)]
 PURE_PORTS = [f"524a937c5a1e00{unit}{side}" for unit in (0, 1) for side in (0, 1)]

@@ -12,8 +12,7 @@ from store.codes.finding import finding
 from store.codes.maps import PATH_FAILED
 from store.codes.table import CONDITIONS
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_answers import GAP, SOUND, WARNING, giving
-from tests.agent.features.audit.test_report import BY_CODE
+from tests.agent.features.audit.reports import BY_CODE, GAP, SOUND, WARNING, giving
 
 CHECKS = {
     # (after a warning, if the check was not made): the checks

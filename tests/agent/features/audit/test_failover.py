@@ -20,8 +20,8 @@ from apply.reconcile.maps.persistence import queue_seconds
 from apply.syntax.reader import read_conf
 from scripts.golden.host.audit_failover import FAILOVER_SAMPLES
 from store.health.cells import NVME_SUBSYSTEM, Cell
+from tests.agent.features.audit.cells import A, lun, sees
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_peers import A, lun, sees
 from tests.agent.pasting import commands_in
 from tests.apply.host.iscsi_tree import TARGET, IscsiTree
 

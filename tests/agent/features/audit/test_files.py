@@ -11,16 +11,7 @@ from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, LunPaths, Map, PathGroup, Topology
 from apply.syntax.keywords import FILE_GRAMMAR
 from apply.syntax.reader import read_conf
-
-WWID = "3600c0ff0003a11112222333301000000"
-
-
-def section(name, *lines):
-    return "\n".join([f"{name} {{", *lines, "}\n"])
-
-
-def device(vendor, product, setting="no_path_retry 18"):
-    return section("devices", section("device", f'vendor "{vendor}"', f'product "{product}"', setting))
+from tests.agent.features.audit.conf_sections import WWID, device, section
 
 
 def multipath(wwid, setting="alias data"):

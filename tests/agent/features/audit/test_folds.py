@@ -1,7 +1,6 @@
 """Equal verdicts are one finding for people, and stay separate for scripts."""
 
 import shlex
-from contextlib import contextmanager
 
 import pytest
 
@@ -14,13 +13,10 @@ from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report import folds
 from agent.features.audit.report.document import report_json
 from apply.cells.audit.layers import Verdict
-from scripts.cluster.san import SimulatedSan
-from scripts.cluster.san_sample import configure
 from tests.agent.api.schema_check import SchemaCheck
-from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
+from tests.agent.features.audit.blacklisting import blacklisting_cluster
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_answers import SOUND, giving, report_of
-from tests.agent.features.audit.test_report import screen
+from tests.agent.features.audit.reports import SOUND, giving, report_of, screen
 
 CODE = "layer-not-persistent"
 
@@ -140,23 +136,6 @@ def test_equal_doubts_are_folded_also_when_they_are_accepted(accept):
 def test_no_command_has_more_ids_than_the_agent_accepts(monkeypatch):
     monkeypatch.setattr(folds, "MAX_IDS", 3)
     assert [len(fold["ids"]) for fold in folds_of(report_of(giving(CODE, *map(fails, "abcde"))))] == [3, 2]
-
-
-@contextmanager
-def blacklisting_cluster():
-    with virtual_cluster() as cluster:
-        san = SimulatedSan(cluster.directory, 2, guests=True)
-        san.write()
-        with cluster.running():
-            configure(cluster.run, san)
-            cluster.wait(3 * POLL_SECONDS)
-            (cluster.directory / "n2/etc/conf.d/site.conf").write_text('blacklist {\n devnode "^sd"\n}\n')
-            yield cluster
-
-
-def blacklisted_report():
-    with blacklisting_cluster() as cluster:
-        return cluster.get("/v1/audit?inventory=1")
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from agent.features.audit.facts import iscsid
 from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.iscsid import IscsidFacts
-from tests.agent.cluster.san.checks.test_ok_to_stop import ask, one_node, working
+from tests.agent.cluster.san.questions import ask, one_node, working
 from tests.agent.features.audit.boot_host import BootHost
 from tests.agent.features.audit.evidence import evidence_of
 

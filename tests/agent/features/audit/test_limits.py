@@ -20,8 +20,7 @@ from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
 from store.codes.entry import Effect
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
-from tests.agent.features.audit.test_answers import SOUND, giving, report_of
-from tests.agent.features.audit.test_report import BY_CODE, screen
+from tests.agent.features.audit.reports import BY_CODE, SOUND, giving, report_of, screen
 
 XFS = f"the file system (xfs) {file_systems.NO_SIGNAL}"
 MAX_ROWS = 14

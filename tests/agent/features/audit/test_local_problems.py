@@ -19,7 +19,7 @@ from apply.multipathd.client import Conversation
 from scripts.cluster.san_sample import configure
 from store.codes.entry import Severity
 from store.health.cells import NODE_FACTS, Cell
-from tests.agent.cluster.problems.test_reasons import FaultyHosts
+from tests.agent.cluster.problems.faulty_hosts import FaultyHosts
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.evidence import evidence_of

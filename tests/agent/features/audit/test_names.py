@@ -1,18 +1,15 @@
 """The reader and the check of the names in /dev/mapper that guests and boot files use, on a host made of files."""
 
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 
-from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.files import CHECKS
-from agent.features.audit.facts.names import TOO_MANY, NameReader
+from agent.features.audit.facts.names import TOO_MANY
 from agent.features.audit.model.check import Examined, NotChecked, Warn
-from agent.host.readers.source import AuditHost
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts
 from scripts.golden.host.audit_names import NAME_FACTS
@@ -21,11 +18,11 @@ from store.health.cells import STORAGE, Cell
 from store.limits import limit
 from tests.agent.features.audit.boot_host import WWID, BootHost
 from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.name_reader import OTHER_VM, OWN_VM, reader_of
 
 pytestmark = pytest.mark.anyio
 
 [CHECK] = [check for check in CHECKS if check.code == NAME_WITHOUT_MAP]
-OWN_VM, OTHER_VM = "etc/pve/nodes/n1/qemu-server/150.conf", "etc/pve/nodes/n2/qemu-server/151.conf"
 
 
 @pytest.fixture
@@ -37,12 +34,6 @@ def host(tmp_path):
     host.device(3, "opened", "CRYPT-LUKS2-0123-opened", "sdd")
     host.change({OWN_VM: "", "etc/pve/local": Path("etc/pve/nodes/n1")})
     return host
-
-
-def reader_of(host, *cells, reads_proxmox=True):
-    settings = SimpleNamespace(simulated_root=host.root, proxmox_dir=host.root / "etc/pve" if reads_proxmox else None)
-    access = SimpleNamespace(is_real=False, programs=host.programs)
-    return NameReader(AuditHost("n1", settings, access, GivenCells({"n1": cells}), None, host.snapshot))
 
 
 async def results(reader):

@@ -33,7 +33,6 @@ from apply.cells.audit.mounts import MountEntry, MountFacts, NeededLunFacts, Ret
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.audit.paths import PathFacts
 from apply.cells.direct_disks import direct_disk_cells
-from apply.cells.multipath_map import no_paths
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.files.host_paths import HostPaths
 from apply.health.identify_paths import identify_path
@@ -41,33 +40,24 @@ from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import Backings
 from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
-from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.cells import NODE_FACTS, STORAGE, Cell
+from tests.agent.features.audit.cells import subsystem
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, controllers, subsystem_cell
-from tests.agent.features.audit.test_names import OWN_VM, reader_of
-from tests.agent.features.audit.test_one_path import host as one_path_host
-from tests.agent.features.audit.test_one_path import verdict_on
-from tests.agent.features.audit.test_returned import RUNNING
-from tests.agent.features.audit.test_returned import host as host
-from tests.agent.host.storage.test_namespace_users import Host as UsersHost
-from tests.agent.host.storage.test_namespace_users import guest
+from tests.agent.features.audit.name_reader import OWN_VM, reader_of
+from tests.agent.features.audit.path_counts import host as one_path_host
+from tests.agent.features.audit.path_counts import verdict_on
+from tests.agent.features.audit.rebooting_host import RUNNING, host_with_fstab
+from tests.agent.host.storage.namespace_host import NamespaceHost, guest
 
 pytestmark = pytest.mark.anyio
 
 BOTH = {NAMESPACE: "ab"}
 
 
-def subsystem(namespaces, controllers="ab", state="live", nqn=NQN, **more):
-    """Return a cell. `namespaces` has the controllers of each WWID as letters."""
-    paths = [{"id": name, "class": "active" if state == "live" else "failed", "state": state} for name in controllers]
-    listed = [{"wwid": wwid, "state": "healthy", "paths": dict.fromkeys(names, "optimized")} for wwid, names in namespaces.items()]
-    detail = {
-        "path_list": paths,
-        "paths": no_paths() | {"visible": len(paths), "usable": len(paths) * (state == "live")},
-        "namespaces": listed,
-        **more,
-    }
-    return Cell(NVME_SUBSYSTEM, nqn, "healthy" if state == "live" else "failed", (), detail)
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    return host_with_fstab(tmp_path, monkeypatch)
 
 
 def needs(link):
@@ -265,7 +255,7 @@ def test_a_namespace_that_one_of_two_live_controllers_presents_needs_a_mapping_a
 @pytest.mark.parametrize(("controllers", "expected"), [("a", ("pv:vg",)), ("ab", None)])
 async def test_a_local_audit_finds_the_users_of_a_namespace_with_one_path(tmp_path, monkeypatch, controllers, expected):
     monkeypatch.setattr(local, "_CONFIRM_SECONDS", 0.001)
-    UsersHost(tmp_path).write(1, {1: guest(100)})
+    NamespaceHost(tmp_path).write(1, {1: guest(100)})
     access = SimpleNamespace(polled_root=tmp_path, has_tools=False)
     [cell] = await local._with_users([subsystem({"eui.1": controllers}, controllers)], access)
     assert cell.detail.get("namespace_users", {}).get("eui.1", {}).get("used_by") == expected

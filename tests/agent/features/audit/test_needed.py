@@ -1,6 +1,5 @@
 """The error for a needed LUN that did not come back after a boot."""
 
-import shutil
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -10,7 +9,6 @@ from agent.cluster.view.expiry.timers import ClockReading
 from agent.features.accept.plan import accept
 from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.audit.facts import needed
-from agent.features.audit.model.check import Warn
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import AbsentLun, NeededLunFacts
@@ -23,55 +21,17 @@ from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.boot_host import WWID
-from tests.agent.features.audit.mount_host import OTHER, MountHost, verdict
-from tests.agent.features.audit.test_sound_hosts import attach
+from tests.agent.features.audit.mount_host import OTHER
+from tests.agent.features.audit.rebooting_host import DISK, FSTAB, VM, RebootingHost, attach
 
 pytestmark = pytest.mark.anyio
 
-FSTAB = {"etc/fstab": "UUID=u1 /srv ext4 _netdev,nofail"}
-VM, DISK = "etc/pve/nodes/n1/qemu-server/150.conf", "scsi1: /dev/mapper/data"
 DOMAIN = {"etc/libvirt/qemu/db.xml": "<domain><devices><disk><source dev='/dev/mapper/data'/></disk></devices></domain>"}
-
-
-class Host(MountHost):
-    """A host with an agent, whose clocks the test sets."""
-
-    def __init__(self, root):
-        super().__init__(root)
-        self.change({VM: "", "etc/pve/local": Path("etc/pve/nodes/n1")})
-        self.cells, self.boot, self.uptime = {"n1": []}, 1, 1000.0
-        self.restart_agent()
-
-    def restart_agent(self):
-        self.reader = needed.NeededLunReader(self.audit_host())
-
-    def remove_lun(self):
-        shutil.rmtree(self.root / "sys/block/dm-0")
-        self.change({"dev/dm-0": None})
-        self.mount({})
-
-    async def reboot(self):
-        """Boot, and wait until nothing is late any longer."""
-        self.boot, self.uptime = self.boot + 1, 60.0
-        self.mount({})
-        self.restart_agent()
-        await self.result()
-        self.uptime = 200.0
-
-    async def reboot_without_lun(self):
-        await self.result()
-        self.remove_lun()
-        await self.reboot()
-
-    async def result(self, requested=True, config=None):
-        """Return the verdict, or `error` for a warning that is also a problem of the status."""
-        self.last = self.run_check(LUN_MISSING_AFTER_BOOT, await self.reader.read(requested), config=config)
-        return "error" if any(isinstance(result, Warn) and result.broken for result in self.last) else verdict(self.last)
 
 
 @pytest.fixture
 def host(tmp_path, monkeypatch):
-    host = Host(tmp_path)
+    host = RebootingHost(tmp_path)
     monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(f"boot-{host.boot}", host.uptime, 0.0))
     monkeypatch.setattr(needed, "time", SimpleNamespace(monotonic=lambda: host.uptime))
     return host

@@ -12,14 +12,19 @@ from apply.volumes.boot.boot_mounts import decode_mounts
 from apply.volumes.unmounts import Unmounts
 from scripts.golden.host import after_boot
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
+from tests.agent.features.audit.cells import subsystem
 from tests.agent.features.audit.layers.nvme_host import NAMESPACE, add_namespace
 from tests.agent.features.audit.mount_host import DEAD, WORKING
-from tests.agent.features.audit.test_namespaces import subsystem
-from tests.agent.features.audit.test_returned import host as host
+from tests.agent.features.audit.rebooting_host import host_with_fstab
 
 pytestmark = pytest.mark.anyio
 
 MISSING = [MOUNT_MISSING_AFTER_BOOT]
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    return host_with_fstab(tmp_path, monkeypatch)
 
 
 class Volume:

@@ -16,7 +16,7 @@ from apply.cells.audit.paths import CounterGrowth, PathFacts, ProbedLink
 from scripts.golden.host.audit_paths import PATH_FACTS
 from store.codes.entry import Effect
 from store.health.cells import MULTIPATH_MAP, Cell
-from tests.agent.cluster.san.checks.test_ok_to_stop import ask, one_node, working
+from tests.agent.cluster.san.questions import ask, one_node, working
 from tests.agent.features.audit.evidence import evidence_of
 
 

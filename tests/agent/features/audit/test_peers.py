@@ -17,34 +17,17 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.audit.peers import MapSettings, PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
-from apply.cells.multipath_map import no_paths
 from apply.config.expected_nodes import ExpectedNodes
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from scripts.golden.host.map_settings import MAP_SETTINGS
 from scripts.golden.host.proxmox import MEMBERS
-from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.cells import AUDIT_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.cluster.problems.site import running_site
+from tests.agent.features.audit.cells import POD, A, B, C, lun, sees
 from tests.agent.features.audit.evidence import evidence_of
 
-A, B, C = (f"3600c0ff0003a1111222233330{number}000000" for number in (1, 2, 3))
-POD = {"used_by": ["mount:/var/lib/kubelet/plugins/x"]}
 INSTANCE = {"used_by": ["open:qemu"], "guests": {"running": [{"name": "instance-0000002a"}]}}
-
-
-def lun(*groups, wwid=A, state="healthy", reasons=(), kind=MULTIPATH_MAP, **more):
-    """Return a map with these priorities in each group. A negative priority stands for a failed path."""
-    paths, priorities = [], {}
-    for number, group in enumerate(groups, 1):
-        for priority in group:
-            priorities[f"p{len(paths)}"] = abs(priority)
-            paths.append({"id": f"p{len(paths)}", "class": "active" if priority > 0 else "failed", "group": number})
-    detail = {"vendor": "ACME", "product": "X", "path_list": paths, "paths": no_paths() | {"visible": len(paths)}, **more}
-    return Cell(kind, wwid, state, reasons, detail, {"priorities": priorities})
-
-
-def sees(**more):
-    return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": [{"wwid": A, "paths": 4, **more}]})
 
 
 def settings(conf="", handler="1 alua", **state):

@@ -23,7 +23,7 @@ from store.health.cells import NODE_FACTS, Cell
 from store.kv import MemoryRecords
 from tests.agent.features.audit.boot_host import WWID, BootHost
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.test_one_path import DAEMON, FC, config, lun, namespace, verdict
+from tests.agent.features.audit.path_counts import DAEMON, FC, config, lun, namespace, verdict
 from tests.apply.host.iscsi_tree import TARGET
 
 pytestmark = pytest.mark.anyio

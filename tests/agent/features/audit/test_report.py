@@ -11,8 +11,7 @@ import pytest
 from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.diagram import MAX_DRAWN_NODES, san_svg
 from agent.cli.commands.audit.page import report_page
-from agent.cli.commands.audit.text import records, report_lines
-from agent.cli.terminal.console import Console
+from agent.cli.commands.audit.text import records
 from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
@@ -38,18 +37,14 @@ from store.codes.audit.files import NAME_WITHOUT_MAP
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
 from store.codes.entry import Effect
 from store.codes.maps import PATH_FAILED
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
 from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.reports import BY_CODE, host, screen
 
 LATE = Doubt("late", "Repeat the audit")
-BY_CODE = {item.code: item for item in CHECKS}
 SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
-
-
-def host(*cells, daemon="running", boot=BootFacts(), **facts):  # noqa: B008
-    return [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon, **facts}), boot, *cells]
 
 
 def lun(wwid, state="healthy", usable=1):
@@ -69,12 +64,6 @@ def report_of(evidence, *checks, **options):
 def result_of(item, **nodes):
     [result] = report_of(evidence_of(**nodes), item)["checks"]
     return result["status"], result["examined"]
-
-
-def screen(report, *, verbose=False):
-    console = Console()
-    console.verbose = verbose
-    return "\n".join(report_lines(report, console))
 
 
 def test_a_check_has_no_default_for_its_objects_and_its_effects():

@@ -1,21 +1,14 @@
 """The problems of a mount that is missing after a boot, and of a host that runs on a copy of its LUN."""
 
-import shutil
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 
-from agent.cluster.view.expiry.timers import ClockReading
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.accept.plan import accept
-from agent.features.audit.acceptances.covers import Place, acceptance_value
-from agent.features.audit.checks.mounts import CHECKS
 from agent.features.audit.facts import needed
-from agent.features.audit.model.check import NotChecked, Warn
-from agent.features.audit.model.evidence import AuditEvidence
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
+from agent.features.audit.model.check import Warn
 from agent.features.incidents.observation import Observation
 from agent.host.storage.proxmox_targets import Targets
 from agent.host.storage.volume_history import volume_history
@@ -31,73 +24,21 @@ from apply.volumes.vg_health import VolumeHistory
 from scripts.golden.host import after_boot
 from store.codes.audit.mounts import DATA_ON_OTHER_LUN, FILE_SYSTEM_COPIED, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT as LUN_MISSING
-from store.health.cells import NODE_FACTS, Cell
+from store.health.cells import Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.features.audit.boot_host import WWID
-from tests.agent.features.audit.mount_host import GROUP_UUID, OTHER, WORKING
-from tests.agent.features.audit.test_needed import FSTAB, Host
+from tests.agent.features.audit.mount_host import OTHER, WORKING
+from tests.agent.features.audit.rebooting_host import RUNNING, host_with_fstab
 
 pytestmark = pytest.mark.anyio
 
-RUNNING = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
 ORIGINAL, COPY = 0, 9
 """The minor numbers of the two maps."""
 
 
-class ReturnHost(Host):
-    def label(self, minor, kind="ext4", uuid="u1", member=""):
-        """Give a map the record that it has on Debian 13 after its second path has joined, without the plain `ID_FS_UUID`."""
-        self.change({f"run/udev/data/b253:{minor}": f"E:ID_FS_TYPE={kind}\nE:ID_FS_UUID_ENC={uuid}\nE:ID_FS_UUID_SUB={member}"})
-
-    def use(self, minor, kind):
-        """Mount /srv from a map, or from a logical volume on it."""
-        if kind == "LVM2_member":
-            shutil.rmtree(self.root / "sys/block/dm-2", ignore_errors=True)
-            for holder in self.root.glob("sys/block/*/holders/dm-2"):
-                holder.unlink()
-            self.device(2, "vg-lv", f"LVM-{GROUP_UUID}{'b' * 32}", f"dm-{minor}")
-            minor = 2
-        self.change({"dev/disk/by-uuid/u1": Path(f"dev/dm-{minor}")})
-        self.mount({"/srv": f"dm-{minor}"})
-
-    async def problems(self, *, requested=True, silent=()):
-        """Return the problems of the status by code. `last` has all results."""
-        self.facts = await self.reader.read(requested)
-        cells = {**self.cells, "n1": [*self.cells["n1"], facts_cell(self.facts.SUBJECT, self.facts)]}
-        evidence = AuditEvidence(GivenCells(cells), sorted(cells.keys() - set(silent)))
-        self.last = [(check.code, item) for check in CHECKS if check.in_status for item in check.run(evidence) if item.node == "n1"]
-        return {code: item for code, item in self.last if isinstance(item, Warn) and item.broken}
-
-    @property
-    def is_undecided(self):
-        return any(isinstance(item, NotChecked) and item.pending for _, item in self.last)
-
-    def history(self):
-        return volume_history(GivenCells({"n1": [facts_cell(self.facts.SUBJECT, self.facts)]}), "n1")
-
-    def accept(self, code, warning):
-        self.san_entries[ACCEPTED_PREFIX + "1"] = acceptance_value(code, warning, [Place(("n1",), tuple(warning.luns))], "checked")
-
-    async def boot_on(self, minor, kind):
-        self.boot, self.uptime = self.boot + 1, 60.0
-        self.use(minor, kind)
-        self.restart_agent()
-        await self.problems()
-        self.uptime = 200.0
-
-    async def lose_mount(self):
-        self.mount({"/srv": "dm-0"})
-        assert await self.problems() == {}
-        await self.reboot()
-
-
 @pytest.fixture
 def host(tmp_path, monkeypatch):
-    host = ReturnHost(tmp_path)
-    host.change(FSTAB)
-    monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(f"boot-{host.boot}", host.uptime, 0.0))
-    monkeypatch.setattr(needed, "time", SimpleNamespace(monotonic=lambda: host.uptime))
-    return host
+    return host_with_fstab(tmp_path, monkeypatch)
 
 
 # -- missing mounts --

@@ -13,8 +13,7 @@ from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked
 from apply.cells.audit.mounts import STARTING
-from tests.agent.features.audit.test_answers import BY_CODE, DOUBT, giving, report_of
-from tests.agent.features.audit.test_report import host, screen
+from tests.agent.features.audit.reports import BY_CODE, DOUBT, giving, host, report_of, screen
 
 AUDIT = Path(__file__).parents[4] / "agent/features/audit"
 

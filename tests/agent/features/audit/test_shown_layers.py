@@ -4,8 +4,7 @@ from agent.cli.commands.audit.page import report_page
 from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from apply.cells.audit.layers import Kind
-from tests.agent.features.audit.test_answers import BY_CODE, SOUND, report_of
-from tests.agent.features.audit.test_report import screen
+from tests.agent.features.audit.reports import BY_CODE, SOUND, report_of, screen
 
 SESSION = Layer(Kind.SESSION, "iqn.a", returns("its record logs in"))
 

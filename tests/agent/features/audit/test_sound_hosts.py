@@ -1,13 +1,12 @@
 """Sound clusters pass the whole audit without any acceptance. The tests of the catalogue's setups and of the demo's tour also run it."""
 
-from types import SimpleNamespace
-
 import pytest
 
-from scripts.cluster.sample import LUN_A, LUN_B, write_luns
+from scripts.cluster.sample import LUN_A, LUN_B
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
+from tests.agent.features.audit.rebooting_host import attach
 
 pytestmark = pytest.mark.slow
 
@@ -42,14 +41,6 @@ def test_hosts_that_show_no_devices_leave_no_check_open():
             configure(cluster.run, san)
             cluster.wait(3 * POLL_SECONDS)
             assert "sys/block" not in cluster.run("audit", "-v").stdout
-
-
-def attach(cluster, name, user=None):
-    """Give a host LUN A, and LUN B if it has a `user`."""
-    file = cluster.directory / name / "luns.toml"
-    write_luns(SimpleNamespace(name=name, luns=file))
-    first, header, second = file.read_text().rpartition("[[lun]]\n")
-    file.write_text(first + (f"{header}{user}\n{second}" if user else ""))
 
 
 @pytest.mark.parametrize("software", USERS)

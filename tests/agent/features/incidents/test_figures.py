@@ -7,20 +7,11 @@ import pytest
 
 from agent.features.incidents import tracker
 from store.limits import LIMITS
+from tests.agent.features.incidents.figures import DEAD_LUN, PORT, about, figures
 from tests.agent.features.incidents.night import running_night
 from tests.agent.features.incidents.seeding import seed_incident
 
 pytestmark = pytest.mark.slow
-PORT = "array port 524a937c5a1e0000"
-DEAD_LUN = "LUN vm-02: all paths have failed"
-
-
-def about(seconds):
-    return pytest.approx(seconds, abs=4)
-
-
-def figures(incidents, *fields):
-    return [tuple(incident[field] for field in fields) for incident in incidents]
 
 
 @pytest.fixture

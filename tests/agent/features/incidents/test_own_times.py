@@ -6,8 +6,8 @@ from datetime import datetime
 import pytest
 
 from tests.agent.features.incidents import night as nights
+from tests.agent.features.incidents.figures import PORT, about
 from tests.agent.features.incidents.night import NightHosts, running_night
-from tests.agent.features.incidents.test_figures import PORT, about
 
 pytestmark = pytest.mark.slow
 

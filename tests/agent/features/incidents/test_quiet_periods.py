@@ -6,8 +6,8 @@ import pytest
 
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.usable import WRITES, UsableFacts
+from tests.agent.features.incidents.figures import within_a_poll
 from tests.agent.features.incidents.night import running_night
-from tests.agent.features.incidents.test_recorder import about
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +25,7 @@ def test_maintenance_does_not_hide_the_outage_of_a_running_guest(night):
     night.fail("n2-hba1", seconds=40)
     night.restore()
     (incident,) = night.incidents("--guest=102")
-    assert (incident["lun_count"], incident["seconds"], incident["planned"]) == (2, about(40), False) and incident["end"]
+    assert (incident["lun_count"], incident["seconds"], incident["planned"]) == (2, within_a_poll(40), False) and incident["end"]
 
 
 def test_an_agent_that_starts_alone_is_cut_off(night):
@@ -52,7 +52,7 @@ def test_io_that_fails_on_working_paths_is_an_incident(night):
         night.cluster.wait(40)
     (incident,) = night.incidents("--guest=102")
     (stopped,) = night.json("incidents", "show", incident["id"])["stopped_io"]
-    assert (incident["code"], stopped["failed_seconds"]) == ("io-failing", about(40))
+    assert (incident["code"], stopped["failed_seconds"]) == ("io-failing", within_a_poll(40))
 
 
 def test_filters_accept_printed_names_and_report_unknown_ones(night):
@@ -75,8 +75,8 @@ def test_a_ticket_names_changed_luns_and_counts_stopped_io_once(night):
     for incident in incidents:  # the repair of either fabric would have ended the outage
         detail = night.json("incidents", "show", incident["id"])
         assert any("changed vm-01, vm-02" in step["message"] for step in detail["before"])
-        assert [lun["queued_seconds"] + lun["failed_seconds"] for lun in detail["stopped_io"]] == [about(65)] * 4
-    assert night.totals()["101"]["stopped_seconds"] == about(65)
+        assert [lun["queued_seconds"] + lun["failed_seconds"] for lun in detail["stopped_io"]] == [within_a_poll(65)] * 4
+    assert night.totals()["101"]["stopped_seconds"] == within_a_poll(65)
 
 
 def test_the_cabling_is_not_an_incident():

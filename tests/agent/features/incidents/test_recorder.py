@@ -8,17 +8,13 @@ import pytest
 from agent.features.incidents import tracker
 from agent.features.incidents.archive import FILE_NAME
 from agent.features.incidents.recorder import IncidentRecorder
-from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
+from tests.agent.features.incidents.figures import within_a_poll
 from tests.agent.features.incidents.night import running_night
 from tests.agent.features.incidents.seeding import seed_incident
 
 pytestmark = pytest.mark.slow
 PORT = "array port 524a937c5a1e0000"
 JOIN_SECONDS = 80
-
-
-def about(seconds):
-    return pytest.approx(seconds, abs=POLL_SECONDS + 2)
 
 
 @pytest.fixture
@@ -35,11 +31,11 @@ def test_only_close_failures_of_one_part_are_one_incident(night):
         night.fail("CT0.FC0")
         night.restore(seconds=pause)
     first, second = night.incidents()
-    assert (first["what"], first["seconds"], first["down_seconds"]) == (f"{PORT} down 2 times", about(60), about(40))
+    assert (first["what"], first["seconds"], first["down_seconds"]) == (f"{PORT} down 2 times", within_a_poll(60), within_a_poll(40))
     assert second["what"] == f"{PORT} down"
     total = night.json("incidents", "--summary")["subjects"][0]
-    assert (total["name"], total["incidents"], total["failures"], total["seconds"]) == (PORT, 2, 3, about(80))
-    assert total["down_seconds"] == about(60)
+    assert (total["name"], total["incidents"], total["failures"], total["seconds"]) == (PORT, 2, 3, within_a_poll(80))
+    assert total["down_seconds"] == within_a_poll(60)
     assert night.whats("--part", "21000024ff4c0100") == night.whats("--part", "21000024ff4c0200") == []
     for part, count in {"CT0": 2, "52:4a:93:7c:5a:1e:00:00": 2, "CT1": 0}.items():
         assert len(night.incidents("--part", part)) == count
@@ -51,11 +47,11 @@ def test_an_outage_that_spreads_is_one_incident(night):
         night.fail(part)
     night.restore()
     (incident,) = night.incidents()
-    assert (incident["what"], incident["seconds"], incident["fewest_paths"]) == ("array PURE FlashArray down", about(60), 0)
+    assert (incident["what"], incident["seconds"], incident["fewest_paths"]) == ("array PURE FlashArray down", within_a_poll(60), 0)
     detail = night.json("incidents", "show", incident["id"])
     steps = {step["kind"]: step["message"] for step in detail["course"]}
     assert PORT in steps["began"] and "I/O is queued on 4 LUNs" in steps["worst"]
-    assert [lun["queued_seconds"] for lun in detail["stopped_io"]] == [about(20)] * 4
+    assert [lun["queued_seconds"] for lun in detail["stopped_io"]] == [within_a_poll(20)] * 4
 
 
 def test_a_lasting_failure_neither_hides_nor_lengthens_others(night):
@@ -65,10 +61,10 @@ def test_a_lasting_failure_neither_hides_nor_lengthens_others(night):
         night.fail(part)
         night.restore(part)
     assert [(incident["what"], incident["end"] and incident["seconds"]) for incident in night.incidents()] == [
-        ("controller CT0 down", about(20)),
+        ("controller CT0 down", within_a_poll(20)),
         (f"{PORT} down", None),
-        ("controller CT0 down", about(20)),
-        ("LUN vm-02: all paths have failed", about(20)),
+        ("controller CT0 down", within_a_poll(20)),
+        ("LUN vm-02: all paths have failed", within_a_poll(20)),
     ]
 
 
@@ -87,7 +83,7 @@ def test_a_dead_lun_keeps_the_guests_and_names_of_its_time(night):
         assert "path-failed" not in night.cluster.run("events", "-v", option).stdout
     incident_id = night.incidents()[0]["id"]
     (stopped,) = night.json("incidents", "show", incident_id)["stopped_io"]
-    assert (stopped["queued_seconds"], stopped["failed_seconds"]) == (about(70), about(30))
+    assert (stopped["queued_seconds"], stopped["failed_seconds"]) == (within_a_poll(70), within_a_poll(30))
     text = night.cluster.run("incidents", "show", incident_id).stdout
     assert "tuning" in text and "102 (db1)" in text and "I/O was queued for 1 min" in text
     first = night.json("events", "--since=1h", "--lun=new", "--limit=2")
@@ -108,7 +104,7 @@ def test_an_open_incident_survives_restarts_and_clock_jumps(night):
     with night.stopped("n1"):
         night.restore()
     (after,) = night.incidents()
-    assert (after["id"], after["seconds"], after["partly_observed"]) == (before["id"], about(80), True) and after["end"]
+    assert (after["id"], after["seconds"], after["partly_observed"]) == (before["id"], within_a_poll(80), True) and after["end"]
     assert sorted(night.unobserved()) == ["not-recorded", "stopped", "stopped"]
 
 
@@ -119,7 +115,7 @@ def test_a_silent_node_does_not_end_its_incidents(night):
         assert [incident["end"] for incident in night.incidents()] == [None, None]
     port, node = night.incidents()
     assert (port["failures"], port["end"], port["partly_observed"]) == (1, None, True)
-    assert (node["what"], node["seconds"]) == ("node n2 unreachable", about(40))
+    assert (node["what"], node["seconds"]) == ("node n2 unreachable", within_a_poll(40))
     assert night.unobserved() == ["not-recorded", "cut-off"]
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.agent.cluster.problems.test_reasons import running
+from tests.agent.cluster.problems.faulty_hosts import running
+from tests.agent.features.incidents.figures import DEAD_LUN, about, figures
 from tests.agent.features.incidents.night import running_night
-from tests.agent.features.incidents.test_figures import DEAD_LUN, about, figures
 
 pytestmark = pytest.mark.slow
 

@@ -11,12 +11,12 @@ from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.proxmox import ProxmoxFacts, SharedStorage
 from apply.tasks.task import Operation, Task
 from scripts.cluster.nodes import wait_for
-from tests.agent.features.tasks.test_plans import ID, A, B, site  # noqa: F401
-from tests.agent.host.tasks.test_on_host import DATA, Agent, lun_file
+from tests.agent.features.tasks.planning import ID, A, B
+from tests.agent.host.tasks.hosted_agent import DATA, HostedAgent, lun_file
 
 
 @pytest.mark.anyio
-async def test_the_warning_depends_on_the_task(site):  # noqa: F811
+async def test_the_warning_depends_on_the_task(site):
     facts = ProxmoxFacts("pve1", "lab", ["pve1", "pve9"], [SharedStorage("vm", "lvm", None, [A])])
     task = Task(id=ID, operation=Operation.RESIZE, nodes=("n1", "n2"), wwid=A)
 
@@ -41,7 +41,7 @@ def test_an_agent_reads_the_members_and_names_the_node_in_the_audit_and_in_plans
     settings = replace(settings_in(tmp_path), proxmox=ProxmoxSettings(storage_cfg=file))
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=lun_file()) as node:
-        Agent(node).add(DATA, alias="data")
+        HostedAgent(node).add(DATA, alias="data")
         wait_for("the map is reported", lambda: [lun["state"] for lun in node.get("/v1/status")["luns"]] == ["healthy"])
         [check] = (check for check in node.get("/v1/audit")["checks"] if check["code"] == "node-without-agent")
         assert [warning["where"] for warning in check["warnings"]] == ["data on pve9"]

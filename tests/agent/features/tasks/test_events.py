@@ -13,7 +13,7 @@ from apply.cells.tasks import TASK_PROGRESS, TaskProgress
 from apply.tasks.task import Operation, Task
 from store.health.cells import Cell
 from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
-from tests.agent.cluster.events.test_producer import A, EventRecorder, Journal
+from tests.agent.cluster.events.recorder import A, EventRecorder, Journal
 
 pytestmark = pytest.mark.anyio
 

@@ -1,83 +1,26 @@
 """The plans of new tasks, and the refusals that depend on the whole cluster."""
 
 import dataclasses
-from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from agent.cluster.problems.sources import Scope
-from agent.edits.write_errors import EditRejected
-from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.edits import create_task
-from agent.features.tasks.plans import Plan, plan_rescan, plan_resize
+from agent.features.tasks.plans import plan_rescan, plan_resize
 from agent.features.tasks.report import task_report
-from agent.features.tasks.retirement import draft_retirement, plan_retirement
 from agent.features.tasks.returned import ReturnedLuns
 from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers, LunInspection
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
-from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
-from tests.agent.conftest import until
+from tests.agent.features.tasks.planning import ID, A, B, Site, free, map_of
 
 pytestmark = pytest.mark.anyio
 
-A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
-ID = "0123abcd"
-FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"], "contents": {}}
 SAN = {"storage/san": {"type": "multipath"}}
 ISCSI = {"type": "iscsi", "portals": "192.0.2.1", "target": "iqn.2004-04.com.example:a", "multipath": "1"}
 ON_A = {**SAN, "storage/vms": {"type": "lvm", "vgname": "vms", "base": f"san:{A}"}}
-
-
-def free(**facts: Any) -> LunInspection:
-    return LunInspection(**FREE | facts)
-
-
-def map_of(wwid: str, **detail: Any) -> Cell:
-    return Cell(MULTIPATH_MAP, wwid, "healthy", (), detail)
-
-
-class Site:
-    """Two nodes with the LUNs A (`pool`) and B. Requests are made on n1."""
-
-    def __init__(self, cluster: Any) -> None:
-        self.cluster, self.view, self.writer = cluster, cluster["n1"].view, cluster["n1"].writer
-
-    async def configure(self, changes: dict[str, Any]) -> None:
-        await self.writer.change(changes, ExpectedDigests())
-
-    async def report(self, node: str, *cells: Cell) -> None:
-        def arrived() -> bool:
-            for member in self.cluster.nodes.values():
-                member.tick()
-            seen = [self.view.cell(node, cell.kind, cell.id) for cell in cells]
-            return node in self.view.fresh_nodes() and [cell and cell.state for cell in seen] == [cell.state for cell in cells]
-
-        self.cluster[node].runner.observe(cells)
-        await until("the report", arrived)
-
-    def retire(self, second: LunInspection | str, lun: str = "pool", *, first: LunInspection | None = None, **request: Any) -> Plan:
-        dry_run, dead, ignored = request.pop("dry_run", False), request.pop("dead", False), request.pop("ignore", ())
-        task = replace(draft_retirement(self.view, ID, lun, dead=dead, ignore_nodes=ignored), **request)
-        return plan_retirement(
-            self.view, task, {"n1": first or free(unmapped=dead, usable_paths=[] if dead else ["sdb"]), "n2": second}, dry_run=dry_run
-        )
-
-    def refusal(self, second: LunInspection | str, lun: str = "pool", **request: Any) -> list[str]:
-        with pytest.raises(PathmeshError) as error:
-            self.retire(second, lun, **request)
-        problems = error.value.problems if isinstance(error.value, EditRejected) else [error.value]
-        return [f"{problem.code}: {problem.message}. {problem.hint}" for problem in problems]
-
-
-@pytest.fixture
-async def site(memory_cluster: Any) -> Site:
-    site = Site(memory_cluster("n1", "n2"))
-    await site.writer.record({LEVEL_KEY: level_value(TASKS_LEVEL)})
-    await site.configure({f"wwid/{A}": {"alias": "pool"}, f"wwid/{B}": {}})
-    return site
 
 
 async def test_the_plan_lists_the_steps_of_each_node(site: Site) -> None:

@@ -1,7 +1,6 @@
 """The state and the closing sentences of a task, for every combination of the nodes' reports."""
 
 from dataclasses import replace
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -13,17 +12,10 @@ from agent.cli.terminal.console import Console
 from agent.features.tasks.report import NodeReport, build_report
 from agent.features.tasks.summary import RETIRED_EVERYWHERE
 from apply.cells.tasks import FoundLun, StepState, TaskProgress
-from apply.tasks.entry import TaskEntry, task_key
+from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.replica.clocks import Dot
-
-WWID = "3624a9370e92ace0b12e941bf000cb4d5"
-RETIRE = Task(id="0123abcd", operation=Operation.RETIRE, nodes=("n1", "n2"), wwid=WWID, name="pool")
-DONE, AWAY = NodeReport(True, "done"), NodeReport(False)
-
-
-def report(reports: dict[str, NodeReport], task: Task = RETIRE, **entry: Any) -> dict[str, Any]:
-    return build_report(TaskEntry(id=task.id, key=task_key(task), task=task, dot=Dot(b"a" * 16, 1), **entry), reports, {"configured"})
+from tests.agent.features.tasks.reports import AWAY, DONE, RETIRE, WWID, report
 
 
 @given(

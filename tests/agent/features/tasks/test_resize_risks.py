@@ -11,13 +11,11 @@ from agent.features.tasks.resize_risks import activation_warnings
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
-from tests.agent.features.tasks import test_plans
-from tests.agent.features.tasks.test_plans import ID, A, B, free, map_of
+from tests.agent.features.tasks.planning import ID, A, B, free, map_of
 from tests.agent.pasting import commands_in
 
 pytestmark = pytest.mark.anyio
 
-site = test_plans.site
 UPGRADED = Cell(NODE_FACTS, "node", "healthy", (), {"guarded_writes": True})
 GROUP = free(volume_group="vms")
 

@@ -8,7 +8,7 @@ from agent.cli.commands.tasks.follow import succeeded
 from agent.features.tasks.report import NodeReport
 from apply.cells.tasks import TaskProgress
 from apply.tasks.task import Operation
-from tests.agent.features.tasks.test_report import DONE, RETIRE, WWID, report
+from tests.agent.features.tasks.reports import DONE, RETIRE, WWID, report
 
 RESIZE, RESCAN = replace(RETIRE, operation=Operation.RESIZE), replace(RETIRE, operation=Operation.RESCAN)
 NOTHING = "No map has grown. The maps already had the LUN's size of 1 GiB."

@@ -9,7 +9,7 @@ from apply.cells.map_reports import MapWriter, placeholder
 from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, NODE_FACTS, Cell
 from store.health.streams import Truncation, truncate_cell
 from store.replica.feature_level import GROUPED_MAPS_LEVEL, LEVEL_KEY, MAP_PLACEHOLDERS_LEVEL, level_value
-from tests.agent.cluster.events.test_producer import EventRecorder
+from tests.agent.cluster.events.recorder import EventRecorder
 
 pytestmark = pytest.mark.anyio
 MAP = Cell(MULTIPATH_MAP, "360001", "degraded", ("path-lost",), {"missing_paths": ["a"], "baseline": ["a", "b"]})

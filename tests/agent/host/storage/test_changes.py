@@ -14,7 +14,7 @@ from agent.host.storage import poll
 from apply.cells.link_ages import Purpose
 from apply.volumes.inventory.reader import Inventory
 from store.health.cells import MULTIPATH_MAP, Cell
-from tests.agent.host.storage.test_poll import A, Rig
+from tests.agent.host.storage.rig import A, Rig
 
 pytestmark = pytest.mark.anyio
 

@@ -4,22 +4,15 @@ import asyncio
 import json
 import os
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from agent.host.storage.guests import names as names_module
-from agent.host.storage.guests.names import GuestNames
-from agent.host.storage.guests.tracker import GuestTracker
-from agent.host.storage.open_counts import OpenerTracker
 from apply.cells.guests import Guest, Guests
-from apply.host.run_command import HostProgramRunner
-from apply.simulated.multipathd import SimulatedDaemon
-from apply.simulated.tree.host import HostTree
-from apply.volumes.inventory.open_files import OpenFileScanner
-from apply.volumes.usage import can_run_guests, scan_usage
+from apply.volumes.usage import scan_usage
 from store.errors import UsageError
 from store.limits import limit
+from tests.agent.host.storage.guest_host import GuestHost
 
 pytestmark = pytest.mark.anyio
 
@@ -28,50 +21,17 @@ DB1, CT220 = Guest("vm", 104, "db1"), Guest("ct", 220)
 ON_LVM = 'volume_group = "vm-data"\nguest = [{id = 104, name = "db1"}, {id = 220, type = "ct", disk = "thin"}, {id = 7, running = false}]'
 
 
-class Host:
-    """A simulated host, and the trackers that read it."""
-
-    def __init__(self, directory: Path) -> None:
-        self.directory, self.root = directory, directory / "host"
-        self.pve = self.root / "etc/pve"
-        self.tree = HostTree(self.root)
-        self.names = GuestNames(self.pve, HostProgramRunner(), lambda: 0.0, lambda: None)
-        self.openers, self.tracker = OpenerTracker(OpenFileScanner(self.root)), GuestTracker(self.names)
-
-    def describe(self, **users_by_wwid: str) -> None:
-        lun = '[[lun]]\nwwid = "{0}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = 512\n{1}\n[[lun.path]]\ndev = "sd{0}"\n'
-        (self.directory / "luns.toml").write_text("".join(lun.format(*item) for item in users_by_wwid.items()))
-        (self.directory / "wwids").write_text("".join(f"/{wwid}/\n" for wwid in users_by_wwid))
-        daemon = SimulatedDaemon(self.directory, self.directory / "luns.toml", lambda: 0.0)
-        self.tree.update(daemon)
-
-    async def poll(self, *, counted: bool = True) -> Any:
-        rows = map(str.split, (self.root / "run/open-counts").read_text().splitlines())
-        counts = {f"{major}:{minor}": int(count) for major, minor, count in rows if counted}
-        usage = scan_usage(self.root)
-        await self.openers.update(usage, counts)
-        self.tracker.update(usage, self.openers, has_hypervisor=can_run_guests(self.root))
-        return self.tracker.by_wwid
-
-    async def settled(self) -> Any:
-        for _ in range(2):
-            await self.poll()
-        if self.names._task is not None:
-            await self.names._task
-        return await self.poll()
-
-
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    return Host(tmp_path)
+def host(tmp_path: Path) -> GuestHost:
+    return GuestHost(tmp_path)
 
 
-async def test_a_host_without_users_shows_no_open_counts(host: Host) -> None:
+async def test_a_host_without_users_shows_no_open_counts(host: GuestHost) -> None:
     host.describe(a="")
     assert not (host.root / "run/open-counts").exists()
 
 
-async def test_guests_on_volumes_thin_pools_and_raw_luns(host: Host) -> None:
+async def test_guests_on_volumes_thin_pools_and_raw_luns(host: GuestHost) -> None:
     libvirt = '{id = 3, type = "libvirt", name = "web-1"}'
     host.describe(
         a=ON_LVM, b='guest = [{id = 110, name = "files"}]', c=f"guest = [{libvirt}]", d=f'volume_group = "kvm"\nguest = [{libvirt}]', e=""
@@ -81,7 +41,7 @@ async def test_guests_on_volumes_thin_pools_and_raw_luns(host: Host) -> None:
     assert await host.settled() == {"a": Guests((DB1, CT220), 0, True), "b": raw, "c": web, "d": web, "e": NONE}
 
 
-async def test_a_volume_that_spans_luns_counts_on_each_until_its_guest_stops(host: Host) -> None:
+async def test_a_volume_that_spans_luns_counts_on_each_until_its_guest_stops(host: GuestHost) -> None:
     host.describe(a=ON_LVM, b=ON_LVM)
     assert await host.settled() == dict.fromkeys("ab", Guests((DB1, CT220), 0, True))
     stopped = 'volume_group = "vm-data"\nguest = [{id = 104, running = false}]'
@@ -92,12 +52,12 @@ async def test_a_volume_that_spans_luns_counts_on_each_until_its_guest_stops(hos
 @pytest.mark.parametrize(
     ("guest", "is_active"), [('disk = "lv"', False), ('disk = "thin"', True), ('type = "libvirt", name = "web"', True)]
 )
-def test_proxmox_deactivates_the_thick_volume_of_a_stopped_guest(host: Host, guest: str, is_active: bool) -> None:
+def test_proxmox_deactivates_the_thick_volume_of_a_stopped_guest(host: GuestHost, guest: str, is_active: bool) -> None:
     host.describe(a=f'volume_group = "vg"\nguest = [{{id = 104, running = false, {guest}}}]')
     assert bool(scan_usage(host.root).uses["a"]) is is_active
 
 
-async def test_a_host_without_guests_has_the_generated_files_of_pmxcfs(host: Host) -> None:
+async def test_a_host_without_guests_has_the_generated_files_of_pmxcfs(host: GuestHost) -> None:
     host.describe(a="open = true")
     assert json.loads((host.pve / ".vmlist").read_text()) == {"version": 1}
     assert json.loads((host.pve / ".members").read_text())["nodename"] == "simulated"
@@ -106,7 +66,7 @@ async def test_a_host_without_guests_has_the_generated_files_of_pmxcfs(host: Hos
     assert host.names.by_id == {}
 
 
-async def test_unknown_is_not_none(host: Host) -> None:
+async def test_unknown_is_not_none(host: GuestHost) -> None:
     host.describe(a=ON_LVM, b='mount = "/srv/guest images"', c="open = true")
     assert await host.poll() == {}, "one poll cannot tell a guest from a probe"
     guests = await host.settled()
@@ -115,27 +75,27 @@ async def test_unknown_is_not_none(host: Host) -> None:
     assert await host.poll(counted=False) == {"a": Guests((DB1, CT220), 0, False)}
 
 
-async def test_the_name_of_a_volume_counts_only_without_a_process_and_for_a_guest_that_exists(host: Host) -> None:
+async def test_the_name_of_a_volume_counts_only_without_a_process_and_for_a_guest_that_exists(host: GuestHost) -> None:
     host.describe(a=ON_LVM)
     for file in host.root.glob("sys/block/*/dm/name"):
         file.write_text(file.read_text().replace("104", "7").replace("220", "9999"))
     assert (await host.settled())["a"] == Guests((DB1,), 0, False)
 
 
-async def test_the_list_is_bounded(host: Host) -> None:
+async def test_the_list_is_bounded(host: GuestHost) -> None:
     host.describe(a=f'volume_group = "vg"\nguest = [{", ".join(f"{{id = {vmid}}}" for vmid in range(100, 140))}]')
     guests = (await host.settled())["a"]
     assert [guest.id for guest in guests.running] == list(range(100, 132)) and guests.omitted == 8
 
 
-async def test_the_name_of_a_snapshot_is_not_the_guests_name(host: Host) -> None:
+async def test_the_name_of_a_snapshot_is_not_the_guests_name(host: GuestHost) -> None:
     host.describe(a=ON_LVM)
     (host.pve / "nodes/simulated/qemu-server/104.conf").write_text("#name: comment\ncipassword: secret\n[before]\nname: old\n")
     (host.pve / "nodes/simulated/lxc/220.conf").write_text("hostname: dns\n[before]\nhostname: old\n")
     assert (await host.settled())["a"].running == (Guest("vm", 104), Guest("ct", 220, "dns"))
 
 
-async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: GuestHost, monkeypatch: pytest.MonkeyPatch) -> None:
     host.describe(a=ON_LVM)
     await host.settled()
     host.describe(a=ON_LVM.replace("running = false", "running = true"))
@@ -159,13 +119,13 @@ async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: Host, mon
         ('guest = [{id = 1, type = "libvirt"}]', r"lun\[0\].guest\[0\].name: is missing"),
     ],
 )
-def test_invalid_users_are_rejected_with_their_place(host: Host, users: str, error: str) -> None:
+def test_invalid_users_are_rejected_with_their_place(host: GuestHost, users: str, error: str) -> None:
     with pytest.raises(UsageError, match=error):
         host.describe(a=users)
 
 
 @pytest.mark.parametrize("value", ["[" * 100_000, " " * limit("storage_cfg_bytes") + "1"], ids=["nesting", "size"])
-async def test_a_guest_list_beyond_the_limits_keeps_the_names(host: Host, value: str) -> None:
+async def test_a_guest_list_beyond_the_limits_keeps_the_names(host: GuestHost, value: str) -> None:
     host.describe(a=ON_LVM)
     await host.names.read({104})
     (host.pve / ".vmlist").write_text(f'{{"version": {value}}}')

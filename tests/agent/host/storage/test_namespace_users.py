@@ -14,59 +14,22 @@ from apply.cells.connections import ConnectionFacts
 from apply.cells.guests import Guest, Guests
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, NamespaceUsers, SubsystemDetail
 from apply.health.nvme.luns import disk_cells
-from apply.simulated.tree.maps import MapLayout
-from apply.simulated.tree.writer import TreeWriter
-from apply.simulated.users import GuestSpec, Users
+from apply.simulated.users import Users
 from apply.volumes.usage import HostUsage, classify_device, scan_usage
 from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation
 from store.limits import limit
-from tests.apply.health.nvme.test_cells import diagnose, subsystem
+from tests.agent.host.storage.namespace_host import FORMER, UP, WWID, NamespaceHost, guest
+from tests.apply.health.nvme.subsystems import diagnose, subsystem
 from tests.apply.host.captures import write_capture
 
 pytestmark = pytest.mark.anyio
 
-WWID, FORMER = "eui.1", "eui.1" + FORMER_SUFFIX
-UP = ("optimized", "optimized")
-
-
-def guest(number, disk="lv", running=True):
-    return Users(volume_group="vg", guests=(GuestSpec("vm", number, "", disk, running),))
-
-
-class Host:
-    """A host with one namespace, whose device the test chooses."""
-
-    def __init__(self, root):
-        self.root, self._writer, self._minors = root, TreeWriter(root, "test"), {}
-        self.scanner = UserScanner(root, None, None, 1.0, lambda: 0.0)
-
-    def write(self, present, users, transport="tcp"):
-        """Show the namespace as device number `present`, or not at all. `users` are by device number."""
-        layout, entries = MapLayout(self.root, {}, self._minors), {}
-        for number in sorted({*users, present} - {None}):
-            layout.add_namespace(f"nvme0n{number}", f"259:{number}", users.get(number, Users()), exists=number == present)
-        if present is not None:
-            place = "sys/class/nvme-subsystem/nvme-subsys0"
-            entries = {f"{place}/nvme0/transport": transport, f"{place}/nvme0n{present}/wwid": WWID}
-        self._writer.write(layout.finish(with_users=True) | entries)
-
-    async def guests(self):
-        """Return the IDs of the guests on each device, after enough polls."""
-        for _ in range(3):
-            await self.scanner.poll(full=True)
-        return {name: [item.id for item in guests.running] for name, guests in self.scanner.guests.items()}
-
-    def cell(self):
-        scanner = self.scanner
-        users = namespace_users({device.wwid for device in scanner.usage.namespaces}, scanner.uses, scanner.guests, {}, [])
-        return with_namespace_users(diagnose(subsystem("live", "live", UP))[0], users, is_current=True)
-
 
 @pytest.fixture
 def host(tmp_path):
-    return Host(tmp_path)
+    return NamespaceHost(tmp_path)
 
 
 @pytest.mark.parametrize(("disk", "use"), [("lv", "pv:vg"), ("thin", "pv:vg"), ("raw", "open:kvm 101")])

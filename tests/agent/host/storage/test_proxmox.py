@@ -28,7 +28,7 @@ from scripts.memory_records import MemoryRecords
 from store.codes.maps import MAP_VANISHED
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, PROXMOX_STORAGES, STORAGE, Cell
 from store.limits import limit
-from tests.apply.health.nvme.test_cells import NQN, diagnose, subsystem
+from tests.apply.health.nvme.subsystems import NQN, diagnose, subsystem
 
 pytestmark = pytest.mark.anyio
 

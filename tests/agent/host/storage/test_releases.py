@@ -10,7 +10,7 @@ import pytest
 from agent.cluster.san.patterns import subsystem_patterns
 from agent.host.storage.users import UserScanner
 from apply.config.model import Lun
-from apply.health.baseline import decode_baseline, encode_baseline
+from apply.health.baseline import Acceptance, decode_baseline, encode_baseline
 from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.attachments import DETACH_SECONDS, REATTACH_SECONDS, USAGE_WAIT_SECONDS
 from apply.health.maps.inputs import PollContext
@@ -23,10 +23,8 @@ from apply.volumes.unmounts import Unmounts
 from scripts.golden.host.attachments import LAST_PATHS, NAMESPACES
 from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
-from tests.agent.host.storage import test_namespace_users as users
-from tests.agent.host.storage.test_namespace_users import WWID, guest
-from tests.apply.health.nvme import test_namespaces as polls
-from tests.apply.health.nvme.test_namespaces import NQN, ONE, TWO, NoDaemon
+from tests.agent.host.storage.namespace_host import WWID, NamespaceHost, guest
+from tests.apply.health.nvme.collector_host import NQN, ONE, TWO, CollectorHost, NoDaemon
 
 pytestmark = pytest.mark.anyio
 
@@ -34,11 +32,11 @@ UNUSED, MOUNTED, OPEN, VOLUME = Users(), Users(mount="/srv"), guest(101, "raw"),
 IN_USE = pytest.mark.parametrize("user", [MOUNTED, OPEN, VOLUME], ids=["mount", "process", "volume"])
 
 
-class Host(polls.Host):
+class Host(CollectorHost):
     """A host with one namespace. The test decides when the agent scans the users, and when it polls."""
 
     def __init__(self, root):
-        self.files, self.boot, self.needed, self.omitted, self._mounts = users.Host(root), "boot-1", frozenset(), 0, frozenset()
+        self.files, self.boot, self.needed, self.omitted, self._mounts = NamespaceHost(root), "boot-1", frozenset(), 0, frozenset()
         super().__init__()
 
     def restart(self):
@@ -366,7 +364,7 @@ async def test_a_removed_controller_hides_no_problem(host, user, ana):
 
 async def test_an_old_acceptance_does_not_bring_a_detached_subsystem_back(host):
     await host.attach(UNUSED)
-    host.acceptances[NQN] = polls.Acceptance("n1/1", (ONE.id, TWO.id))
+    host.acceptances[NQN] = Acceptance("n1/1", (ONE.id, TWO.id))
     await host.settle()
     host.show(UNUSED, exists=False, controllers=())
     assert await host.settle() is None and await host.settle() is None

@@ -9,7 +9,7 @@ from agent.host.storage import users
 from agent.host.storage.users import UserScanner
 from apply.host.run_command import ProgramOutput
 from apply.volumes.usage import parse_open_counts
-from tests.agent.host.storage.test_guests import Host
+from tests.agent.host.storage.guest_host import GuestHost
 
 pytestmark = pytest.mark.anyio
 
@@ -18,7 +18,7 @@ class Kernel:
     """The ioctl and dmsetup of a host on which no process has the LUN `a` open."""
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        host = Host(directory)
+        host = GuestHost(directory)
         host.describe(a="", b="guest = [{id = 104}]")
         self._counts = (host.root / "run/open-counts").read_text()
         self.answers = threading.Event()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.agent.cluster.problems.test_reasons import running
+from tests.agent.cluster.problems.faulty_hosts import running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 
 pytestmark = pytest.mark.slow

@@ -1,162 +1,31 @@
 """The task loop on in-memory nodes, with operations that the tests supply."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 import pytest
 
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
-from agent.cluster.view.expiry.timers import ClockReading, read_clocks
-from agent.features.tasks.edits import cancel_task, create_task, new_task_id
-from agent.host.shared_state import HostState
-from agent.host.tasks import inspections, loop, passes
-from agent.host.tasks.journal import TaskStore
-from agent.host.tasks.loop import TaskLoop
+from agent.host.tasks import inspections, passes
 from agent.host.tasks.peer_sizes import nodes_without_size
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.tasks import INSPECTIONS_CELL, TASK_PROGRESS, InspectionRequest, Inspections, LunInspection, StepState, TaskProgress
 from apply.multipathd.client import DaemonStopped
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.entry import task_options
-from apply.tasks.task import Operation, Task
-from gossip.sync.actor_choice import Continuity
-from scripts.memory_records import MemoryRecords
+from apply.tasks.task import Operation
 from store.codes.host import WRITE_FAILED
 from store.errors import UnavailableError, UsageError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
-from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
-from tests.agent.conftest import until
+from store.health.cells import MULTIPATH_MAP, Cell
+from store.replica.feature_level import TASKS_LEVEL
+from tests.agent.host.tasks.harness import DONE, FACTS, LUN_A, LUN_B, WAITING, Disk, StartCluster, returning
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
-A, B = "3600000000000000a", "3600000000000000b"
-DONE, WAITING = Outcome(StepState.DONE, TaskProgress()), Outcome(StepState.WAITING, TaskProgress(step="wait"))
-FACTS = Cell(NODE_FACTS, "node", "healthy")
 
-
-class Disk(MemoryRecords):
-    full = False
-
-    async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
-        if self.full:
-            raise UnavailableError("the disk is full", code=WRITE_FAILED)
-        await super().change(kind, put, delete)
-
-
-def returning(outcome: Outcome) -> Callable[[TaskContext], Awaitable[Outcome]]:
-    async def operation(_: TaskContext) -> Outcome:
-        return outcome
-
-    return operation
-
-
-class Agent:
-    """A node with its task loop. `passes` lists the ID of each pass that has begun."""
-
-    def __init__(self, node: Any) -> None:
-        self.node, self.disk, self.operation = node, Disk(), returning(DONE)
-        self.passes: list[str] = []
-        self.inspected: list[str] = []
-        self.cells = [FACTS]
-        self.caught_up = True
-        self.clocks: Callable[[], ClockReading] = read_clocks
-        self._jobs: list[asyncio.Task[None]] = []
-
-    async def start(self, *, restored: bool = False) -> None:
-        await self.stop()
-        self.state = HostState(self.node.name)
-        continuity = Continuity.RESTORED if restored else self.node.engine.continuity
-        engine: Any = SimpleNamespace(continuity=continuity, caught_up=True, replica=self.node.engine.replica)
-        parts: dict[str, Any] = {
-            "removal_gate": SimpleNamespace(
-                is_caught_up=lambda _: self.caught_up, hold_reason=lambda: None, record_tasks_resumed=lambda: asyncio.sleep(0)
-            ),
-            "open_host": lambda: SimpleNamespace(inspect=self.inspect),
-            "finish_poll": lambda: asyncio.sleep(0),
-        }
-        self.tasks = TaskLoop(
-            self.state,
-            view=self.node.view,
-            engine=engine,
-            store=TaskStore(self.disk, lambda: self.clocks()),
-            perform=self._perform,
-            **parts,
-        )
-        await self.tasks.load()
-        self._jobs = [asyncio.create_task(self.tasks.run()), asyncio.create_task(self._relay())]
-
-    async def stop(self) -> None:
-        jobs, self._jobs = self._jobs, []
-        assert not any(job.done() for job in jobs), [job.exception() for job in jobs if job.done()]
-        for job in jobs:
-            job.cancel()
-        await asyncio.gather(*jobs, return_exceptions=True)
-
-    async def _relay(self) -> None:
-        """Stand in for the dispatcher and the poll."""
-        while True:
-            while self.node.published:
-                self.tasks.on_change(self.node.published.pop(0))
-            self.node.runner.observe([*self.cells, *self.state.tasks.cells])
-            self.node.tick()
-            await asyncio.sleep(0.01)
-
-    async def _perform(self, context: TaskContext) -> Outcome:
-        self.passes.append(context.task.id)
-        return await self.operation(context)
-
-    async def inspect(self, wwid: str) -> LunInspection:
-        self.inspected.append(wwid)
-        return LunInspection(complete=True, map_name=f"{self.node.name}:{wwid}")
-
-    async def create(self, operation: Operation = Operation.RESIZE, wwid: str = A, *, author_knows_age: bool = True, **fields: Any) -> str:
-        task = Task(id=new_task_id(), operation=operation, nodes=tuple(sorted(self.node.view.config.members)), wwid=wwid, **fields)
-        if author_knows_age:
-            await self.tasks.created(task.id)
-        await create_task(self.node.view, self.node.writer, task)
-        return task.id
-
-    async def cancel(self, task_id: str) -> None:
-        await cancel_task(self.node.view, self.node.writer, task_id)
-
-    async def reports(self, task_id: str, state: str, code: str = "") -> TaskProgress:
-        def matching() -> list[TaskProgress]:
-            cells = [cell for cell in self.state.tasks.cells if (cell.key, cell.state) == ((TASK_PROGRESS, task_id), state)]
-            return [progress for cell in cells if (progress := cell.read(TaskProgress)).code == code]
-
-        await until(f"{self.node.name} reports {state} {code}", matching, 30)
-        return matching()[0]
-
-
-Start = Callable[..., Awaitable[list[Agent]]]
-
-
-@pytest.fixture
-async def cluster(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Start]:
-    monkeypatch.setattr(loop, "MIN_RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(loop, "PENDING_SECONDS", 0.01)
-    agents: list[Agent] = []
-
-    async def start(*names: str, level: int = TASKS_LEVEL) -> list[Agent]:
-        nodes = memory_cluster(*names)
-        await nodes.converged()
-        await nodes[names[0]].writer.record({LEVEL_KEY: level_value(level)})
-        await nodes.converged()
-        agents.extend(Agent(nodes[name]) for name in names)
-        for agent in agents:
-            await agent.start()
-        await until("all reports are fresh", lambda: all(agent.node.view.fresh_nodes() == list(names) for agent in agents), 30)
-        return agents
-
-    yield start
-    for agent in agents:
-        await agent.stop()
-
-
-async def test_each_node_runs_a_task_once_even_across_a_restart(cluster: Start) -> None:
+async def test_each_node_runs_a_task_once_even_across_a_restart(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     assert n1.state.tasks.cells == ()
     first = await n1.create()
@@ -168,7 +37,7 @@ async def test_each_node_runs_a_task_once_even_across_a_restart(cluster: Start) 
         assert agent.passes == [first, second]
 
 
-async def test_an_interrupted_pass_is_repeated_with_its_journal(cluster: Start) -> None:
+async def test_an_interrupted_pass_is_repeated_with_its_journal(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
 
     async def operation(context: TaskContext) -> Outcome:
@@ -182,10 +51,10 @@ async def test_an_interrupted_pass_is_repeated_with_its_journal(cluster: Start) 
     task_id = await n1.create(Operation.RETIRE)
     await until("the step is shown", lambda: [cell.detail["step"] for cell in n1.state.tasks.cells] == ["remove map"])
     await n1.start()
-    assert n1.state.tasks.retiring == {A}, "the first poll must know of the retirement"
+    assert n1.state.tasks.retiring == {LUN_A}, "the first poll must know of the retirement"
     assert [task.id for task in await n1.tasks.open_retirements(n1.node.view.config)] == [task_id]
     assert (await n1.reports(task_id, "done")).message == "paths"
-    assert n1.state.tasks.retired == {A} and n1.state.apply.is_set() and not await n1.tasks.open_retirements(n1.node.view.config)
+    assert n1.state.tasks.retired == {LUN_A} and n1.state.apply.is_set() and not await n1.tasks.open_retirements(n1.node.view.config)
 
 
 @pytest.mark.parametrize(
@@ -199,7 +68,7 @@ async def test_an_interrupted_pass_is_repeated_with_its_journal(cluster: Start) 
     ids=["bug", "error", "multipathd stopped", "hangs"],
 )
 async def test_a_broken_pass_ends_in_a_named_state_and_releases_the_lock(
-    cluster: Start, monkeypatch: pytest.MonkeyPatch, error: Exception | None, state: str, code: str
+    cluster: StartCluster, monkeypatch: pytest.MonkeyPatch, error: Exception | None, state: str, code: str
 ) -> None:
     [n1] = await cluster("n1")
 
@@ -222,28 +91,28 @@ async def test_a_broken_pass_ends_in_a_named_state_and_releases_the_lock(
     assert not n1.state.lock.locked()
 
 
-async def test_the_passes_of_one_lun_run_in_order_and_a_waiting_task_delays_no_other(cluster: Start) -> None:
+async def test_the_passes_of_one_lun_run_in_order_and_a_waiting_task_delays_no_other(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     release = asyncio.Event()
 
     async def operation(context: TaskContext) -> Outcome:
-        if context.task.wwid == A and context.task.operation is Operation.RESIZE:
+        if context.task.wwid == LUN_A and context.task.operation is Operation.RESIZE:
             await release.wait()
             return WAITING
         return DONE
 
     n1.operation = operation
     resize, dead, rescan = await n1.create(), await n1.create(Operation.RETIRE_DEAD), await n1.create(Operation.RESCAN, "")
-    other = await n1.create(wwid=B)
+    other = await n1.create(wwid=LUN_B)
     await n1.reports(other, "done")
-    assert n1.passes == [resize, other] and n1.state.tasks.rescanning == {A}
+    assert n1.passes == [resize, other] and n1.state.tasks.rescanning == {LUN_A}
     release.set()
     await n1.reports(rescan, "done")
     assert [task_id for task_id in n1.passes if task_id != resize] == [other, dead, rescan]
     await n1.reports(resize, "waiting")
 
 
-async def test_a_cancellation_lets_the_steps_under_the_lock_finish_and_prevents_the_next(cluster: Start) -> None:
+async def test_a_cancellation_lets_the_steps_under_the_lock_finish_and_prevents_the_next(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     release, steps = asyncio.Event(), list[str]()
 
@@ -264,18 +133,18 @@ async def test_a_cancellation_lets_the_steps_under_the_lock_finish_and_prevents_
     release.set()
     progress = await n1.reports(task_id, "skipped", "task-cancelled")
     assert steps == ["begun", "completed"] and not n1.state.tasks.retired
-    assert "queueing may still be off" in progress.notes[0] and f"`pathmesh lun retire {A} --dead`" in progress.hint
+    assert "queueing may still be off" in progress.notes[0] and f"`pathmesh lun retire {LUN_A} --dead`" in progress.hint
 
 
-async def test_a_node_that_has_not_caught_up_or_is_purging_waits_and_then_checks_again(cluster: Start) -> None:
+async def test_a_node_that_has_not_caught_up_or_is_purging_waits_and_then_checks_again(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     n1.caught_up = False
-    cancelled, added, kept = await n1.create(), await n1.create(Operation.RETIRE, B), await n1.create()
+    cancelled, added, kept = await n1.create(), await n1.create(Operation.RETIRE, LUN_B), await n1.create()
     await n1.reports(kept, "pending", "task-catching-up")
     n1.caught_up = n1.state.purging = True
     await n1.reports(kept, "pending", "left")
     await n1.cancel(cancelled)
-    await n1.node.writer.record({f"wwid/{B}": {}})
+    await n1.node.writer.record({f"wwid/{LUN_B}": {}})
     n1.state.purging = False
     assert not (await n1.reports(cancelled, "skipped", "task-cancelled")).notes
     await n1.reports(added, "skipped", "task-lun-added")
@@ -283,16 +152,16 @@ async def test_a_node_that_has_not_caught_up_or_is_purging_waits_and_then_checks
     assert n1.passes == [kept] and not n1.state.tasks.retiring
 
 
-async def test_a_lun_that_a_storage_has_come_to_need_is_not_retired(cluster: Start) -> None:
+async def test_a_lun_that_a_storage_has_come_to_need_is_not_retired(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     n1.caught_up = False
     task_id = await n1.create(Operation.RETIRE)
-    await n1.node.writer.record({"storage/vm": {"type": "multipath", "wwids": A}})
+    await n1.node.writer.record({"storage/vm": {"type": "multipath", "wwids": LUN_A}})
     n1.caught_up = True
     assert "the storage vm" in (await n1.reports(task_id, "skipped", "task-lun-needed")).message and not n1.passes
 
 
-async def test_a_task_that_is_created_while_the_agent_stops_runs_after_the_restart(cluster: Start) -> None:
+async def test_a_task_that_is_created_while_the_agent_stops_runs_after_the_restart(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     await n1.stop()
     task_id = await n1.create()
@@ -300,23 +169,23 @@ async def test_a_task_that_is_created_while_the_agent_stops_runs_after_the_resta
     await n1.reports(task_id, "done")
 
 
-async def test_a_task_of_unknown_age_does_not_run(cluster: Start) -> None:
+async def test_a_task_of_unknown_age_does_not_run(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     assert (await n1.reports(await n1.create(author_knows_age=False), "pending", "task-age-unknown")).age_seconds is None
     assert not n1.passes
 
 
-async def test_a_task_runs_although_the_only_peer_has_become_unreachable(cluster: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_task_runs_although_the_only_peer_has_become_unreachable(cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     n1, n2 = await cluster("n1", "n2")
     await until("the loop has seen the peer's report", lambda: not n1.node.published)
     await n2.stop()
     monkeypatch.setattr(n1.node.view, "fresh_nodes", lambda: ["n1"])
     await n1.reports(await n1.create(), "done")
-    answers = await n1.tasks.inspect_everywhere(A, 30)
-    assert answers == {"n1": LunInspection(complete=True, map_name=f"n1:{A}"), "n2": "it is unreachable"}
+    answers = await n1.tasks.inspect_everywhere(LUN_A, 30)
+    assert answers == {"n1": LunInspection(complete=True, map_name=f"n1:{LUN_A}"), "n2": "it is unreachable"}
 
 
-async def test_a_node_that_has_lost_its_journal_does_not_repeat_a_task(cluster: Start) -> None:
+async def test_a_node_that_has_lost_its_journal_does_not_repeat_a_task(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     task_id = await n1.create()
     await until(
@@ -329,7 +198,7 @@ async def test_a_node_that_has_lost_its_journal_does_not_repeat_a_task(cluster: 
     assert n2.passes == [task_id]
 
 
-async def test_a_restored_node_runs_only_tasks_that_are_newer_than_its_restore(cluster: Start) -> None:
+async def test_a_restored_node_runs_only_tasks_that_are_newer_than_its_restore(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     n1.caught_up = False
     old = await n1.create()
@@ -342,7 +211,7 @@ async def test_a_restored_node_runs_only_tasks_that_are_newer_than_its_restore(c
     assert n1.passes == [new]
 
 
-async def test_a_result_is_reported_only_once_it_is_stored(cluster: Start) -> None:
+async def test_a_result_is_reported_only_once_it_is_stored(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
 
     async def fill_disk(_: TaskContext) -> Outcome:
@@ -356,7 +225,7 @@ async def test_a_result_is_reported_only_once_it_is_stored(cluster: Start) -> No
     await n1.reports(task_id, "done")
 
 
-async def test_a_deleted_task_leaves_no_cell_and_does_not_run_if_it_comes_back(cluster: Start) -> None:
+async def test_a_deleted_task_leaves_no_cell_and_does_not_run_if_it_comes_back(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     n1.operation = returning(WAITING)
     task_id = await n1.create()
@@ -370,30 +239,30 @@ async def test_a_deleted_task_leaves_no_cell_and_does_not_run_if_it_comes_back(c
     await n1.reports(task_id, "skipped", "task-removed")
 
 
-async def test_a_resize_excuses_the_other_nodes_until_they_have_reported(cluster: Start) -> None:
+async def test_a_resize_excuses_the_other_nodes_until_they_have_reported(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     n2.caught_up, n2.operation = False, returning(WAITING)
     await n1.reports(await n1.create(), "done")
-    assert n1.state.tasks.resizing == {A}
+    assert n1.state.tasks.resizing == {LUN_A}
     n2.caught_up = True
     await until("the wait of n2 is a problem", lambda: not n1.state.tasks.resizing)
 
 
-async def test_every_node_that_has_or_expects_a_lun_must_report_the_size(cluster: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_every_node_that_has_or_expects_a_lun_must_report_the_size(cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     n1, *others = await cluster(*(f"n{number}" for number in range(1, 9)))
     view = n1.node.view
 
     def a_map(state: str, size: int) -> list[Cell]:
-        return [Cell(MULTIPATH_MAP, A, state, (), {"size_bytes": size})]
+        return [Cell(MULTIPATH_MAP, LUN_A, state, (), {"size_bytes": size})]
 
-    direct = direct_disk_cells([DirectDisk(A, "sda")], 0.0)
+    direct = direct_disk_cells([DirectDisk(LUN_A, "sda")], 0.0)
     reports = [a_map("healthy", 2048), a_map("unexpected", 1024), a_map("missing", 2048), a_map("unknown", 2048), direct, [], []]
     for agent, cells in zip(others, reports, strict=True):
         agent.cells = [FACTS, *cells, Cell("test", "reported", "healthy")]
-    await n1.node.writer.record({f"wwid/{A}": {"nodes": "n1,n7"}, MAINTENANCE_PREFIX + "n3": maintenance_value("", 0, 2**33)})
+    await n1.node.writer.record({f"wwid/{LUN_A}": {"nodes": "n1,n7"}, MAINTENANCE_PREFIX + "n3": maintenance_value("", 0, 2**33)})
     await until("all have reported", lambda: all(view.cell(agent.node.name, "test", "reported") for agent in others), 30)
     monkeypatch.setattr(view, "fresh_nodes", view.node_names)
-    assert nodes_without_size(view, A, 2048) == {
+    assert nodes_without_size(view, LUN_A, 2048) == {
         "n3": "its map has 1 KiB",
         "n4": "it has no map of the LUN",
         "n5": "the size of its map is unknown",
@@ -401,20 +270,20 @@ async def test_every_node_that_has_or_expects_a_lun_must_report_the_size(cluster
         "n7": "it has no map of the LUN",
     }
     monkeypatch.setattr(view, "fresh_nodes", lambda: ["n1"])
-    assert nodes_without_size(view, A, 2048) == {f"n{number}": "it is unreachable" for number in range(2, 8)}
+    assert nodes_without_size(view, LUN_A, 2048) == {f"n{number}": "it is unreachable" for number in range(2, 8)}
 
 
-async def test_an_inspection_is_answered_anew_each_time_and_leaves_no_trace(cluster: Start) -> None:
+async def test_an_inspection_is_answered_anew_each_time_and_leaves_no_trace(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     clock = dict(n1.node.view.config.clock)
     for _ in range(2):
-        answers: Any = await n1.tasks.inspect_everywhere(A, 30)
-        assert {node: answer.map_name for node, answer in answers.items()} == {"n1": f"n1:{A}", "n2": f"n2:{A}"}
+        answers: Any = await n1.tasks.inspect_everywhere(LUN_A, 30)
+        assert {node: answer.map_name for node, answer in answers.items()} == {"n1": f"n1:{LUN_A}", "n2": f"n2:{LUN_A}"}
     await until("the cells are withdrawn", lambda: not n1.state.tasks.cells and not n2.state.tasks.cells)
-    assert n2.inspected == [A, A] and n1.node.view.config.clock == clock
+    assert n2.inspected == [LUN_A, LUN_A] and n1.node.view.config.clock == clock
 
 
-async def test_a_failed_or_late_inspection_permits_nothing(cluster: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_failed_or_late_inspection_permits_nothing(cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     n1, n2 = await cluster("n1", "n2")
 
     async def broken(_: str) -> LunInspection:
@@ -425,19 +294,19 @@ async def test_a_failed_or_late_inspection_permits_nothing(cluster: Start, monke
 
     monkeypatch.setattr(n1.tasks._host, "inspect", broken)
     monkeypatch.setattr(n2.tasks._host, "inspect", huge)
-    answers: Any = await n1.tasks.inspect_everywhere(A, 30)
+    answers: Any = await n1.tasks.inspect_everywhere(LUN_A, 30)
     assert [(answer.complete, list(answer.unknown)) for answer in answers.values()] == [
         (False, ["internal error: KeyError"]),
         (False, ["the answer is too large to be sent"]),
     ]
     await n2.stop()
-    assert (await n1.tasks.inspect_everywhere(A, 0.05))["n2"] == "it did not answer within 0.05 s"
+    assert (await n1.tasks.inspect_everywhere(LUN_A, 0.05))["n2"] == "it did not answer within 0.05 s"
 
 
-async def test_only_a_few_valid_requests_of_a_peer_are_served(cluster: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_only_a_few_valid_requests_of_a_peer_are_served(cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inspections, "PAUSE_SECONDS", 0.0)
     n1, n2 = await cluster("n1", "n2")
-    requests = [InspectionRequest(number, A if number > 1 else "../x") for number in range(1, 100)]
+    requests = [InspectionRequest(number, LUN_A if number > 1 else "../x") for number in range(1, 100)]
     n1.cells = [FACTS, Cell(*INSPECTIONS_CELL, "healthy", (), msgspec.to_builtins(Inspections(requests)))]
 
     def answers() -> list[Any]:
@@ -445,24 +314,24 @@ async def test_only_a_few_valid_requests_of_a_peer_are_served(cluster: Start, mo
         return list(cell.read(Inspections).answers) if cell else []
 
     await until("the requests are answered", lambda: len(answers()) >= inspections.MAX_REQUESTS)
-    assert [answer.result.complete for answer in answers()] == [False, True, True, True] and n2.inspected == [A] * 3
+    assert [answer.result.complete for answer in answers()] == [False, True, True, True] and n2.inspected == [LUN_A] * 3
 
 
-async def test_an_inspection_requires_the_feature_level(cluster: Start) -> None:
+async def test_an_inspection_requires_the_feature_level(cluster: StartCluster) -> None:
     [n1] = await cluster("n1", level=TASKS_LEVEL - 1)
     with pytest.raises(UsageError, match="feature level"):
-        await n1.tasks.inspect_everywhere(A, 30)
+        await n1.tasks.inspect_everywhere(LUN_A, 30)
 
 
 @pytest.mark.parametrize("level", [TASKS_LEVEL - 1, TASKS_LEVEL])
-async def test_a_write_inspects_this_host_and_asks_the_peers_if_the_level_allows_it(cluster: Start, level: int) -> None:
+async def test_a_write_inspects_this_host_and_asks_the_peers_if_the_level_allows_it(cluster: StartCluster, level: int) -> None:
     n1, n2 = await cluster("n1", "n2", level=level)
-    answers: Any = await n1.tasks.inspect_before_write(A)
-    assert (answers["n1"].map_name, n2.inspected) == (f"n1:{A}", [A] if level == TASKS_LEVEL else [])
+    answers: Any = await n1.tasks.inspect_before_write(LUN_A)
+    assert (answers["n1"].map_name, n2.inspected) == (f"n1:{LUN_A}", [LUN_A] if level == TASKS_LEVEL else [])
     assert answers["n2"].complete and answers["n2"].disk_users is None
 
 
-async def test_many_writes_at_once_do_not_exhaust_the_requests(cluster: Start) -> None:
+async def test_many_writes_at_once_do_not_exhaust_the_requests(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
-    await asyncio.gather(*(n1.tasks.inspect_before_write(A) for _ in range(inspections.MAX_REQUESTS + 1)))
+    await asyncio.gather(*(n1.tasks.inspect_before_write(LUN_A) for _ in range(inspections.MAX_REQUESTS + 1)))
     assert len(n1.inspected) == inspections.MAX_REQUESTS + 1

@@ -10,75 +10,21 @@ from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.tasks import StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext
 from scripts.cluster.nodes import wait_for
-
-DATA, OTHER, SPARE = (f"36001405000000010000400080000000{digit}" for digit in "012")
-SIZE = 64 << 20
-
-
-def lun_file(data: str = "", first_path: str = "") -> str:
-    """Return a LUN file with three LUNs. The arguments are added to the first LUN and to its first path."""
-    text = ""
-    for wwid, devices in ((DATA, "ab"), (OTHER, "cd"), (SPARE, "ef")):
-        text += f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nsize_bytes = {SIZE}\n{data if wwid == DATA else ""}\n'
-        text += "".join(f'[[lun.path]]\ndev = "sd{letter}"\n{first_path if letter == "a" else ""}\n' for letter in devices)
-    return text
-
-
-class Agent:
-    def __init__(self, node: Any) -> None:
-        self.node = node
-        self.etc: Path = node.settings.multipath.etc_dir
-
-    def set_luns(self, data: str = "", first_path: str = "") -> None:
-        file = self.etc.with_name("luns.toml")
-        file.with_suffix(".new").write_text(lun_file(data, first_path))
-        file.with_suffix(".new").replace(file)
-
-    def add(self, wwid: str, **options: str) -> None:
-        options = {name.replace("_", "-"): value for name, value in options.items()}
-        answer = self.node.write("POST", "/v1/config/wwids", {"wwid": wwid, "options": options})
-        assert answer.status == 200, answer
-
-    def start(self, operation: str, **body: Any) -> str:
-        answer = self.node.ask("POST", f"/v1/tasks/{operation}", body)
-        assert answer.status == 200, answer
-        return str(answer.json["task"]["id"])
-
-    def wait_until(self, task_id: str, state: str) -> dict[str, Any]:
-        def part() -> dict[str, Any]:
-            return dict(self.node.get(f"/v1/tasks/{task_id}")["nodes"][0])
-
-        wait_for(f"the task is {state}", lambda: part()["state"] in (state, "done", "failed", "skipped"))
-        assert part()["state"] == state, part()
-        return part()
-
-    def maps(self) -> dict[str, str]:
-        """Return the size and the queueing of each map, by name."""
-        return dict(line.split(" ", 1) for line in self.node.ask_host('show maps raw format "%n %S %Q"').splitlines() if " " in line)
-
-    def managed_text(self) -> str:
-        lines = [line for line in (self.etc / "wwids").read_text().splitlines() if line.startswith("/")]
-        return "\n".join([*lines, *(file.read_text() for file in (self.etc / "conf.d").iterdir())])
-
-    def settle(self) -> None:
-        wait_for("the apply is done", lambda: self.node.applied() and not self.node.apply()["errors"])
-
-    def problems(self) -> list[str]:
-        return [finding["code"] for finding in self.node.get("/v1/status")["findings"] if finding["severity"] != "info"]
+from tests.agent.host.tasks.hosted_agent import DATA, OTHER, SIZE, SPARE, HostedAgent, lun_file
 
 
 @pytest.fixture
-def agent(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Agent]:
+def agent(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[HostedAgent]:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=lun_file()) as node:
-        agent = Agent(node)
+        agent = HostedAgent(node)
         agent.add(DATA, alias="data", no_path_retry="queue")
         wait_for("the map exists", lambda: node.applied() and "data" in agent.maps() and node.get("/v1/status")["luns"])
         yield agent
 
 
-def test_a_retired_lun_leaves_nothing_behind_and_is_marked_until_it_is_added_again(agent: Agent) -> None:
+def test_a_retired_lun_leaves_nothing_behind_and_is_marked_until_it_is_added_again(agent: HostedAgent) -> None:
     agent.wait_until(agent.start("retire", lun="data"), "done")
     wait_for("the files are gone", lambda: not [*(agent.etc / "conf.d").iterdir()])
     agent.settle()
@@ -95,7 +41,7 @@ def test_a_retired_lun_leaves_nothing_behind_and_is_marked_until_it_is_added_aga
     wait_for("the mark is gone", lambda: marks().get(DATA) is False)
 
 
-def test_a_resize_runs_while_an_apply_waits_for_it(agent: Agent) -> None:
+def test_a_resize_runs_while_an_apply_waits_for_it(agent: HostedAgent) -> None:
     agent.set_luns(f"array_size_bytes = {2 * SIZE}")
     [disk] = [disk for disk in agent.node.run(agent.node.node.host.tasks._host.devices.disks()) if disk.name == "sda"]
     agent.node.ask_host(f"scsi rescan sda {disk.instance}")
@@ -107,7 +53,7 @@ def test_a_resize_runs_while_an_apply_waits_for_it(agent: Agent) -> None:
     wait_for("no problem is left", lambda: agent.problems() == [])
 
 
-def test_a_dead_lun_keeps_its_name_and_does_not_queue_again_while_it_has_users(agent: Agent) -> None:
+def test_a_dead_lun_keeps_its_name_and_does_not_queue_again_while_it_has_users(agent: HostedAgent) -> None:
     agent.add(OTHER, alias="other")
     agent.set_luns("open = true\nunmapped = true")
     wait_for("I/O hangs", lambda: "io-hangs" in agent.problems())
@@ -124,7 +70,7 @@ def test_a_dead_lun_keeps_its_name_and_does_not_queue_again_while_it_has_users(a
     assert agent.maps().keys() == {"other", "spare"} and agent.problems() == []
 
 
-def test_a_purge_does_not_wait_for_a_retirement(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_purge_does_not_wait_for_a_retirement(agent: HostedAgent, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent.node.node.host.tasks, "_perform", waits)
     task_id = agent.start("retire", lun="data")
     agent.wait_until(task_id, "waiting")
@@ -134,7 +80,7 @@ def test_a_purge_does_not_wait_for_a_retirement(agent: Agent, monkeypatch: pytes
     assert DATA not in agent.managed_text() and not [*(agent.etc / "conf.d").iterdir()]
 
 
-def test_after_a_cancellation_the_lun_is_removed_like_any_other(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_after_a_cancellation_the_lun_is_removed_like_any_other(agent: HostedAgent, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent.node.node.host.tasks, "_perform", waits)
     task_id = agent.start("retire", lun="data")
     agent.wait_until(task_id, "waiting")

@@ -12,19 +12,18 @@ from agent.host.tasks import rules
 from apply.cells.tasks import TASK_PROGRESS, TaskProgress
 from apply.tasks import entry
 from apply.tasks.task import Operation
-from tests.agent.conftest import until
-from tests.agent.host.tasks.test_loop import DONE, FACTS, WAITING, A, Agent, B, Disk, Start, cluster, returning
+from tests.agent.host.tasks.harness import DONE, FACTS, LUN_A, LUN_B, WAITING, Disk, StartCluster, TaskAgent, returning
+from tests.support.waiting import until
 
-__all__ = ["cluster"]
 pytestmark = pytest.mark.anyio
 
 
-def report_of(name: str, viewer: Agent, task_id: str) -> TaskProgress:
+def report_of(name: str, viewer: TaskAgent, task_id: str) -> TaskProgress:
     cell = viewer.node.view.cell(name, TASK_PROGRESS, task_id)
     return cell.read(TaskProgress) if cell else TaskProgress()
 
 
-async def test_a_node_that_is_cut_off_retires_only_if_all_peers_are_excused(cluster: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_node_that_is_cut_off_retires_only_if_all_peers_are_excused(cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rules, "RECONNECT_SECONDS", 0)
     n1, *_ = await cluster("n1", "n2", "n3")
     n1.operation = returning(WAITING)
@@ -34,12 +33,12 @@ async def test_a_node_that_is_cut_off_retires_only_if_all_peers_are_excused(clus
         partition.setattr(n1.node.view, "fresh_nodes", lambda: ["n1"])
         await n1.reports(task_id, "pending", "task-cut-off")
         n1.operation = returning(DONE)
-        await n1.reports(await n1.create(Operation.RETIRE_DEAD, B, ignored_nodes=("n2", "n3")), "done")
+        await n1.reports(await n1.create(Operation.RETIRE_DEAD, LUN_B, ignored_nodes=("n2", "n3")), "done")
         await n1.reports(task_id, "pending", "task-cut-off")
     await n1.reports(task_id, "done")
 
 
-async def test_a_node_that_has_the_cancellation_counts_as_reached_before_it_reports(cluster: Start) -> None:
+async def test_a_node_that_has_the_cancellation_counts_as_reached_before_it_reports(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     await n2.stop()
     task_id = await n1.create()
@@ -49,15 +48,15 @@ async def test_a_node_that_has_the_cancellation_counts_as_reached_before_it_repo
 
 
 async def test_a_lun_that_was_added_again_is_remembered_through_compaction_and_restores(
-    cluster: Start, monkeypatch: pytest.MonkeyPatch
+    cluster: StartCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     n1, n2 = await cluster("n1", "n2")
     task_id = await n1.create(Operation.RETIRE)
     await until("all are done", lambda: task_report(n1.node.view, task_id)["message"] == RETIRED_EVERYWHERE)
-    await n1.node.writer.record({f"wwid/{A}": {}})
+    await n1.node.writer.record({f"wwid/{LUN_A}": {}})
     await until("n2 knows", lambda: report_of("n2", n1, task_id).lun_added_again)
     monkeypatch.setattr(entry, "_is_added_again", lambda *_: False)  # as after the next deletion was compacted
-    await n1.node.writer.record({f"wwid/{A}": None})
+    await n1.node.writer.record({f"wwid/{LUN_A}": None})
     for restored, peer in ((n1, n2), (n2, n1)):
         await until("each remembers the other's success", lambda: report_of("n1", n2, task_id).done and report_of("n2", n1, task_id).done)
         restored.disk = Disk()
@@ -68,7 +67,7 @@ async def test_a_lun_that_was_added_again_is_remembered_through_compaction_and_r
         assert "The LUN was added again" in report["message"] and report["hint"].startswith("Do not unmap")
 
 
-async def test_a_node_stays_done_while_it_reports_something_else(cluster: Start) -> None:
+async def test_a_node_stays_done_while_it_reports_something_else(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     task_id = await n1.create(Operation.RETIRE)
     await until("n1 has seen n2 succeed", lambda: report_of("n1", n1, task_id).done)
@@ -78,7 +77,7 @@ async def test_a_node_stays_done_while_it_reports_something_else(cluster: Start)
     assert task_report(n1.node.view, task_id)["nodes"][1]["state"] == "done"
 
 
-async def test_restored_nodes_alone_do_not_advise_to_unmap(cluster: Start) -> None:
+async def test_restored_nodes_alone_do_not_advise_to_unmap(cluster: StartCluster) -> None:
     [n1] = await cluster("n1")
     task_id = await n1.create(Operation.RETIRE)
     await n1.reports(task_id, "done")

@@ -7,9 +7,8 @@ from agent.host.tasks.journal import TaskRecord
 from agent.host.tasks.recency import answered_age, is_recent, with_age_exchange
 from apply.cells.tasks import StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext
-from tests.agent.host.tasks.test_loop import Agent, Start, cluster
+from tests.agent.host.tasks.harness import StartCluster, TaskAgent
 
-__all__ = ["cluster"]
 pytestmark = pytest.mark.anyio
 
 SEEN = ClockReading("boot", 100.0, 5000.0)
@@ -19,7 +18,7 @@ async def report_recency(context: TaskContext) -> Outcome:
     return Outcome(StepState.WAITING, TaskProgress(code=str(context.is_recent())))
 
 
-def set_ahead(agent: Agent, seconds: float) -> None:
+def set_ahead(agent: TaskAgent, seconds: float) -> None:
     def clocks() -> ClockReading:
         now = read_clocks()
         return ClockReading(now.boot, now.steady + seconds, now.wall + seconds)
@@ -27,7 +26,7 @@ def set_ahead(agent: Agent, seconds: float) -> None:
     agent.clocks = clocks
 
 
-async def test_a_task_is_recent_on_every_node_for_ten_minutes_across_restarts(cluster: Start) -> None:
+async def test_a_task_is_recent_on_every_node_for_ten_minutes_across_restarts(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     n1.operation = n2.operation = report_recency
     await n2.stop()
@@ -42,7 +41,7 @@ async def test_a_task_is_recent_on_every_node_for_ten_minutes_across_restarts(cl
         await agent.reports(task_id, "waiting", "False")
 
 
-async def test_an_author_that_does_not_answer_proves_nothing(cluster: Start) -> None:
+async def test_an_author_that_does_not_answer_proves_nothing(cluster: StartCluster) -> None:
     n1, n2 = await cluster("n1", "n2")
     n2.operation = report_recency
     task_id = await n1.create(author_knows_age=False, pvresize_node="n2")

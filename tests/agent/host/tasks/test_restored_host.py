@@ -10,7 +10,7 @@ from agent.base.statedir.backup import create_backup
 from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.restore import restore_node
 from scripts.cluster.nodes import wait_for
-from tests.agent.host.tasks.test_on_host import DATA, OTHER, SPARE, Agent, lun_file
+from tests.agent.host.tasks.hosted_agent import DATA, OTHER, SPARE, HostedAgent, lun_file
 
 pytestmark = pytest.mark.slow
 
@@ -21,7 +21,7 @@ def restored(tmp_path: Path, settings_in: Any, live_node: Any) -> Any:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=lun_file()) as node:
-        agent = Agent(node)
+        agent = HostedAgent(node)
         agent.add(DATA, alias="data", no_path_retry="queue")
         agent.add(SPARE, alias="spare")
         create_backup(settings, tmp_path / "backup")
@@ -33,7 +33,7 @@ def restored(tmp_path: Path, settings_in: Any, live_node: Any) -> Any:
 
 def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any, live_node: Any) -> None:
     with live_node(restored, luns=lun_file()) as node:
-        agent = Agent(node)
+        agent = HostedAgent(node)
         agent.set_luns("open = true\nunmapped = true")
         wait_for("the apply waits", lambda: "prune-deferred" in str(node.apply()))
         task_id = agent.start("retire", lun="data", dead=True)
@@ -47,7 +47,7 @@ def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any, live_node: A
 
 def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restored: Any, live_node: Any) -> None:
     with live_node(restored, luns=lun_file()) as node:
-        agent = Agent(node)
+        agent = HostedAgent(node)
         agent.set_luns("open = true\nunmapped = true")
         agent.add(OTHER, alias="other")
         agent.add(OTHER[:-1] + "f", alias="new")
@@ -60,19 +60,19 @@ def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restore
 def test_a_node_in_monitor_mode_takes_part(restored: Any, live_node: Any) -> None:
     settings = replace(restored, multipath=replace(restored.multipath, mode="monitor"))
     with live_node(settings, luns=lun_file()) as node:
-        task_id = Agent(node).start("retire", lun="data")
-        assert Agent(node).wait_until(task_id, "manual")["commands"]
+        task_id = HostedAgent(node).start("retire", lun="data")
+        assert HostedAgent(node).wait_until(task_id, "manual")["commands"]
 
 
 def test_a_restart_continues_a_new_task_and_another_restore_ends_it(restored: Any, live_node: Any, tmp_path: Path) -> None:
     with live_node(restored, luns=lun_file()) as node:
-        Agent(node).set_luns("open = true\nunmapped = true")
-        task_id = Agent(node).start("retire", lun="data", dead=True)
-        Agent(node).wait_until(task_id, "waiting")
+        HostedAgent(node).set_luns("open = true\nunmapped = true")
+        task_id = HostedAgent(node).start("retire", lun="data", dead=True)
+        HostedAgent(node).wait_until(task_id, "waiting")
     create_backup(restored, tmp_path / "second")
     with live_node(restored, luns=lun_file("unmapped = true")) as node:
-        Agent(node).wait_until(task_id, "done")
-        assert f"/{OTHER}/" in Agent(node).managed_text()
+        HostedAgent(node).wait_until(task_id, "done")
+        assert f"/{OTHER}/" in HostedAgent(node).managed_text()
     restore_node(restored, tmp_path / "second")
     with live_node(restored, luns=lun_file()) as node:
-        assert Agent(node).wait_until(task_id, "skipped")["code"] == "task-restored"
+        assert HostedAgent(node).wait_until(task_id, "skipped")["code"] == "task-restored"

@@ -17,7 +17,7 @@ from store.codes.maps import TRUNCATED
 from store.errors import UsageError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
 from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
-from tests.agent.reports.test_causes import A0, A1, B0, B1, LUNS, lun_cell, ports
+from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, lun_cell, ports
 
 pytestmark = pytest.mark.anyio
 

@@ -1,29 +1,11 @@
 """New LUNs that no node sees, which are accepted with a warning."""
 
-from collections.abc import Collection
-
 from apply.config.checks.unseen_luns import check_mistyped_wwids, check_unseen_luns
 from apply.config.host_facts import NoHostFacts
 from apply.config.model import build_model
-from store.codes.entry import Severity
+from tests.apply.config.visible_luns import A, B, VisibleLuns, hints
 
-A = "3600140500000000c0000000000000003"
-B = "3600140500000000d0000000000000004"
 MISTYPED = f"{B[:20]}7{B[21:]}"
-
-
-class VisibleLuns(NoHostFacts):
-    def __init__(self, *wwids: str) -> None:
-        self._wwids = wwids
-
-    def visible_wwids(self) -> Collection[str] | None:
-        return self._wwids
-
-
-def hints(before: dict[str, dict[str, str]], *new: str, seen: tuple[str, ...] = (A, B)) -> dict[str, str]:
-    found = list(check_unseen_luns(before, before | {f"wwid/{wwid}": {} for wwid in new}, VisibleLuns(*seen)))
-    assert all(problem.code == "lun-not-seen" and problem.severity is Severity.WARNING for problem in found)
-    return {problem.key.removeprefix("wwid/"): problem.hint for problem in found}
 
 
 def test_the_closest_visible_unconfigured_wwid_is_suggested() -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from apply.config.importing.read_file import detect_file_format
 from store.errors import UsageError
-from tests.apply.config.importing.test_lun_lists import NAMED, UNNAMED, A, B, X, Y, read
+from tests.apply.config.importing.lun_lists import NAMED, UNNAMED, A, B, X, Y, read
 
 Z = "600140500000000C00000000000000A3"
 HEADER = (

@@ -8,29 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.host_facts import NO_HOST_FACTS
-from apply.config.importing.read_file import FileFormat, detect_file_format, read_import_file
+from apply.config.importing.read_file import FileFormat, detect_file_format
 from apply.config.importing.table_columns import is_quantity
-from apply.config.model import build_model
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import decode_partially
+from tests.apply.config.importing.lun_lists import NAMED, UNNAMED, A, B, X, Y, read
 
-X, Y = "600140500000000C00000000000000A1", "600140500000000C00000000000000A2"
-A, B = f"3{X.lower()}", f"3{Y.lower()}"
-NAMED, UNNAMED = {A: "mail", B: "wiki"}, {A: None, B: None}
 PATHS = (
     "size=200G features='0' hwhandler='1 alua' wp=rw\n`-+- policy='service-time 0' prio=50 status=active\n  `- 7:0:0:3 sdk 8:160 active\n"
 )
-
-
-def read(text, document=None):
-    """Return the imported aliases by WWID, and the notes."""
-    text = decode_partially(text if isinstance(text, bytes) else text.encode())
-    kind = detect_file_format(text)
-    assert kind in (FileFormat.LUN_TABLE, FileFormat.TOPOLOGY)
-    changes, notes = read_import_file(kind, text)(document or {}, NO_HOST_FACTS, build_model)
-    return {key.removeprefix("wwid/"): options.get("alias") for key, options in changes.items()}, notes
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ from apply.health.links.traffic import Totals
 from apply.multipathd.topology import DaemonPath
 from store.limits import limit
 from tests.agent.api.schema_check import SchemaCheck
-from tests.apply.health.sick.test_monitor import SDA, SDB, FakeHost, large_host, one_group, stats
-from tests.apply.health.sick.test_simulated_host import Host
+from tests.apply.health.sick.fake_counters import SDA, SDB, FakeHost, large_host, one_group, stats
+from tests.apply.health.sick.simulated_counters import CounterHost
 
 
 def traffic(host: FakeHost) -> dict[str, list[Totals]]:
@@ -19,7 +19,7 @@ def traffic(host: FakeHost) -> dict[str, list[Totals]]:
 
 @pytest.mark.anyio
 async def test_the_response_has_each_minute_of_a_polled_host_and_shows_a_failed_link_as_idle(tmp_path: Path) -> None:
-    host = Host(tmp_path)
+    host = CounterHost(tmp_path)
     await host.polls(6, "latency_ms = 8")
     await host.polls(8, 'state = "failed"')
     document = traffic_json("n1", host.collector.link_traffic())

@@ -22,7 +22,7 @@ from apply.health.observation import NOT_OBSERVED
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import DaemonPath, parse_paths
 from store.codes.maps import MAP_DIFFERS
-from tests.apply.health.maps.views import W, a_map, cell, fc, model, poll, view
+from tests.apply.health.maps.views import W, a_map, cell, fc, model, poll, view, without_timestamps
 
 IQN = "iqn.2001-05.com.example:a"
 
@@ -93,10 +93,6 @@ CHANGES: dict[str, list[Any]] = {
 }
 POLLS = st.fixed_dictionaries({}, optional={name: st.sampled_from(values) for name, values in CHANGES.items()})
 REST: list[dict[str, Any]] = [{}] * 3
-
-
-def without_timestamps(cells):
-    return [msgspec.structs.replace(each, observed_at=0.0) for each in cells]
 
 
 def compare(polls: list[dict[str, Any]]) -> PollState:

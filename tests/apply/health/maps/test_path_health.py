@@ -17,8 +17,7 @@ from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.inputs import PollInputs, SickPaths
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import DaemonPath, Map, parse_paths
-from tests.apply.health.maps.test_cell_cache import without_timestamps
-from tests.apply.health.maps.views import a_map, model, view
+from tests.apply.health.maps.views import a_map, model, view, without_timestamps
 
 STATES: dict[str, dict[str, Any]] = {
     "up": {},

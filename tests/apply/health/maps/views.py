@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import msgspec
+
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Baseline
@@ -62,3 +64,7 @@ def only(*views: PollInputs, baselines: Mapping[str, Baseline] | None = None) ->
 
 
 LEARNED = {W: Baseline(("fc:0xa>0xaaaa", "fc:0xb>0xbbbb"))}
+
+
+def without_timestamps(cells):
+    return [msgspec.structs.replace(each, observed_at=0.0) for each in cells]

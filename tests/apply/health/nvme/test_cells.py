@@ -1,6 +1,5 @@
 """Native NVMe: reading subsystems from sysfs and diagnosing their health."""
 
-from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,68 +9,20 @@ from hypothesis import strategies as st
 
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
-from apply.health.classify import TRANSIENT_SECONDS, PathClass, PathMemory
-from apply.health.nvme.cells import NvmeKey, classify_nvme_path, live_controllers, observe_nvme
+from apply.health.classify import TRANSIENT_SECONDS, PathClass
+from apply.health.nvme.cells import classify_nvme_path, live_controllers, observe_nvme
 from apply.health.nvme.luns import namespace_cells
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
-from apply.host.kernel.nvme_subsystems import NvmeSysfs
-from store.health.cells import Cell, content_hash
-
-NQN = "nqn.2010-06.com.purestorage:flasharray.1"
-ONE, TWO = "nvme:tcp:10.0.0.5>10.0.0.10:4420", "nvme:tcp:10.0.1.5>10.0.1.10:4420"
-
-
-class Host:
-    """A sysfs tree with one subsystem of two controllers and one namespace."""
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.sysfs = NvmeSysfs(root)
-
-    def write(self, name: str, text: str) -> None:
-        path = self.root / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text + "\n")
-
-    def subsystem(self, number: int = 0, nqn: str = NQN, subsystype: str = "nvm") -> str:
-        place = f"class/nvme-subsystem/nvme-subsys{number}"
-        for name, text in (
-            ("subsysnqn", nqn),
-            ("model", "Pure FlashArray    "),
-            ("serial", "SN1"),
-            ("firmware_rev", "6.4"),
-            ("iopolicy", "numa"),
-        ):
-            self.write(f"{place}/{name}", text)
-        self.write(f"{place}/subsystype", subsystype)
-        return place
-
-    def controller(self, place: str, number: int, port: int, transport: str = "tcp", state: str = "live") -> str:
-        directory = f"{place}/nvme{number}"
-        address = f"traddr=10.0.{port}.10,trsvcid=4420,host_traddr=10.0.{port}.5,src_addr=10.0.{port}.5"
-        self.write(f"{directory}/transport", transport)
-        self.write(f"{directory}/address", address if transport != "pcie" else f"0000:3{port}:00.0")
-        self.write(f"{directory}/state", state)
-        return directory
-
-    def namespace(self, place: str, head: int, nsid: int, ana: Mapping[int, str | None]) -> None:
-        directory = f"{place}/nvme{head}n{nsid}"
-        self.write(f"{directory}/wwid", f"eui.00000000000000{nsid:02x}")
-        self.write(f"{directory}/nsid", str(nsid))
-        self.write(f"{directory}/size", "2097152")
-        for controller, state in ana.items():
-            path = f"{place}/nvme{controller}/nvme{head}c{controller}n{nsid}"
-            (self.root / path).mkdir(parents=True)
-            if state is not None:
-                self.write(f"{path}/ana_state", state)
+from store.health.cells import content_hash
+from tests.apply.health.nvme.subsystems import NQN, ONE, TWO, SubsystemHost, diagnose, subsystem
 
 
 @pytest.fixture
-def host(tmp_path: Path) -> Host:
-    return Host(tmp_path)
+def host(tmp_path: Path) -> SubsystemHost:
+    return SubsystemHost(tmp_path)
 
 
-def test_a_subsystem_is_read(host: Host) -> None:
+def test_a_subsystem_is_read(host: SubsystemHost) -> None:
     place = host.subsystem()
     host.controller(place, 3, 0)
     host.controller(place, 4, 1, state="connecting")
@@ -86,7 +37,7 @@ def test_a_subsystem_is_read(host: Host) -> None:
     )
 
 
-def test_local_disks_and_discovery_subsystems_are_left_out(host: Host) -> None:
+def test_local_disks_and_discovery_subsystems_are_left_out(host: SubsystemHost) -> None:
     assert host.sysfs.scan().subsystems == ()
     local = host.subsystem(0, "nqn.2014.08.org.nvmexpress:local")
     host.controller(local, 0, 0, "pcie")
@@ -120,23 +71,6 @@ def test_local_disks_and_discovery_subsystems_are_left_out(host: Host) -> None:
 )
 def test_the_class_of_a_path(controller: str, ana: str, expected: tuple[PathClass, str]) -> None:
     assert classify_nvme_path(controller, ana) == expected
-
-
-def subsystem(first: str = "live", second: str | None = "live", *namespaces: tuple[str, str], firmware: str = "1") -> Subsystem:
-    controllers = [Controller("nvme0", ONE, "tcp", first)] + ([Controller("nvme1", TWO, "tcp", second)] if second else [])
-    heads = tuple(Namespace(n, f"eui.{n}", 512, dict(zip(("nvme0", "nvme1"), ana, strict=True))) for n, ana in enumerate(namespaces, 1))
-    return Subsystem(NQN, "M", "S", firmware, "numa", tuple(controllers), heads)
-
-
-def diagnose(*states: Subsystem, learned: tuple[str, ...] = (), step: float = 10.0) -> list[Cell]:
-    memory: Mapping[NvmeKey, PathMemory] = {}
-    cells = []
-    for number, each in enumerate(states):
-        observed = observe_nvme([each], {NQN: Baseline(learned)} if learned else {}, memory, number * step, 1e9)
-        memory = observed.memory
-        [cell] = observed.cells
-        cells.append(cell)
-    return cells
 
 
 @pytest.mark.parametrize(
@@ -173,7 +107,7 @@ def test_learning_is_not_reported_instead_of_a_problem_or_once_a_controller_is_k
     assert cell.reasons == reasons
 
 
-def test_io_waits_for_a_namespace_that_outlasts_its_controllers(host: Host) -> None:
+def test_io_waits_for_a_namespace_that_outlasts_its_controllers(host: SubsystemHost) -> None:
     host.namespace(host.subsystem(), 0, 1, {})
     [cell] = diagnose(*host.sysfs.scan().subsystems, learned=(ONE, TWO))
     assert cell.state == "failed" and "io-hangs" in cell.detail["flags"]
@@ -315,7 +249,7 @@ def test_a_failed_namespace_is_listed_however_many_there_are() -> None:
     assert (cell.detail["namespace_count"], cell.detail["namespaces"][-1]["nsid"]) == (101, 101)
 
 
-def test_the_nsid_comes_from_sysfs_and_not_from_the_device_name(host: Host) -> None:
+def test_the_nsid_comes_from_sysfs_and_not_from_the_device_name(host: SubsystemHost) -> None:
     place = host.subsystem()
     controller = host.controller(place, 0, 0)
     host.namespace(place, 0, 1, {0: "optimized"})
@@ -335,7 +269,7 @@ def test_accepting_ends_the_warning_that_no_path_is_optimized(non_optimized: boo
     assert cell.reasons == reasons
 
 
-def test_subsystems_that_are_left_out_are_counted(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_subsystems_that_are_left_out_are_counted(host: SubsystemHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apply.host.kernel.nvme_subsystems.MAX_SUBSYSTEMS", 1)
     for number, nqn in enumerate(("nqn.a", "nqn.b", "")):
         host.controller(host.subsystem(number, nqn), number, 0)
@@ -344,7 +278,7 @@ def test_subsystems_that_are_left_out_are_counted(host: Host, monkeypatch: pytes
     assert host.sysfs.scan().omitted == 3
 
 
-def test_an_unreadable_list_of_subsystems_is_not_an_empty_one(host: Host) -> None:
+def test_an_unreadable_list_of_subsystems_is_not_an_empty_one(host: SubsystemHost) -> None:
     host.write("class/nvme-subsystem", "not a directory")
     assert host.sysfs.scan().omitted
 

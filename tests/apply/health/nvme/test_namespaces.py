@@ -1,76 +1,20 @@
 """Lost NVMe namespaces, from one poll of the collector to the next."""
 
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import msgspec
 import pytest
 
-from apply.cells.node_facts import NodeFacts
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance, Baseline
-from apply.health.collect import BASELINES, HealthCollector
-from apply.health.maps.inputs import PollContext
+from apply.health.collect import BASELINES
 from apply.health.nvme.cells import MAX_LOST
 from apply.health.nvme.namespaces import PresentNamespace, expected_paths, find_losses, learn_namespaces
-from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
-from apply.multipathd.client import NotInstalled
-from scripts.memory_records import MemoryRecords
-from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
+from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
+from store.health.cells import NVME_SUBSYSTEM, Cell
+from tests.apply.health.nvme.collector_host import NQN, ONE, TWO, CollectorHost
 
 pytestmark = pytest.mark.anyio
-
-NQN = "nqn.2001-05.com.example:shelf"
-ONE, TWO = Controller("nvme0", "nvme:tcp:a>b:4420", "tcp", "live"), Controller("nvme1", "nvme:tcp:c>d:4420", "tcp", "live")
-
-
-class NoDaemon:
-    async def ask(self, command: str) -> str:
-        raise NotInstalled("no package")
-
-
-class Host:
-    """A collector on a host with one subsystem."""
-
-    def __init__(self, nqn: str = NQN, learn_window: int = 0) -> None:
-        self.nqn = nqn
-        self.now = 1e9
-        self.records = MemoryRecords()
-        self.model = Model(settings=PathmeshDefaults(learn_window_seconds=learn_window, forget_after_days=1), empty=False)
-        self.acceptances: dict[str, Acceptance] = {}
-        self.subsystems: tuple[Subsystem, ...] = ()
-        self.not_native: frozenset[str] = frozenset()
-        self.restart()
-
-    def restart(self) -> None:
-        self.collector = HealthCollector(
-            NoDaemon(),
-            self.records,
-            lambda: PollContext("n1", self.model, acceptances=self.acceptances),
-            nvme=lambda: NvmeScan(self.subsystems, not_native=self.not_native),
-            notes=tuple,
-            monotonic=lambda: self.now,
-            wall=lambda: self.now,
-        )
-
-    async def sees(self, namespaces: Mapping[int, str] | None, through: tuple[Controller, ...] = (ONE, TWO)) -> Any:
-        """Return the cell after two polls, which a recovery needs. `namespaces` are WWIDs by NSID, or None if the subsystem is gone."""
-        ana = {each.name: "optimized" for each in through}
-        heads = tuple(Namespace(nsid, wwid, 512, ana) for nsid, wwid in (namespaces or {}).items())
-        self.subsystems = () if namespaces is None else (Subsystem(self.nqn, "M", "S", "1", "numa", (ONE, TWO), heads),)
-        for _ in range(2):
-            self.now += 1
-            cells = await self.collector.poll()
-        return next((cell for cell in cells if cell.kind == NVME_SUBSYSTEM), None)
-
-    async def omits_maps(self) -> bool:
-        [facts] = [cell.read(NodeFacts) for cell in await self.collector.poll() if cell.key == (NODE_FACTS, "node")]
-        return facts.omits_maps
-
-    def accept(self, *entries: str, seconds: int = 0) -> None:
-        self.acceptances[f"lost-namespaces/{self.nqn}"] = Acceptance(f"n1/{self.now}", entries, self.now + seconds if seconds else 0.0)
 
 
 def lost(cell: Cell) -> dict[int, str]:
@@ -78,7 +22,7 @@ def lost(cell: Cell) -> dict[int, str]:
 
 
 async def test_a_lost_namespace_is_named_across_restarts_until_it_is_accepted() -> None:
-    host = Host(learn_window=600)
+    host = CollectorHost(learn_window=600)
     assert (await host.sees({1: "eui.a", 2: "eui.b"})).state == "healthy"
     host.restart()
     cell = await host.sees({1: "eui.a"})
@@ -93,7 +37,7 @@ async def test_a_lost_namespace_is_named_across_restarts_until_it_is_accepted() 
 
 
 async def test_a_namespace_is_identified_by_its_wwid() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a"})
     assert (await host.sees({4: "eui.a", 5: ""})).state == "healthy"
     assert lost(await host.sees({4: "eui.other"})) == {4: "eui.a"}
@@ -101,7 +45,7 @@ async def test_a_namespace_is_identified_by_its_wwid() -> None:
 
 @pytest.mark.parametrize("nqn", [NQN, "any-name"])
 async def test_a_subsystem_that_vanishes_before_its_controllers_are_learned_is_reported(nqn: str) -> None:
-    host = Host(nqn, learn_window=600)
+    host = CollectorHost(nqn, learn_window=600)
     await host.sees({1: "eui.a"})
     for _ in range(UNCONFIGURED_RETENTION_HOURS + 2):
         host.now += 3600
@@ -120,7 +64,7 @@ async def test_a_subsystem_that_vanishes_before_its_controllers_are_learned_is_r
     ],
 )
 async def test_a_controller_that_is_given_up_in_the_learning_window_stays_lost(states: tuple[str, ...], reasons: tuple[str, ...]) -> None:
-    host = Host(learn_window=600)
+    host = CollectorHost(learn_window=600)
     for controllers in [*((ONE, Controller(TWO.name, "nvme:tcp:c>d:4420", "tcp", state)) for state in states), (ONE,), (ONE,), (ONE,)]:
         namespace = Namespace(1, "eui.a", 512, {controller.name: "optimized" for controller in controllers})
         host.subsystems, host.now = (Subsystem(NQN, "M", "S", "1", "numa", controllers, (namespace,)),), host.now + 30
@@ -129,7 +73,7 @@ async def test_a_controller_that_is_given_up_in_the_learning_window_stays_lost(s
 
 
 async def test_a_temporary_acceptance_expires_although_a_permanent_one_follows() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a", 2: "eui.b"})
     host.accept("eui.a", seconds=100)
     assert lost(await host.sees({})) == {2: "eui.b"}
@@ -140,7 +84,7 @@ async def test_a_temporary_acceptance_expires_although_a_permanent_one_follows()
 
 
 async def test_a_namespace_that_one_controller_stops_presenting_is_degraded_until_accepted() -> None:
-    host = Host()
+    host = CollectorHost()
     assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "healthy", "not every array uses all controllers"
     await host.sees({1: "eui.a"})
     cell = await host.sees({1: "eui.a"}, through=(ONE,))
@@ -151,7 +95,7 @@ async def test_a_namespace_that_one_controller_stops_presenting_is_degraded_unti
 
 
 async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MAX_LOST + 2)})
     cell = await host.sees({})
     assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MAX_LOST, MAX_LOST + 1)
@@ -161,14 +105,14 @@ async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
 
 async def test_the_released_record_is_read() -> None:
     record = (Path(__file__).parents[3] / "data/golden/namespaces-1/expected.record").read_bytes()
-    host = Host()
+    host = CollectorHost()
     await host.records.change(BASELINES, {f"namespaces/{NQN}": record})
     assert lost(await host.sees({1: "eui.01"})) == {7: "eui.02"}
 
 
 @pytest.mark.parametrize("seconds", [0, 86400])
 async def test_a_path_that_was_given_up_is_expected_again_after_a_minute(seconds: int) -> None:
-    host = Host(learn_window=600)
+    host = CollectorHost(learn_window=600)
     for _ in range(3):  # the controllers are learned first
         await host.sees({1: "eui.a"})
         host.now += 600
@@ -181,14 +125,14 @@ async def test_a_path_that_was_given_up_is_expected_again_after_a_minute(seconds
 
 
 async def test_an_acceptance_for_an_unknown_subsystem_changes_nothing() -> None:
-    host = Host()
+    host = CollectorHost()
     host.acceptances["lost-namespaces/nqn.other"] = Acceptance("n1/1", ("eui.a",))
     await host.sees({1: "eui.a"})
     assert lost(await host.sees({})) == {1: "eui.a"}
 
 
 async def test_a_subsystem_is_not_lost_after_a_boot_without_native_multipath() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a"})
     host.not_native = frozenset({NQN})
     assert await host.sees(None) is None
@@ -207,7 +151,7 @@ def test_the_paths_through_a_controller_that_is_no_longer_expected_are_given_up(
 
 
 async def test_accepting_the_controllers_does_not_renew_the_acceptance_of_a_namespace() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a"})
     host.accept("eui.a")
     host.acceptances[NQN] = Acceptance("n1/controllers", (ONE.id, TWO.id))
@@ -218,7 +162,7 @@ async def test_accepting_the_controllers_does_not_renew_the_acceptance_of_a_name
 
 
 async def test_a_reported_subsystem_does_not_count_as_omitted() -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a"})
     assert not await host.omits_maps()
 
@@ -229,7 +173,7 @@ def test_the_expected_paths_of_a_namespace_are_its_controllers() -> None:
 
 @pytest.mark.parametrize(("through", "learn_window", "expected"), [((ONE, TWO), 0, True), ((ONE,), 0, None), ((ONE, TWO), 600, True)])
 async def test_a_lost_namespace_is_withdrawn_unless_only_a_lost_controller_had_it(through, learn_window, expected) -> None:
-    host = Host(learn_window=learn_window)
+    host = CollectorHost(learn_window=learn_window)
     await host.sees({1: "eui.a"}, through)
     host.subsystems = (Subsystem(NQN, "M", "S", "1", "numa", (TWO,), ()),)
     [cell] = [cell for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM]
@@ -238,7 +182,7 @@ async def test_a_lost_namespace_is_withdrawn_unless_only_a_lost_controller_had_i
 
 @pytest.mark.parametrize(("is_accepted", "expected"), [(True, "healthy"), (False, "failed")])
 async def test_an_accepted_loss_ends_with_the_next_poll_but_a_return_needs_two(is_accepted, expected) -> None:
-    host = Host()
+    host = CollectorHost()
     await host.sees({1: "eui.a", 2: "eui.b"})
     complete = host.subsystems
     await host.sees({1: "eui.a"})

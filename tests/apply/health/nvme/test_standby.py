@@ -18,7 +18,7 @@ from store.codes.finding import Subject, finding
 from store.codes.maps import ANA_INACCESSIBLE, CONTROLLER_LOST, NO_OPTIMIZED
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
-from tests.apply.health.nvme.test_cells import NQN, ONE, TWO, subsystem
+from tests.apply.health.nvme.subsystems import NQN, ONE, TWO, subsystem
 
 SOUND = ("optimized", "inaccessible")
 ANA, LOST, FAILED = "ana-inaccessible", "controller-lost", "all-paths-failed"

@@ -18,12 +18,12 @@ from apply.host.kernel.nvme_connections import (
 )
 from apply.host.kernel.nvme_devices import fabric_namespaces, namespace_names
 from apply.host.kernel.nvme_records import NvmeScan
-from tests.apply.health.nvme.test_cells import NQN, Host
+from tests.apply.health.nvme.subsystems import NQN, SubsystemHost
 
 
 @pytest.fixture
 def host(tmp_path):
-    return Host(tmp_path)
+    return SubsystemHost(tmp_path)
 
 
 def controller_with(host, **attributes):

@@ -1,116 +1,37 @@
 """Protection of other maps during an apply, which waits, repairs or reports, on simulated hosts of both releases."""
 
-import json
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from dataclasses import replace
+from collections.abc import AsyncIterator, Collection, Mapping
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
-from apply.config.model import Lun, Model
-from apply.files.host_paths import HostPaths
-from apply.files.render import render_drop_ins
-from apply.multipathd.control import DaemonControl, DaemonTiming
-from apply.reconcile.host import ReconcileHost
+from apply.config.model import Lun
+from apply.multipathd.control import DaemonControl
 from apply.reconcile.maps.reconfigure_guard import RESUME_SECONDS
-from apply.reconcile.plan import DesiredState
-from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS, Reconciler
-from scripts.memory_records import MemoryRecords
-from tests.apply.reconcile.hosts import SimulatedHost
+from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS
+from tests.apply.reconcile.maps.foreign_map_host import (
+    DATA,
+    DEVICES,
+    FOREIGN,
+    LARGER,
+    OTHER,
+    SIZE,
+    SMALLER,
+    TIMING,
+    ForeignMapHost,
+    data,
+    desired,
+    other,
+)
 
 pytestmark = pytest.mark.anyio
 
-DATA, OTHER, FOREIGN = (f"3600000000000000{n}" for n in "abc")
-DEVICES = {DATA: ("sdaa", "sdab"), OTHER: ("sdba", "sdbb"), FOREIGN: ("sdca", "sdcb")}
-SIZE, LARGER, SMALLER = 64 << 20, 96 << 20, 32 << 20
-TIMING = DaemonTiming(5.0, 0.05, 0.005)
 QUEUES = "1 queue_if_no_path"
 
 
 class Crash(BaseException):
     """A simulated crash of the agent."""
-
-
-class Host(SimulatedHost):
-    """A host with two configured LUNs and one foreign map. Maps queue indefinitely unless their LUN overrides that."""
-
-    def __init__(self, root: Path, release: str) -> None:
-        super().__init__(root)
-        self.release = release
-        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "host")
-        self.paths.conf_dir.mkdir(parents=True)
-        self.write_local('no_path_retry "queue"')
-        self.paths.wwids.write_text(f"/{FOREIGN}/\n")
-        self.records = MemoryRecords()
-        self.now = 1e6
-        self.fields: dict[str, dict[str, object]] = {}
-        self.hooks: dict[str, Callable[[], None]] = {}
-        self.extras: dict[str, Any] = {}
-        self.change()
-
-    def write_local(self, setting: str) -> None:
-        (self.paths.conf_dir / "10-local.conf").write_text(f"defaults {{\n{setting}\n}}\n")
-
-    def change(self, *devices: str, **fields: object) -> None:
-        """Set fields of the given paths in the LUN file."""
-        for device in devices:
-            self.fields.setdefault(device, {}).update(fields)
-        text = f'release = "{self.release}"\n'
-        for number, (wwid, names) in enumerate(DEVICES.items()):
-            text += (
-                f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nsize_bytes = {SIZE}\nopen = {json.dumps(wwid in self.used)}\n'
-            )
-            for n, name in enumerate(names):
-                text += f'[[lun.path]]\ndev = "{name}"\nhcil = "{n}:0:0:{number}"\n'
-                text += "".join(f"{key} = {json.dumps(value)}\n" for key, value in self.fields.get(name, {}).items())
-        self.luns.write_text(text)
-
-    def use(self, wwid: str) -> None:
-        self.used[wwid] = "mounted on /srv"
-        self.change()
-
-    def agent(self) -> Reconciler:
-        def reach(point: str) -> None:
-            self.hooks.pop(point, lambda: None)()
-
-        return Reconciler(
-            self.paths,
-            DaemonControl(self, TIMING),
-            self.records,
-            lambda: self.now,
-            failpoint=reach,
-            host=ReconcileHost(in_use=self, node="n1", **self.extras),
-        )
-
-    async def apply(self, *luns: Lun, now: bool = False, force: bool = False, overrides: str = "") -> ApplyOutcome:
-        """Apply these LUNs in a newly started agent."""
-        self.asked.clear()
-        return await self.agent().converge(replace(desired(*luns, overrides=overrides), may_harm=force), force=now or force)
-
-    async def show(self, name: str, form: str) -> str | None:
-        rows = (await self.client.ask(f'show maps raw format "%n|{form}"')).splitlines()
-        return next((row.partition("|")[2] for row in rows if row.startswith(f"{name}|")), None)
-
-    @property
-    def commands(self) -> list[str]:
-        return [command for command in self.asked if not command.startswith("show ")]
-
-
-def desired(*luns: Lun, overrides: str = "") -> DesiredState:
-    model, digest = Model(luns={lun.wwid: lun for lun in luns}, overrides=overrides, empty=not luns), str((luns, overrides))
-    return DesiredState(
-        digest, render_drop_ins(model, digest=digest, tools_version=(0, 9, 4)), model.enabled_wwids, True, empty=model.empty
-    )
-
-
-def data(retry: str = "5") -> Lun:
-    return Lun(DATA, "data", options={"no_path_retry": retry})
-
-
-def other(retry: str = "12") -> Lun:
-    return Lun(OTHER, "other", options={"no_path_retry": retry})
 
 
 def errors(outcome: ApplyOutcome) -> list[tuple[str, str]]:
@@ -126,8 +47,8 @@ def crash() -> None:
 
 
 @pytest.fixture(params=["0.9.4", "0.11.1"])
-async def host(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Host]:
-    async with Host(tmp_path, request.param).running() as running:
+async def host(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[ForeignMapHost]:
+    async with ForeignMapHost(tmp_path, request.param).running() as running:
         outcome = await running.apply(data(), other())
         assert (outcome.state, outcome.notes) == (ApplyState.IN_SYNC, ())
         yield running
@@ -138,7 +59,7 @@ async def host(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[
 
 @pytest.mark.parametrize("wwid", [DATA, FOREIGN])
 @pytest.mark.parametrize("sizes", [(LARGER, SIZE), (SIZE, SMALLER), (SMALLER, SMALLER), (0, SMALLER)])
-async def test_an_edit_waits_for_a_map_that_it_would_damage(host: Host, wwid: str, sizes: tuple[int, int]) -> None:
+async def test_an_edit_waits_for_a_map_that_it_would_damage(host: ForeignMapHost, wwid: str, sizes: tuple[int, int]) -> None:
     files = {file: file.read_bytes() for file in host.paths.conf_dir.iterdir()}
     for device, size in zip(DEVICES[wwid], sizes, strict=True):
         host.change(device, size_bytes=size)
@@ -153,7 +74,7 @@ async def test_an_edit_waits_for_a_map_that_it_would_damage(host: Host, wwid: st
     assert ((await host.apply(data(), other("13"))).state, await host.show("other", "%Q")) == (ApplyState.IN_SYNC, "13 chk")
 
 
-async def test_the_repair_in_the_hint_works_while_the_apply_waits(host: Host) -> None:
+async def test_the_repair_in_the_hint_works_while_the_apply_waits(host: ForeignMapHost) -> None:
     host.change("sdaa", size_bytes=LARGER)
     (error,) = (await host.apply(data(), other("13"))).errors
     assert "on n1 with `echo 1 | tee /sys/block/sdab/device/rescan`" in error.hint and "`multipathd resize map data`" in error.hint
@@ -165,7 +86,7 @@ async def test_the_repair_in_the_hint_works_while_the_apply_waits(host: Host) ->
 
 
 @pytest.mark.parametrize("unmapped", [("sdaa",), ("sdaa", "sdab")])
-async def test_an_unmapped_lun_has_not_shrunk(host: Host, unmapped: tuple[str, ...]) -> None:
+async def test_an_unmapped_lun_has_not_shrunk(host: ForeignMapHost, unmapped: tuple[str, ...]) -> None:
     host.change(*unmapped, size_bytes=0, state="faulty")
     assert (await host.apply(data(), other("13"))).state is ApplyState.IN_SYNC
 
@@ -173,7 +94,7 @@ async def test_an_unmapped_lun_has_not_shrunk(host: Host, unmapped: tuple[str, .
 @pytest.mark.parametrize("remaining", [(other(),), ()])
 @pytest.mark.parametrize("changed", [("sdaa",), ("sdaa", "sdab")])
 async def test_the_removal_of_a_map_waits_for_its_sizes_only_while_it_is_used(
-    host: Host, remaining: tuple[Lun, ...], changed: tuple[str, ...]
+    host: ForeignMapHost, remaining: tuple[Lun, ...], changed: tuple[str, ...]
 ) -> None:
     host.change(*changed, size_bytes=SMALLER)
     host.use(DATA)
@@ -184,13 +105,13 @@ async def test_the_removal_of_a_map_waits_for_its_sizes_only_while_it_is_used(
     assert (outcome.state, outcome.notes, DATA in await host.names()) == (ApplyState.IN_SYNC, (), False)
 
 
-async def test_the_removal_of_a_map_waits_for_the_sizes_of_another(host: Host) -> None:
+async def test_the_removal_of_a_map_waits_for_the_sizes_of_another(host: ForeignMapHost) -> None:
     host.change(*DEVICES[FOREIGN], size_bytes=SMALLER)
     assert (errors(await host.apply(other())), host.commands) == ([("map-at-risk", FOREIGN)], [])
 
 
 @pytest.mark.parametrize(("point", "reconfigures"), [("apply.installed", 0), ("apply.pruned", 1)])
-async def test_sizes_that_change_during_an_apply_stop_its_next_reconfigure(host: Host, point: str, reconfigures: int) -> None:
+async def test_sizes_that_change_during_an_apply_stop_its_next_reconfigure(host: ForeignMapHost, point: str, reconfigures: int) -> None:
     host.hooks[point] = lambda: host.change(*DEVICES[DATA], size_bytes=SMALLER)
     assert (errors(await host.apply(data())), host.reconfigures) == ([("map-at-risk", DATA)], reconfigures)
     assert (errors(await host.apply(data())), host.reconfigures, await host.show("data", "%S")) == ([("map-at-risk", DATA)], 0, "64M")
@@ -198,7 +119,7 @@ async def test_sizes_that_change_during_an_apply_stop_its_next_reconfigure(host:
     assert ((await host.apply(data())).state, await host.names()) == (ApplyState.IN_SYNC, {DATA: "data", FOREIGN: FOREIGN})
 
 
-async def test_a_rollback_does_not_shrink_a_map(host: Host) -> None:
+async def test_a_rollback_does_not_shrink_a_map(host: ForeignMapHost) -> None:
     host.hooks["apply.rollback.restored"] = lambda: host.change(*DEVICES[DATA], size_bytes=SMALLER)
     outcome = await host.apply(data(), Lun(OTHER, "other", options={"path_selector": "unknown 0"}))
     assert (outcome.state, errors(outcome)[-1], await host.show("data", "%S")) == (ApplyState.FAILED, ("map-at-risk", DATA), "64M")
@@ -206,7 +127,7 @@ async def test_a_rollback_does_not_shrink_a_map(host: Host) -> None:
     assert ((await host.apply(data(), other())).state, await host.show("other", "%Q")) == (ApplyState.IN_SYNC, "12 chk")
 
 
-async def test_crash_recovery_does_not_shrink_a_map(host: Host) -> None:
+async def test_crash_recovery_does_not_shrink_a_map(host: ForeignMapHost) -> None:
     host.hooks["apply.installed"] = crash
     with pytest.raises(Crash):
         await host.apply(data(), other("13"))
@@ -214,7 +135,7 @@ async def test_crash_recovery_does_not_shrink_a_map(host: Host) -> None:
     assert (errors(await host.apply(data(), other("13"))), host.commands) == ([("map-at-risk", DATA)], [])
 
 
-async def test_a_changed_file_of_the_host_is_not_loaded_while_a_map_is_at_risk(host: Host) -> None:
+async def test_a_changed_file_of_the_host_is_not_loaded_while_a_map_is_at_risk(host: ForeignMapHost) -> None:
     await host.client.ask("del map other")
     host.write_local('no_path_retry "queue"\npolling_interval 7')
     host.change(*DEVICES[DATA], size_bytes=SMALLER)
@@ -242,12 +163,12 @@ class Kernel:
     "kernel",
     [Kernel({"sdaa": SIZE + 512}, {}), Kernel({"sdaa": SIZE - 512, "sdab": SIZE - 512}, {}), Kernel({"sdz": LARGER}, {"sdz": DATA})],
 )
-async def test_sizes_that_only_the_kernel_knows_make_an_edit_wait(host: Host, kernel: Kernel) -> None:
+async def test_sizes_that_only_the_kernel_knows_make_an_edit_wait(host: ForeignMapHost, kernel: Kernel) -> None:
     host.extras["sizes"] = kernel
     assert errors(await host.apply(data(), other("13"))) == [("map-at-risk", DATA)]
 
 
-async def test_a_path_with_a_stale_size_is_not_mistaken_for_a_smaller_lun(host: Host) -> None:
+async def test_a_path_with_a_stale_size_is_not_mistaken_for_a_smaller_lun(host: ForeignMapHost) -> None:
     host.change("sdab", size_bytes=SMALLER, state="faulty")
     (error,) = (await host.apply(data(), other("13"))).errors
     assert "its paths differ in size" in error.message
@@ -257,7 +178,7 @@ async def test_a_path_with_a_stale_size_is_not_mistaken_for_a_smaller_lun(host: 
 # --force
 
 
-async def test_a_forced_apply_shrinks_the_map_and_reports_it_for_a_while(host: Host) -> None:
+async def test_a_forced_apply_shrinks_the_map_and_reports_it_for_a_while(host: ForeignMapHost) -> None:
     host.change(*DEVICES[DATA], size_bytes=SMALLER)
     outcome = await host.apply(data(), other("13"), force=True)
     assert (outcome.state, notes(outcome), await host.show("data", "%S")) == (ApplyState.IN_SYNC, [("map-harmed", DATA)], "32M")
@@ -268,7 +189,7 @@ async def test_a_forced_apply_shrinks_the_map_and_reports_it_for_a_while(host: H
     assert (await host.apply(data(), other("13"))).notes == ()
 
 
-async def test_a_forced_apply_is_not_rolled_back_for_the_map_that_it_loses(host: Host) -> None:
+async def test_a_forced_apply_is_not_rolled_back_for_the_map_that_it_loses(host: ForeignMapHost) -> None:
     host.change("sdaa", "sdca", size_bytes=LARGER)
     outcome = await host.apply(data(), other("13"), force=True)
     assert (errors(outcome), notes(outcome)) == ([("wwid-create-failed", DATA)], [("map-harmed", DATA), ("map-harmed", FOREIGN)])
@@ -280,7 +201,7 @@ async def test_a_forced_apply_is_not_rolled_back_for_the_map_that_it_loses(host:
     assert host.commands == [], "a map that was created again needs no repair"
 
 
-async def test_a_used_map_gets_its_queueing_back_after_a_forced_apply(host: Host) -> None:
+async def test_a_used_map_gets_its_queueing_back_after_a_forced_apply(host: ForeignMapHost) -> None:
     host.use(DATA)
     host.change("sdaa", size_bytes=LARGER)
     outcome = await host.apply(data(), other("13"), force=True)
@@ -294,7 +215,7 @@ async def test_a_used_map_gets_its_queueing_back_after_a_forced_apply(host: Host
 
 
 @pytest.mark.parametrize(("wwid", "name"), [(DATA, "data"), (FOREIGN, FOREIGN)])
-async def test_queueing_from_the_files_of_the_host_is_restored_after_a_forced_apply(host: Host, wwid: str, name: str) -> None:
+async def test_queueing_from_the_files_of_the_host_is_restored_after_a_forced_apply(host: ForeignMapHost, wwid: str, name: str) -> None:
     plain = Lun(DATA, "data")
     host.use(wwid)
     host.change(DEVICES[wwid][0], size_bytes=LARGER)
@@ -308,7 +229,7 @@ async def test_queueing_from_the_files_of_the_host_is_restored_after_a_forced_ap
     assert host.commands == []
 
 
-async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: Host) -> None:
+async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: ForeignMapHost) -> None:
     host.write_local("polling_interval 5")
     host.use(DATA)
     host.use(FOREIGN)
@@ -325,7 +246,7 @@ async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: Host) ->
     assert await host.show("data", "%Q") == "5 chk"
 
 
-async def test_queueing_changed_outside_pathmesh_is_repaired_only_on_request(host: Host) -> None:
+async def test_queueing_changed_outside_pathmesh_is_repaired_only_on_request(host: ForeignMapHost) -> None:
     host.use(DATA)
     host.change("sdaa", size_bytes=LARGER)
     daemon = DaemonControl(host.client, TIMING)
@@ -342,7 +263,7 @@ async def test_queueing_changed_outside_pathmesh_is_repaired_only_on_request(hos
 # Other side effects
 
 
-async def test_changes_that_the_edit_did_not_ask_for_are_reported(host: Host) -> None:
+async def test_changes_that_the_edit_did_not_ask_for_are_reported(host: ForeignMapHost) -> None:
     host.change(*DEVICES[DATA], size_bytes=LARGER)
     host.change("sdbb", marginal=True)
     host.write_local('no_path_retry "7"')
@@ -353,14 +274,14 @@ async def test_changes_that_the_edit_did_not_ask_for_are_reported(host: Host) ->
     assert host.commands == ["reconfigure"]
 
 
-async def test_a_removed_map_of_another_program_that_comes_back_is_reported(host: Host) -> None:
+async def test_a_removed_map_of_another_program_that_comes_back_is_reported(host: ForeignMapHost) -> None:
     await host.client.ask(f"del map {FOREIGN}")
     await host.client.ask("del map data")
     outcome = await host.apply(data(), other("13"))
     assert notes(outcome) == [("map-changed", FOREIGN)] and "created" in outcome.notes[0].message
 
 
-async def test_a_path_that_leaves_or_comes_back_is_reported_although_the_kernel_always_has_it(host: Host) -> None:
+async def test_a_path_that_leaves_or_comes_back_is_reported_although_the_kernel_always_has_it(host: ForeignMapHost) -> None:
     host.extras["sizes"] = Kernel({}, {"sdab": DATA})
     blacklist = host.paths.conf_dir / "20-local.conf"
     blacklist.write_text('blacklist {\ndevnode "^sdab$"\n}\n')
@@ -377,7 +298,7 @@ async def test_a_path_that_leaves_or_comes_back_is_reported_although_the_kernel_
 @pytest.mark.parametrize("name", ["data", FOREIGN])
 @pytest.mark.parametrize("state", ["faulty", "ready"])
 @pytest.mark.parametrize("edited", [(other("13"),), ()])
-async def test_disabled_queueing_stays_disabled(host: Host, name: str, state: str, edited: tuple[Lun, ...]) -> None:
+async def test_disabled_queueing_stays_disabled(host: ForeignMapHost, name: str, state: str, edited: tuple[Lun, ...]) -> None:
     host.change(*DEVICES[DATA], *DEVICES[FOREIGN], state=state)
     await host.client.ask(f"disablequeueing map {name}")
     outcome = await host.apply(data(), *edited)
@@ -386,7 +307,9 @@ async def test_disabled_queueing_stays_disabled(host: Host, name: str, state: st
     assert "map-harmed" not in dict(notes(outcome))
 
 
-async def test_disabled_queueing_survives_a_reconfigure_that_multipathd_delays(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_disabled_queueing_survives_a_reconfigure_that_multipathd_delays(
+    host: ForeignMapHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def delay(_: DaemonControl) -> None:
         return None
 
@@ -399,14 +322,14 @@ async def test_disabled_queueing_survives_a_reconfigure_that_multipathd_delays(h
     assert await host.show("data", "%Q %f") == "off 0"
 
 
-async def test_a_waiting_apply_still_reports_maps_that_differ(host: Host) -> None:
+async def test_a_waiting_apply_still_reports_maps_that_differ(host: ForeignMapHost) -> None:
     await host.client.ask("disablequeueing map data")
     host.change("sdca", size_bytes=LARGER)
     outcome = await host.apply(data(), other("13"))
     assert (outcome.state, outcome.differing) == (ApplyState.PENDING, {DATA})
 
 
-async def test_queueing_that_was_restored_is_not_disabled_again(host: Host) -> None:
+async def test_queueing_that_was_restored_is_not_disabled_again(host: ForeignMapHost) -> None:
     await host.client.ask("disablequeueing map data")
     await host.apply(data(), other("13"))
     await host.client.ask("restorequeueing map data")
@@ -414,14 +337,14 @@ async def test_queueing_that_was_restored_is_not_disabled_again(host: Host) -> N
     assert (host.commands, await host.show("data", "%f")) == (["reconfigure"], QUEUES)
 
 
-async def test_a_new_setting_ends_disabled_queueing(host: Host) -> None:
+async def test_a_new_setting_ends_disabled_queueing(host: ForeignMapHost) -> None:
     await host.apply(data("fail"), other())
     await host.client.ask("disablequeueing map other")
     outcome = await host.apply(data("queue"), other("13"))
     assert (host.commands, outcome.notes) == (["reconfigure"], ())
 
 
-async def test_disabled_queueing_survives_the_reload_of_a_renamed_map(host: Host) -> None:
+async def test_disabled_queueing_survives_the_reload_of_a_renamed_map(host: ForeignMapHost) -> None:
     await host.client.ask("disablequeueing map data")
     await host.apply(Lun(DATA, "renamed", options={"no_path_retry": "5"}), other())
     assert await host.show("renamed", "%Q %f") == "off 0"
@@ -429,7 +352,7 @@ async def test_disabled_queueing_survives_the_reload_of_a_renamed_map(host: Host
 
 @pytest.mark.parametrize(("downtime", "features"), [(10.0, "0"), (RESUME_SECONDS + 1, QUEUES)])
 async def test_queueing_is_disabled_again_after_a_crash_unless_that_was_long_ago(
-    host: Host, monkeypatch: pytest.MonkeyPatch, downtime: float, features: str
+    host: ForeignMapHost, monkeypatch: pytest.MonkeyPatch, downtime: float, features: str
 ) -> None:
     async def die(*_: object) -> None:
         raise Crash
@@ -446,7 +369,7 @@ async def test_queueing_is_disabled_again_after_a_crash_unless_that_was_long_ago
 # Missing maps
 
 
-async def test_a_missing_map_is_created_on_request_and_only_if_it_is_configured(host: Host) -> None:
+async def test_a_missing_map_is_created_on_request_and_only_if_it_is_configured(host: ForeignMapHost) -> None:
     await host.client.ask("del map data")
     await host.client.ask(f"del map {FOREIGN}")
     assert (errors(await host.apply(data(), other())), host.commands) == ([("wwid-create-failed", DATA)], [])
@@ -454,7 +377,7 @@ async def test_a_missing_map_is_created_on_request_and_only_if_it_is_configured(
     assert (outcome.state, host.commands, await host.names()) == (ApplyState.IN_SYNC, [f'add map "{DATA}"'], {DATA: "data", OTHER: "other"})
 
 
-async def test_an_edit_creates_a_map_that_its_reconfigure_did_not(host: Host) -> None:
+async def test_an_edit_creates_a_map_that_its_reconfigure_did_not(host: ForeignMapHost) -> None:
     ask = host.ask
 
     async def loses_the_map(command: str) -> str:
@@ -467,7 +390,7 @@ async def test_an_edit_creates_a_map_that_its_reconfigure_did_not(host: Host) ->
     assert (outcome.state, host.commands) == (ApplyState.IN_SYNC, ["reconfigure", f'add map "{DATA}"'])
 
 
-async def test_no_map_is_created_on_a_path_that_is_used_directly(host: Host) -> None:
+async def test_no_map_is_created_on_a_path_that_is_used_directly(host: ForeignMapHost) -> None:
     async def direct_use(devices: Collection[str]) -> str:
         return "sdab is mounted on /srv" if "sdab" in devices else ""
 
@@ -478,7 +401,7 @@ async def test_no_map_is_created_on_a_path_that_is_used_directly(host: Host) -> 
     assert "sdab is mounted on /srv" in outcome.errors[0].message
 
 
-async def test_the_golden_record_of_an_interrupted_reconfigure_is_resumed(host: Host) -> None:
+async def test_the_golden_record_of_an_interrupted_reconfigure_is_resumed(host: ForeignMapHost) -> None:
     golden = Path(__file__).parents[3] / "data" / "golden" / "reconfigure-1" / "last.record"
     await host.records.change("apply.reconfigure", {"last": golden.read_bytes()})
     await host.apply(data(), other())

@@ -10,19 +10,19 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.allow_list_file import disable
 from apply.files.render import render_drop_ins
-from tests.apply.reconcile.maps.test_reconfigure_guard import DATA, DEVICES, FOREIGN, OTHER, Host, data, desired, other
+from tests.apply.reconcile.maps.foreign_map_host import DATA, DEVICES, FOREIGN, OTHER, ForeignMapHost, data, desired, other
 
 pytestmark = pytest.mark.anyio
 
 
 @pytest.fixture
-async def host(tmp_path: Path) -> AsyncIterator[Host]:
-    async with Host(tmp_path, "0.9.4").running() as host:
+async def host(tmp_path: Path) -> AsyncIterator[ForeignMapHost]:
+    async with ForeignMapHost(tmp_path, "0.9.4").running() as host:
         await host.apply(data(), other())
         yield host
 
 
-async def apply_retiring(host: Host, *luns: Lun, dead: bool = False) -> ApplyOutcome:
+async def apply_retiring(host: ForeignMapHost, *luns: Lun, dead: bool = False) -> ApplyOutcome:
     host.asked.clear()
     retiring = frozenset({DATA})
     outcome = await host.agent().converge(replace(desired(*luns), retiring=retiring, dead=retiring if dead else frozenset()))
@@ -30,7 +30,7 @@ async def apply_retiring(host: Host, *luns: Lun, dead: bool = False) -> ApplyOut
     return outcome
 
 
-async def test_the_edit_changes_nothing_until_the_task_has_ended(host: Host) -> None:
+async def test_the_edit_changes_nothing_until_the_task_has_ended(host: ForeignMapHost) -> None:
     await apply_retiring(host, other())
     assert host.commands == [] and DATA in host.active
     await apply_retiring(host, other("7"))
@@ -39,7 +39,7 @@ async def test_the_edit_changes_nothing_until_the_task_has_ended(host: Host) -> 
     assert DATA not in host.active and DATA not in await host.names()
 
 
-async def test_the_teardown_after_the_last_lun_waits_for_the_task(host: Host) -> None:
+async def test_the_teardown_after_the_last_lun_waits_for_the_task(host: ForeignMapHost) -> None:
     await host.apply(data())
     await apply_retiring(host)
     assert host.commands == [] and await host.show("data", "%Q") == "5 chk"
@@ -47,20 +47,20 @@ async def test_the_teardown_after_the_last_lun_waits_for_the_task(host: Host) ->
     assert DATA not in host.active and [file.name for file in host.paths.conf_dir.iterdir()] == ["10-local.conf"]
 
 
-async def test_another_lun_can_take_the_name(host: Host) -> None:
+async def test_another_lun_can_take_the_name(host: ForeignMapHost) -> None:
     await apply_retiring(host, Lun(OTHER, "data"))
     names = await host.names()
     assert (names[OTHER], names[DATA]) == ("data", DATA)
 
 
-async def test_a_map_that_disappears_between_two_steps_of_the_task_is_no_failure(host: Host) -> None:
+async def test_a_map_that_disappears_between_two_steps_of_the_task_is_no_failure(host: ForeignMapHost) -> None:
     await disable(host.paths.wwids, [DATA])
     outcome = await apply_retiring(host, other("7"))
     assert DATA not in await host.names() and DATA not in host.active
     assert not [note for note in outcome.notes if note.wwid == DATA]
 
 
-async def test_a_dead_lun_does_not_queue_again_even_if_its_setting_changes(host: Host) -> None:
+async def test_a_dead_lun_does_not_queue_again_even_if_its_setting_changes(host: ForeignMapHost) -> None:
     host.write_local('no_path_retry "fail"')
     await host.apply(Lun(DATA, "data"), other(), now=True)
     host.use(DATA)
@@ -73,7 +73,7 @@ async def test_a_dead_lun_does_not_queue_again_even_if_its_setting_changes(host:
 
 @pytest.mark.parametrize("last", [False, True])
 @pytest.mark.parametrize("lun", [data(), Lun(FOREIGN, None, options={"no_path_retry": "5"})], ids=["alias", "foreign-line"])
-async def test_a_removed_lun_keeps_its_options_while_its_map_is_in_use(host: Host, lun: Lun, last: bool) -> None:
+async def test_a_removed_lun_keeps_its_options_while_its_map_is_in_use(host: ForeignMapHost, lun: Lun, last: bool) -> None:
     await host.apply(lun, other())
     host.use(lun.wwid)
     remaining = {} if last else {OTHER: other("7")}
@@ -88,7 +88,7 @@ async def test_a_removed_lun_keeps_its_options_while_its_map_is_in_use(host: Hos
     assert not any(lun.wwid in file.read_text() for file in host.paths.conf_dir.iterdir())
 
 
-async def test_retiring_the_last_known_lun_does_not_put_a_restored_node_in_sync(host: Host) -> None:
+async def test_retiring_the_last_known_lun_does_not_put_a_restored_node_in_sync(host: ForeignMapHost) -> None:
     host.asked.clear()
     outcome = await host.agent().converge(replace(desired(), retiring=frozenset({DATA}), may_remove=False))
     assert (outcome.state, host.commands) == (ApplyState.PENDING, [])

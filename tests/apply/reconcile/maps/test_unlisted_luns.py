@@ -12,7 +12,7 @@ from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
 from apply.reconcile.plan import DesiredState
 from scripts.memory_records import MemoryRecords
-from tests.apply.reconcile.conftest import OldHost
+from tests.apply.reconcile.old_host import OldHost
 
 pytestmark = pytest.mark.anyio
 

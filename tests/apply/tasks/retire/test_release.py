@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from apply.tasks.retire.release import release_commands
-from tests.apply.volumes.test_inventory import WWID, LunHost
+from tests.apply.volumes.device_uses import WWID, LunHost
 
 DEAD, GOOD = "/dev/mapper/pool", "/dev/sdb"
 UMOUNT = f"umount --all-targets {DEAD}"

@@ -18,7 +18,7 @@ from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.tasks.task import Operation
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from tests.apply.reconcile.maps.test_reconfigure_guard import TIMING, desired
+from tests.apply.reconcile.maps.foreign_map_host import TIMING, desired
 from tests.apply.tasks.retire.simulated_node import BYSTANDER, SUCCESSOR, WWID, Node
 
 pytestmark = pytest.mark.anyio

@@ -15,15 +15,18 @@ from apply.tasks.writes import guard as guard_module
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.lvm import Lvm
 from store.errors import PathmeshError
-from tests.apply.tasks import test_resize
-from tests.apply.tasks.test_resize import GROWTH, NEW, OLD, OTHER, SHARED, WWID, install_proxmox, resize
+from tests.apply.tasks.grown_lun import GROWTH, NEW, OLD, OTHER, SHARED, WWID, host_with_grown_lun, install_proxmox, resize
 
 pytestmark = pytest.mark.anyio
 
-host = test_resize.host
 ROOT = Path(__file__).parents[4]
 WRITES = {"vgcreate", "pvresize", "pvcreate"}
 GUEST = LunInspection(disk_users=DiskUsers(known=True, guests=["pool is open by kvm (guest 104)"]))
+
+
+@pytest.fixture
+def host(tmp_path):
+    return host_with_grown_lun(tmp_path)
 
 
 def test_only_the_guard_reaches_the_commands_that_write_to_a_lun():

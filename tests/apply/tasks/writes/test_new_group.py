@@ -6,7 +6,7 @@ from apply.tasks.inspection.contents import Content
 from apply.tasks.writes.new_group import check_blank, check_new_group
 from apply.volumes.signatures import Signature
 from store.errors import UsageError
-from tests.apply.volumes.test_vg_report import DISK, OTHER, PATH, A, member, report, row
+from tests.apply.volumes.lvm_reports import DISK, OTHER, PATH, A, member, report, row
 
 
 def check(rows, signatures, *, overwrite=False):

@@ -6,14 +6,16 @@ from msgspec.structs import replace
 from apply.cells.tasks import DiskUsers, LunInspection
 from apply.tasks.writes.users import LunInUse, all_users, check_users, disk_users, is_guest_disk, unchecked_users
 from store.errors import UnavailableError
-from tests.apply.tasks import test_lun_contents
-from tests.apply.tasks.test_inspect import THIS, WWID
-from tests.apply.tasks.test_lun_contents import DOMAIN, REMOTE_VM
+from tests.apply.tasks.inspected_host import DOMAIN, REMOTE_VM, THIS, WWID, host_with_hypervisors
 
 pytestmark = pytest.mark.anyio
 
-host = test_lun_contents.host
 SCOPE = "/qemu.slice/104.scope"
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    return host_with_hypervisors(tmp_path, monkeypatch)
 
 
 def verdict(answer, *, writer="n1", ignored=()):

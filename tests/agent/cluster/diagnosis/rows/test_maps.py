@@ -10,14 +10,7 @@ from store.codes.table import CODE_TABLE
 from store.errors import format_precise_size
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import CellState, Freshness, RollUp
-
-A = "3624a9370e92ace0b12e941bf000cb4d5"
-MIB = 2**20
-
-
-def seen(state: str = "healthy", *reasons: str, **detail: Any) -> Cell:
-    fields = {"alias": "pool", "vendor": "PURE", "product": "FlashArray", "serials": ["S1"], "size_bytes": 128 * MIB} | detail
-    return Cell(MULTIPATH_MAP, A, state, tuple(map(Code, reasons)), fields)
+from tests.agent.cluster.diagnosis.cells import MIB, A, seen
 
 
 def states(row: Any) -> dict[str, str]:

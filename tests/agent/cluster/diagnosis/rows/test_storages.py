@@ -18,15 +18,12 @@ from store.codes.storages import (
     VG_MISSING,
 )
 from store.codes.table import CODE_TABLE
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import RollUp
+from tests.agent.cluster.diagnosis.cells import storage_cell
 from tests.agent.pasting import commands_in
 
 NQN = "nqn.2010-06.com.purestorage:flasharray.1"
-
-
-def storage_cell(state: str, *reasons: str, **detail: Any) -> Cell:
-    return Cell(STORAGE, "vm", state, tuple(map(Code, reasons)), detail)
 
 
 def test_a_healthy_storage_has_no_finding(diagnose_row: Any) -> None:

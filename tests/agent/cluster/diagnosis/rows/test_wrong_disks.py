@@ -3,7 +3,7 @@
 from typing import Any
 
 from agent.cluster.diagnosis.rows.wrong_disks import CHECK_MAPPING_FIRST
-from tests.agent.cluster.diagnosis.rows.test_maps import seen
+from tests.agent.cluster.diagnosis.cells import seen
 
 BOTH = ("n1", "n2")
 

@@ -4,7 +4,7 @@ import pytest
 
 from agent.cluster.san.labels import PortLabel
 from apply.config.agentless_nodes import AgentlessNode, AgentlessNodes, StorageUse
-from tests.agent.cluster.san.checks.test_ok_to_stop import ask, one_node, working
+from tests.agent.cluster.san.questions import ask, one_node, working
 from tests.agent.cluster.san.scenarios import scenario
 
 FC, IP = ("fc:0x5001", "fc:0x5002"), ("iscsi:10.0.1.1:3260", "iscsi:10.0.2.1:3260")

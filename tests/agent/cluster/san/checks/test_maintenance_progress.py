@@ -5,7 +5,7 @@ from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import InUse, PathState
 from tests.agent.cluster.san.scenarios import Scenario, scenario
-from tests.agent.cluster.san.test_unlisted_paths import truncated, with_disk
+from tests.agent.cluster.san.unlisted_paths import truncated, with_disk
 
 C0, C1, FAILED = ("a0", "b0"), ("a1", "b1"), PathState.FAILED
 WINDOW = Window("controller:C0", 100)

@@ -1,6 +1,5 @@
 """The answers of `ok-to-stop` on the pure model: the scenarios, each kind of missing knowledge, and the properties on generated SANs."""
 
-from collections.abc import Sequence
 from copy import deepcopy
 from math import inf
 from typing import Any
@@ -10,30 +9,23 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from agent.cluster.san.checks.dependence import Doubt
-from agent.cluster.san.checks.ok_to_stop import StopVerdict, check_stop
-from agent.cluster.san.checks.question import NodeAges, Question
+from agent.cluster.san.checks.ok_to_stop import StopVerdict
+from agent.cluster.san.checks.question import NodeAges
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, SanNode
 from agent.cluster.san.patterns import subsystem_patterns
 from apply.cells.connections import ConnectionFacts, ReachedPort
-from apply.cells.ports import ArrayPort, PortFacts
+from apply.cells.ports import ArrayPort
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import Freshness
+from tests.agent.cluster.san.questions import C0, C1, ask, assert_unknown, one_node, working
 from tests.agent.cluster.san.scenarios import FOUR_PATHS, TWO_PATHS, Path, Scenario, scenario
 
-LONG_AGO = NodeAges(3600, detection=30)
-C0, C1 = ("a0", "b0"), ("a1", "b1")
 DOWN = pytest.mark.parametrize("down", [PathState.FAILED, PathState.LOST])
-
-
-def ask(site: Scenario | San, *parts: str, maintenance: Sequence[str] = (), ages: Any = None, **conditions: Any) -> StopVerdict:
-    san = site if isinstance(site, San) else site.san()
-    all_ages = {name: value for name, value in (dict.fromkeys(san.nodes, LONG_AGO) | (ages or {})).items() if value is not None}
-    return check_stop(san, Question([*map(san.resolve, parts)], all_ages, maintenance=[*map(san.resolve, maintenance)], **conditions))
 
 
 def answers(site: Scenario, *parts: str) -> list[str]:
@@ -46,19 +38,6 @@ def losers(verdict: StopVerdict) -> dict[str, int]:
 
 def link(site: Scenario, node: str, host: str, target: str) -> Link:
     return Link(node, site.host_id(node, host), site.target_id(target))
-
-
-def assert_unknown(verdict: StopVerdict, words: str) -> None:
-    assert (verdict.answer, verdict.lost) == ("unknown", {}) and any(words in reason for reason in verdict.reasons), verdict
-
-
-def one_node(*patterns: Pattern, labels: Any = None, ports: Sequence[ArrayPort] = ()) -> San:
-    groups = tuple(Group(pattern, frozenset({f"lun{number}"})) for number, pattern in enumerate(patterns))
-    return San([SanNode("n1", groups, ports=PortFacts((), ports))], labels)
-
-
-def working(*ends: tuple[str, str], **fields: Any) -> Pattern:
-    return Pattern(tuple(SanPath(*pair, PathState.WORKING) for pair in ends), **fields)
 
 
 def test_any_one_part_of_a_healthy_san_can_be_stopped_but_not_both_of_a_pair() -> None:

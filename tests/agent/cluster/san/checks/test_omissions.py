@@ -10,9 +10,9 @@ from agent.cluster.san.paths import Group, LunAccess, PathState
 from agent.cluster.san.patterns import map_pattern
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.ports import AMBIGUOUS, LocalLun
-from tests.agent.cluster.san.checks.test_ok_to_stop import C1, ask, assert_unknown, working
+from tests.agent.cluster.san.questions import C1, ask, assert_unknown, working
 from tests.agent.cluster.san.scenarios import scenario
-from tests.agent.cluster.view.san.test_index import map_cell
+from tests.agent.cluster.view.san.fake_view import map_cell
 
 SAS_DISK = working(("sas:0000:02:00.0", "sas:5000c500d1e2f301"), attachment=LunAccess.DIRECT)
 SAS_ARRAY = working(("sas:0000:03:00.0", "sas:500c0ff000000000"), ("sas:0000:04:00.0", "sas:500c0ff000000400"))

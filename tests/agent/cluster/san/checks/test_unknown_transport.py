@@ -10,7 +10,7 @@ from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.iscsid import IscsidFacts
-from tests.agent.cluster.san.checks.test_ok_to_stop import one_node, working
+from tests.agent.cluster.san.questions import one_node, working
 
 LATER, FC, SAS = ("later:h", "later:a"), ("fc:0x1", "fc:0x5001"), ("sas:h", "sas:a")
 IP = ("iscsi:10.0.1.9", "iscsi:10.0.1.1:3260")

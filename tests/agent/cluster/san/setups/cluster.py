@@ -30,9 +30,9 @@ from scripts.cluster.seed_database import seed_database
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.database.sqlite import Database
 from store.replica.auth.members import Role
-from tests.agent.cli.conftest import runner
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
-from tests.agent.conftest import make_settings
+from tests.support.command_line import runner
+from tests.support.nodes import make_settings
 
 NODES = ("n1", "n2")
 POLL_SECONDS = 10

@@ -6,7 +6,7 @@ from agent.cluster.view.queries.lun_names import resolve_task_lun
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM, Cell
-from tests.agent.reports.test_causes import lun_cell, ports
+from tests.agent.reports.reported_san import lun_cell, ports
 
 pytestmark = pytest.mark.anyio
 

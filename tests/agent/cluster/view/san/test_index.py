@@ -1,7 +1,5 @@
 """The index of the SAN: patterns from real cells, incremental updates, and the work that a healthy or a large cluster costs."""
 
-from collections.abc import Mapping, Sequence
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -15,7 +13,6 @@ from agent.cluster.san.graph import LinkState
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.paths import InUse, LunAccess, PathState, Pattern
 from agent.cluster.san.patterns import map_pattern
-from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san import index as san_index
 from agent.cluster.view.san.index import SanIndex
 from agent.edits.writer import ExpectedDigests
@@ -23,64 +20,14 @@ from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.health.nvme.cells import observe_nvme
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, mark_unknown, pack
-from store.health.matrix import Freshness
-from store.health.streams import StoredEntry
+from tests.agent.cluster.view.san.fake_view import IDS, ONE_DOWN, UP, FakeView, map_cell
 
-IDS = [f"fc:0x10000000c900000{host}>0x500143800000000{target}" for host, target in ((1, 1), (1, 2), (2, 3), (2, 4))]
 ARRAY_PORT = "fc:5001438000000001"
 FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
-UP, ONE_DOWN = ("active",) * 4, ("failed", "active", "active", "active")
-
-
-def map_cell(wwid: str, classes: Sequence[str] = UP, ids: Sequence[str] = IDS, **detail: Any) -> Cell:
-    """Return the cell of a map whose paths have these classes, or are `lost`."""
-    paths = dict(zip(ids, classes, strict=True))
-    listed = [{"id": path, "class": cls} for path, cls in paths.items() if cls != "lost"]
-    detail = {"allowed": True, "path_list": listed, "missing_paths": [path for path, cls in paths.items() if cls == "lost"], **detail}
-    healthy = set(classes) <= {"active", "standby"}
-    measures = {"priorities": dict.fromkeys(ids, 50)}
-    return Cell(MULTIPATH_MAP, wwid, "healthy" if healthy else "degraded", () if healthy else ("path-failed",), detail, measures)
 
 
 def with_state(cell: Cell, state: str, *reasons: Any) -> Cell:
     return Cell(cell.kind, cell.id, state, reasons, cell.detail, cell.measures)
-
-
-class FakeView(ReportedCells):
-    """The inputs of the index, with packed cells as peers have them."""
-
-    def __init__(self) -> None:
-        self.multipathd = None
-        self.streams: dict[str, Mapping[tuple[str, str], StoredEntry]] = {}
-        self.silent: set[str] = set()
-        self.configure()
-
-    def configure(self, default: int = 2, **min_paths: int) -> None:
-        luns = {wwid: SimpleNamespace(min_paths=value) for wwid, value in min_paths.items()}
-        model = SimpleNamespace(luns=luns, settings=SimpleNamespace(min_paths=default))
-        self.config: Any = SimpleNamespace(model=model, port_labels={}, confirmations={}, command_name=str)
-
-    def label(self, port: str, label: PortLabel) -> None:
-        self.config = SimpleNamespace(**{**vars(self.config), "port_labels": {port: label}})
-
-    def report(self, node: str, *cells: Cell) -> "FakeView":
-        self.streams[node] = {**self.entries(node), **{cell.key: StoredEntry(0, pack(cell), b"", 0) for cell in cells}}
-        return self
-
-    def node_names(self) -> list[str]:
-        return sorted(self.streams)
-
-    def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
-        return self.streams.get(node, {})
-
-    def freshness_by_node(self) -> dict[str, Freshness]:
-        return {name: Freshness.OFFLINE if name in self.silent else Freshness.FRESH for name in self.node_names()}
-
-    def maintenance(self) -> Mapping[str, Any]:
-        return {}
-
-    def excluded_nodes(self) -> frozenset[str]:
-        return frozenset()
 
 
 def pattern_of(cell: Cell) -> Pattern:

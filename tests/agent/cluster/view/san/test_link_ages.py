@@ -9,7 +9,7 @@ from agent.cluster.view.san.link_ages import NVME_DETECTION_SECONDS, LinkAgeArri
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from apply.cells.ports import ArrayPort, PortFacts
 from store.health.cells import NODE_FACTS, Cell
-from tests.agent.cluster.view.san.test_index import FakeView
+from tests.agent.cluster.view.san.fake_view import FakeView
 
 HOST_PORT, ARRAY_PORT = "nvme:10.0.0.5", "nvme:10.0.0.10:4420"
 

@@ -11,22 +11,13 @@ from apply.volumes.boot.last_boot import LastBoot
 from store.health.cells import STORAGE, Cell
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
-from tests.agent.features.audit.test_report import screen
+from tests.agent.features.audit.layers.libvirt_guest import AFTER_MOUNTS, DROP_IN, WAIT_FOR_MAP, add_guest
+from tests.agent.features.audit.reports import screen
 from tests.apply.host.iscsi_tree import TARGET
 
 pytestmark = pytest.mark.anyio
 
-AFTER_MOUNTS = "[Unit]\nAfter=remote-fs.target"
-DROP_IN = "etc/systemd/system/libvirtd.service.d/override.conf"
-WAIT_FOR_MAP = {DROP_IN: "[Unit]\nWants=dev-mapper-data.device\nAfter=dev-mapper-data.device"}
 NO_TARGET = {f"{WANTS}/remote-fs.target": None}
-
-
-def add_guest(host, disk, *, autostart=True):
-    host.use("", "")
-    host.change({"etc/libvirt/qemu/db.xml": f"<domain><disk><source dev='{disk}'/></disk></domain>"})
-    host.change({"etc/libvirt/qemu/autostart/db.xml" if autostart else "run/libvirt/qemu/db.pid": ""})
-    host.enable("libvirtd.service", AFTER_MOUNTS)
 
 
 @pytest.mark.parametrize("autostart", [True, False])

@@ -11,14 +11,12 @@ from apply.volumes.boot.last_boot import LastBoot, with_runs
 from apply.volumes.boot.tools import Tools
 from apply.volumes.boot.unit_runs import Run, read_runs
 from apply.volumes.boot.units import GeneratedUnits, Units
-from tests.agent.features.audit.layers.file_times import moment_after_changes
+from tests.agent.features.audit.layers.boots import DEVICE, FAILED, LOGIN, MOUNT, boot, log_in_at
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, LOGIN_UNIT, UNITS
 from tests.agent.features.audit.layers.network_host import NetworkHost
 
 pytestmark = pytest.mark.anyio
 
-LOGIN, MOUNT, DEVICE = "open-iscsi.service", "srv-data.mount", "dev-mapper-data.device"
-FAILED = Run("failed", tried=17, began=17.1, ended=19, main_began=17.05, main_status=19)
 RESET = FAILED._replace(state="inactive")
 NEVER_RAN = Run("inactive", tried=17, began=17.1, ended=19)
 MOUNTED = Run("active", tried=24, began=24.1, activated=25)
@@ -26,22 +24,6 @@ BY_HAND = Run("active", began=90, activated=90)
 WAITED_IN_VAIN = Run("active", tried=17, began=90, activated=90)
 CAME_LATE = Run("active", tried=17, began=67, activated=67)
 """The device of a boot that ended after 80 seconds."""
-
-
-def boot(host, monkeypatch, runs, seconds=30, **more):
-    """Pretend that the host has booted with its present files. Those that `host.change` writes afterwards are newer."""
-    last = LastBoot(host.root, moment_after_changes(host.root), seconds, True, runs, **more)
-
-    async def read_last_boot(root, tools):
-        return last
-
-    monkeypatch.setattr(layer_readers, "read_last_boot", read_last_boot)
-    return last
-
-
-def log_in_at(host, last, *uptimes):
-    for number, uptime in enumerate(uptimes, start=1):
-        os.utime(host.root / f"sys/class/iscsi_session/session{number}", (0, last.started + uptime))
 
 
 @pytest.mark.parametrize(

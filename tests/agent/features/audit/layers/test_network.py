@@ -14,15 +14,12 @@ from apply.volumes.boot.network.netplan import SKIPPING_ERRORS
 from store.errors import UnavailableError
 from tests.agent.features.audit.layers.file_times import moment_after_changes
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, SERVICES, UNITS, WANTS, NetworkHost
+from tests.agent.features.audit.layers.network_samples import ALL_ABSENT, ALL_DOUBTED, NETWORK, PROFILE
 
 pytestmark = pytest.mark.anyio
 
 every_manager = pytest.mark.parametrize("manager", SERVICES)
 STANZAS = "etc/network/interfaces.d/san"
-NETWORK = "etc/systemd/network/eth1.network"
-PROFILE = "etc/NetworkManager/system-connections/eth1.nmconnection"
-ALL_ABSENT = "bond0.5 br0 eth1"
-ALL_DOUBTED = "bond0.5? bond0? br0? eth1? eth2? eth3? eth4?"
 
 
 @every_manager

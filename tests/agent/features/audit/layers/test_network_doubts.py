@@ -19,7 +19,7 @@ from apply.volumes.boot.network.routing import planned_routes
 from apply.volumes.boot.network.running import Flow
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, UNITS, WANTS, NetworkHost
-from tests.agent.features.audit.layers.test_network import ALL_ABSENT, ALL_DOUBTED, NETWORK, PROFILE
+from tests.agent.features.audit.layers.network_samples import ALL_ABSENT, ALL_DOUBTED, NETWORK, PROFILE
 
 pytestmark = pytest.mark.anyio
 

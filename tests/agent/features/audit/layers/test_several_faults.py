@@ -7,9 +7,9 @@ import pytest
 from agent.features.audit.acceptances.covers import accepting_values
 from agent.features.audit.layers.model import combined, fails, not_checked, separated, unreadable
 from apply.host.network.routes import Route
+from tests.agent.features.audit.layers.boots import FAILED, LOGIN, boot, log_in_at
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, LOGIN_UNIT, RULES, UNITS
 from tests.agent.features.audit.layers.network_host import NetworkHost
-from tests.agent.features.audit.layers.test_last_starts import FAILED, LOGIN, boot, log_in_at
 
 pytestmark = pytest.mark.anyio
 

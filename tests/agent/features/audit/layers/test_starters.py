@@ -5,7 +5,7 @@ import pytest
 from agent.features.audit.layers import cluster_manager
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, LOGIN_UNIT
-from tests.agent.features.audit.layers.test_guests import WAIT_FOR_MAP, add_guest
+from tests.agent.features.audit.layers.libvirt_guest import WAIT_FOR_MAP, add_guest
 
 pytestmark = pytest.mark.anyio
 

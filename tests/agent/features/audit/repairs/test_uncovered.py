@@ -4,7 +4,8 @@ import shlex
 
 import pytest
 
-from tests.agent.features.accept.test_command import SETTLED, acceptances, problems
+from tests.agent.cluster.problems.two_agents import problems
+from tests.agent.features.accept.listing import SETTLED, acceptances
 from tests.agent.features.incidents.night import running_night
 
 pytestmark = pytest.mark.slow

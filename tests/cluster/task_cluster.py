@@ -1,0 +1,74 @@
+"""Real agents that run tasks on simulated hosts."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+from scripts.cluster.nodes import Cluster, Node, together, wait_for
+from scripts.cluster.san import SimulatedSan
+from scripts.cluster.san_sample import add_luns
+from tests.cluster.agents import QUICK
+
+
+class TaskCluster:
+    """A cluster on a simulated SAN, with the means to create tasks and to see their effect on the hosts. n1 sends all requests."""
+
+    def __init__(self, directory: Path, roles: tuple[str, ...], luns: int) -> None:
+        self.cluster = Cluster(directory, 1 + len(roles), settings=QUICK)
+        self.san = SimulatedSan(directory, 1 + len(roles), luns)
+        self.nodes = self.cluster.nodes
+        self._roles = roles
+        self._unused = iter(self.san.wwids.items())
+
+    def start(self) -> None:
+        first, *others = self.nodes
+        self.san.write()
+        for node in self.nodes:
+            node.start_host()
+        first.run("init")
+        first.start_agent()
+        for node, role in zip(others, self._roles, strict=True):
+            node.run("join", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
+            node.start_agent(wait=False)
+        together(*self.nodes)
+        add_luns(self.cluster, self.san)
+
+    def take_lun(self) -> tuple[str, str]:
+        """Return the name and the WWID of a configured LUN that no test has used."""
+        return next(self._unused)
+
+    def create(self, operation: str, **request: object) -> str:
+        """Create a task and return its ID."""
+        answer = self.nodes[0].ask("POST", f"/v1/tasks/{operation}", request)
+        assert answer.status == 200, answer
+        return str(answer.json["task"]["id"])
+
+    def wait(self, task: str, **states: str) -> dict[str, Any]:
+        """Wait until the nodes have these states in a task, and return their reports by node."""
+        last: dict[str, Any] = {}
+
+        def reached() -> bool:
+            last.update({part["node"]: part for part in self.nodes[0].get(f"/v1/tasks/{task}")["nodes"]})
+            if all(last[name]["state"] == state for name, state in states.items()):
+                return True
+            raise KeyError({name: (part["state"], part["message"]) for name, part in last.items()})
+
+        wait_for(f"the task has the states {states}", reached, 90, every=0.1)
+        return last
+
+    def disks(self, node: Node, wwid: str) -> list[dict[str, Any]]:
+        return [disk for disk in json.loads(node.ask_host("show scsi disks")) if disk["wwid"] == wwid]
+
+    def map_size(self, node: Node, wwid: str) -> int | None:
+        size: int | None = json.loads(node.ask_host(f"show scsi map {wwid}"))
+        return size
+
+    def queues(self, node: Node, wwid: str) -> bool:
+        features = dict(line.split(" ", 1) for line in node.ask_host('show maps raw format "%w %f"').splitlines())
+        return "queue_if_no_path" in features[wwid]
+
+    def traces(self, node: Node, wwid: str) -> set[str]:
+        """Return the parts of a LUN that exist on a host."""
+        allowed = f"/{wwid}/" in (node.etc / "wwids").read_text().splitlines()
+        parts = {"allow-list": allowed, "map": self.map_size(node, wwid), "devices": self.disks(node, wwid)}
+        return {name for name, exists in parts.items() if exists}
