@@ -21,8 +21,7 @@ import apply.files.render
 from scripts.cluster import nodes
 from scripts.cluster.forked import ForkingLauncher
 from tests.quick_run import mark_quick_tests
-from tests.support.edits import Scribe, Story
-from tests.support.renders import RENDERS, Renders
+from tests.support.renders import RENDERS
 
 # Outside test files, pytest shows the values of a failed `assert` only in the modules that are registered before their import.
 pytest.register_assert_rewrite(
@@ -69,11 +68,6 @@ settings.register_profile("searching", settings.get_profile("exhaustive"), deran
 settings.load_profile("quick")
 
 
-@pytest.fixture(scope="session")
-def story() -> type[Story]:
-    return Story
-
-
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark the quick run, and run files with slow tests first. At the end they would run alone while the other cores are idle."""
     mark_quick_tests(items)
@@ -92,11 +86,6 @@ def agents_are_forked() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch, contextlib.closing(ForkingLauncher.server):
         patch.setattr(nodes, "LAUNCHER_CLASS", ForkingLauncher)
         yield
-
-
-@pytest.fixture(scope="session")
-def scribe() -> type[Scribe]:
-    return Scribe
 
 
 @pytest.fixture
@@ -119,11 +108,6 @@ def _watched(*words: Any, **named: Any) -> apply.files.render.Rendered:
 
 
 apply.files.render.render_drop_ins = _watched
-
-
-@pytest.fixture(scope="session")
-def renders() -> Renders:
-    return RENDERS
 
 
 @pytest.fixture(scope="module", autouse=True)

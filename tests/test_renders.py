@@ -10,21 +10,22 @@ from agent.host import apply_loop
 from agent.host import loops as host
 from apply.config.model import build_model
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
+from tests.support.renders import RENDERS, Renders
 
 BAD = b"defaults {\n\tfoo 1\n}\n"
 HERE = "tests/test_renders.py::"
 
 
 @pytest.fixture
-def fresh(renders: Any) -> Any:
+def fresh() -> Renders:
     """A new, empty collector."""
-    return type(renders)()
+    return Renders()
 
 
-def test_rendered_files_are_queued_from_any_caller(renders: Any) -> None:
+def test_rendered_files_are_queued_from_any_caller() -> None:
     assert {id(vars(module)["render_drop_ins"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
     result = render_drop_ins(build_model({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
-    test, files = renders.unseen[-1]
+    test, files = RENDERS.unseen[-1]
     assert test == HERE + "test_rendered_files_are_queued_from_any_caller"
     assert files == {MAIN_DROP_IN: result.files[MAIN_DROP_IN].content}
 

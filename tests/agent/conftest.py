@@ -9,19 +9,18 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from agent.base.settings.schema import Settings
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.simulation.memory_transport import MemoryNetwork
 from store.errors import UnavailableError
 from store.replica.auth.members import Role
 from tests.agent.pasting import check_steps
+from tests.support.edits import Scribe
 from tests.support.memory_nodes import MemoryCluster, MemoryNode, memory_node
-from tests.support.nodes import LiveNode, make_settings, plant
-from tests.support.waiting import until
+from tests.support.nodes import LiveNode, make_settings
 
 
 @pytest.fixture
-async def memory_cluster(scribe: Any) -> AsyncIterator[Callable[..., MemoryCluster]]:
+async def memory_cluster() -> AsyncIterator[Callable[..., MemoryCluster]]:
     """Yield a factory of in-memory clusters. `roles` lists the nodes that are not admins.
 
     The nodes are stopped after the test. Otherwise, an edit that is still in flight could start a commit while the event loop closes,
@@ -31,11 +30,11 @@ async def memory_cluster(scribe: Any) -> AsyncIterator[Callable[..., MemoryClust
 
     def make(*names: str, roles: Mapping[str, Role] | None = None) -> MemoryCluster:
         network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
-        log = [scribe.founding(names[0])]
+        log = [Scribe.founding(names[0])]
         for name in names[1:]:
-            member = scribe.member(name, (roles or {}).get(name, Role.ADMIN))
-            log.append(scribe.registration(names[0], member, {scribe.actor(names[0]): len(log)}))
-        nodes = {name: memory_node(scribe, network, name, log) for name in names}
+            member = Scribe.member(name, (roles or {}).get(name, Role.ADMIN))
+            log.append(Scribe.registration(names[0], member, {Scribe.actor(names[0]): len(log)}))
+        nodes = {name: memory_node(network, name, log) for name in names}
         started.extend(nodes.values())
         return MemoryCluster(network, nodes)
 
@@ -52,29 +51,6 @@ def lone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveNode]:
     init_cluster(settings, "n1", "san")
     with LiveNode(settings) as node:
         yield node
-
-
-@pytest.fixture(scope="session")
-def settings_in() -> Callable[..., Settings]:
-    """Return `make_settings`."""
-    return make_settings
-
-
-@pytest.fixture(scope="session")
-def live_node() -> type[LiveNode]:
-    return LiveNode
-
-
-@pytest.fixture(scope="session")
-def plant_edits() -> Callable[..., None]:
-    """Return `plant`."""
-    return plant
-
-
-@pytest.fixture(scope="session")
-def eventually() -> Callable[..., Any]:
-    """Return `until`, for use in async tests."""
-    return until
 
 
 class Hanging:

@@ -9,14 +9,15 @@ from agent.base.statedir import bootstrap
 from apply.multipathd.control import DaemonControl
 from scripts.cluster.nodes import wait_for
 from tests.agent.mixed_versions import A, Peer, in_effect
+from tests.support.nodes import LiveNode, make_settings
 
 LUN = f'[[lun]]\nwwid = "{A}"\nvendor = "LAB"\nproduct = "SANDISK1"\nrev = "4.0"\nsize_bytes = 67108864\n[[lun.path]]\ndev = "sda"\n'
 RHEL_8 = 'release = "0.8.4"\nbackports = "recheck_wwid eh_deadline"\n'
 
 
 @pytest.fixture
-def settings(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
-    settings = settings_in(tmp_path)
+def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    settings = make_settings(tmp_path)
     with monkeypatch.context() as patch:
         patch.setattr(bootstrap, "MAX_LEVEL", 5)
         bootstrap.init_cluster(settings, "n1", "san")
@@ -38,9 +39,9 @@ def dry_run(node: Any) -> list[str]:
     return [warning["message"] for warning in warnings if warning["code"] == "backported-options"]
 
 
-def test_back_ports_are_written_once_all_nodes_support_the_level(settings: Any, live_node: Any) -> None:
+def test_back_ports_are_written_once_all_nodes_support_the_level(settings: Any) -> None:
     main_file = settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
-    with live_node(settings, luns=RHEL_8 + LUN) as node:
+    with LiveNode(settings, luns=RHEL_8 + LUN) as node:
         [warning] = configure(node, main_file)
         assert "--raise 6" in warning["hint"] and "--raise 6" in node.get("/v1/render")["skipped"][0]["hint"]
 
@@ -63,11 +64,9 @@ def test_back_ports_are_written_once_all_nodes_support_the_level(settings: Any, 
 
 
 @pytest.mark.parametrize("release", ["0.8.4", "0.9.4"])
-def test_the_level_does_not_touch_a_host_without_back_ports(
-    settings: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch, release: str
-) -> None:
+def test_the_level_does_not_touch_a_host_without_back_ports(settings: Any, monkeypatch: pytest.MonkeyPatch, release: str) -> None:
     main_file = settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
-    with live_node(settings, luns=f'release = "{release}"\n{LUN}') as node:
+    with LiveNode(settings, luns=f'release = "{release}"\n{LUN}') as node:
         assert len(configure(node, main_file)) == (release == "0.8.4")
         assert dry_run(node) == []
         before, digest = (main_file.read_bytes(), main_file.stat().st_mtime_ns), node.apply()["applied"]

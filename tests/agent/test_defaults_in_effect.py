@@ -7,6 +7,7 @@ import pytest
 
 from agent.base.statedir import bootstrap
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 A = "360014050000000100004000800000000"
 B = "360014050000000100004000800000001"
@@ -24,18 +25,18 @@ devices {
 
 
 @pytest.fixture
-def node(request: pytest.FixtureRequest, tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+def node(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Yield a node at the requested feature level, with LUN A configured and LUN B not.
 
     A drop-in file replaces the built-in hardware table of multipath-tools.
     """
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     monkeypatch.setattr(bootstrap, "MAX_LEVEL", request.param)
     bootstrap.init_cluster(settings, "n1", "san")
     monkeypatch.undo()
     (settings.multipath.etc_dir / "conf.d").mkdir(parents=True)
     (settings.multipath.etc_dir / "conf.d" / "10-arrays.conf").write_text(ARRAYS)
-    with live_node(settings, luns=(A, B)) as node:
+    with LiveNode(settings, luns=(A, B)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "pool-a"}}).status == 200
         wait_for("it is applied", lambda: node.applied() and queueing(node) == "on")
         yield node

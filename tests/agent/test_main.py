@@ -17,17 +17,18 @@ from agent.base.statedir.watermark import WATERMARK_FILE
 from agent.main import open_agent
 from store.database.sqlite import DATABASE_FILE_NAME, Database
 from store.errors import PathmeshError
+from tests.support.nodes import make_settings
 
 pytestmark = pytest.mark.anyio
 InitNode = Callable[..., Any]
 
 
 @pytest.fixture
-def init_node(settings_in: Any) -> InitNode:
+def init_node() -> InitNode:
     """Return a function that initializes a node in a directory and returns its settings."""
 
     async def make(directory: Path, **tables: Any) -> Any:
-        settings = settings_in(directory, **tables)
+        settings = make_settings(directory, **tables)
         await run_sync(init_cluster, settings, "n1", "san")  # it has an event loop of its own
         return settings
 
@@ -57,8 +58,8 @@ async def test_every_start_is_a_new_epoch(tmp_path: Path, init_node: InitNode) -
     assert epochs == [1, 2, 3]
 
 
-async def test_an_uninitialized_node_does_not_open(tmp_path: Path, settings_in: Any) -> None:
-    fault = await open_error(settings_in(tmp_path))
+async def test_an_uninitialized_node_does_not_open(tmp_path: Path) -> None:
+    fault = await open_error(make_settings(tmp_path))
     assert fault.code == "not-a-member" and "pathmesh init" in fault.hint and "pathmesh join" in fault.hint
 
 

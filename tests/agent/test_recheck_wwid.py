@@ -1,24 +1,22 @@
 """An upgraded node with a simulated multipathd gets `recheck_wwid yes` only when the admin raises the level."""
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from agent.base.statedir import bootstrap
 from scripts.cluster.nodes import wait_for
 from tests.agent.mixed_versions import A, Peer, in_effect
+from tests.support.nodes import LiveNode, make_settings
 
 
-def test_it_is_recommended_at_level_3_and_applied_at_level_4(
-    tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    settings = settings_in(tmp_path)
+def test_it_is_recommended_at_level_3_and_applied_at_level_4(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = make_settings(tmp_path)
     with monkeypatch.context() as patch:
         patch.setattr(bootstrap, "MAX_LEVEL", 3)
         bootstrap.init_cluster(settings, "n1", "san")
     main_file = settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
-    with live_node(settings, luns=(A,)) as node:
+    with LiveNode(settings, luns=(A,)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": A, "options": {}}).status == 200
         wait_for("the LUN is applied", lambda: node.applied() and main_file.exists() and in_effect(node) == "no")
         doctor = node.get("/v1/doctor")

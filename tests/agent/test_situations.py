@@ -23,6 +23,7 @@ from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.pasting import check_syntax, commands_in
+from tests.support.nodes import LiveNode, make_settings
 
 pytestmark = pytest.mark.slow
 
@@ -100,7 +101,7 @@ class CellReporter:
 
 
 @pytest.fixture(scope="module")
-def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[World]:
+def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     directory = tmp_path_factory.mktemp("situations")
     cluster = Cluster(directory, 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0, "flap_failures": 100}})
     made = World(cluster.nodes, [])
@@ -109,9 +110,9 @@ def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in:
     with running(cluster), contextlib.ExitStack() as stack:
         token = json.loads(made.run("token", "create", "--uses", "2", "--role", "admin", "--json"))["token"]
         for name in ("n3", "n4"):
-            settings = settings_in(directory / name, node={"name": name})
+            settings = make_settings(directory / name, node={"name": name})
             join_cluster(settings, token, name)
-            made.reporters.append(CellReporter(stack.enter_context(live_node(settings))))
+            made.reporters.append(CellReporter(stack.enter_context(LiveNode(settings))))
             stack.callback(made.reporters[-1].stop)
         made.run("defaults", "set", "learn-window=0", "no-path-retry=fail")
         made.run("storage", "add", "lvm", GROUP, "vgname=data", "nodes=n3,n4")

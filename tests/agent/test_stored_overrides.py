@@ -1,7 +1,6 @@
 """Stored overrides that validation would reject as a new edit."""
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -9,6 +8,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from apply.config.checks.validate import check_edit, check_overrides, has_errors
 from apply.files.render import OVERRIDES_DROP_IN
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 DEVICE = 'devices {\n\tdevice {\n\t\tvendor "LAB"\n\t\tproduct "SAN"\n\t\tno_path_retry 7\n\t}\n}\n'
@@ -26,8 +26,8 @@ def test_new_overrides_must_not_grant_access_to_maps(line: str) -> None:
 
 
 @pytest.mark.slow
-def test_stored_overrides_stay_applied_on_the_host(tmp_path: Path, settings_in: Any, live_node: Any, plant_edits: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_stored_overrides_stay_applied_on_the_host(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
 
     def files() -> dict[str, str]:
@@ -35,8 +35,8 @@ def test_stored_overrides_stay_applied_on_the_host(tmp_path: Path, settings_in: 
 
     def with_text(text: str) -> dict[str, str]:
         """Store and apply the overrides, and return the doctor's messages by code."""
-        plant_edits(settings, {"n1": {"overrides": {"text": text}, "defaults": {"no-path-retry": "3"}, f"wwid/{A}": {}}})
-        with live_node(settings, luns=(A,)) as node:
+        plant(settings, {"n1": {"overrides": {"text": text}, "defaults": {"no-path-retry": "3"}, f"wwid/{A}": {}}})
+        with LiveNode(settings, luns=(A,)) as node:
             digest = node.call(lambda: node.node.view.config.apply_digest)
             wait_for("it is applied", lambda: (node.apply() or {}).get("applied") == digest)
             assert node.run(node.node.host.render())["diff"] == ""

@@ -12,6 +12,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 from store.replica import feature_level
 from tests.agent.mixed_versions import Peer
+from tests.support.nodes import LiveNode, make_settings
 
 MERGE = "merge-9"
 A = "360014050000000100004000800000000"
@@ -23,20 +24,19 @@ class Restartable:
     """A node that the test can restart, possibly as another version."""
 
     settings: Any
-    live_node: Any
     stack: contextlib.ExitStack
 
     def start(self) -> Any:
         self.stack.close()
-        return self.stack.enter_context(self.live_node(self.settings, luns=(A, B)))
+        return self.stack.enter_context(LiveNode(self.settings, luns=(A, B)))
 
 
 @pytest.fixture
-def restartable(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Restartable]:
-    settings = settings_in(tmp_path)
+def restartable(tmp_path: Path) -> Iterator[Restartable]:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     with contextlib.ExitStack() as stack:
-        yield Restartable(settings, live_node, stack)
+        yield Restartable(settings, stack)
 
 
 def files(node: Any) -> dict[str, str]:

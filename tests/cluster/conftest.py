@@ -11,10 +11,11 @@ from scripts.cluster.nodes import Cluster, Node, together
 from scripts.cluster.sample import write_luns
 from tests.cluster.agents import QUICK
 from tests.cluster.task_cluster import TaskCluster
+from tests.support.renders import RENDERS
 
 
 @pytest.fixture(scope="module")
-def nodes_in(renders: Any) -> Iterator[Callable[..., list[Node]]]:
+def nodes_in() -> Iterator[Callable[..., list[Node]]]:
     """Return a factory that prepares nodes without starting them. Their processes are stopped when the module ends."""
     clusters = []
 
@@ -30,7 +31,7 @@ def nodes_in(renders: Any) -> Iterator[Callable[..., list[Node]]]:
     for cluster in clusters:
         cluster.stop()
         for node in cluster.nodes:
-            renders.collect(node.etc / "conf.d")
+            RENDERS.collect(node.etc / "conf.d")
 
 
 @pytest.fixture(scope="session")

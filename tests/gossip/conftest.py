@@ -8,20 +8,21 @@ import pytest
 from store.limits import LIMITS, Limit
 from tests.gossip.parts import Parts
 from tests.gossip.world import World
+from tests.support.edits import Scribe
 
 
 @pytest.fixture
-def world(scribe: Any) -> Callable[..., World]:
+def world() -> Callable[..., World]:
     def make(count: int, **options: Any) -> World:
-        return World(scribe, count, **options)
+        return World(count, **options)
 
     return make
 
 
 @pytest.fixture(scope="session")
-def parts(scribe: Any) -> Callable[..., Parts]:
+def parts() -> Callable[..., Parts]:
     def make(*names: str, **options: Any) -> Parts:
-        return Parts(scribe, *(scribe.member(name) for name in names), **options)
+        return Parts(*(Scribe.member(name) for name in names), **options)
 
     return make
 

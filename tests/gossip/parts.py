@@ -26,28 +26,28 @@ from store.health.streams import OwnStream
 from store.replica.auth.members import Member
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 
 class Parts:
     """The components of one engine, wired as in `Engine`, for tests that call them directly. `sent` returns their messages."""
 
-    def __init__(self, scribe: Any, *members: Member, log: Iterable[SignedEdit] = (), restored: bool = False, now: int = 1_000_000) -> None:
+    def __init__(self, *members: Member, log: Iterable[SignedEdit] = (), restored: bool = False, now: int = 1_000_000) -> None:
         """Create node n1, which has founded the cluster, admitted `members` and committed `log`."""
-        self.scribe = scribe
         self.now = now
-        edits = [scribe.founding("n1")]
+        edits = [Scribe.founding("n1")]
         for count, member in enumerate(members, 1):
-            edits.append(scribe.registration("n1", member, {scribe.actor("n1"): count}))
-        self.clock = {scribe.actor("n1"): len(edits)}
+            edits.append(Scribe.registration("n1", member, {Scribe.actor("n1"): count}))
+        self.clock = {Scribe.actor("n1"): len(edits)}
         self.members = {member.name: member for member in members}
-        key = scribe.signing_key("n1")
-        replica = Replica(scribe.cluster, scribe.verify, [*edits, *log])
+        key = Scribe.signing_key("n1")
+        replica = Replica(Scribe.cluster, Scribe.verify, [*edits, *log])
         identity = EngineIdentity(
-            "n1", scribe.actor("n1"), 1, b"boot-nonce-of-n1", lambda body: scribe.sign_with(key, body), scribe.verify, (), restored
+            "n1", Scribe.actor("n1"), 1, b"boot-nonce-of-n1", lambda body: Scribe.sign_with(key, body), Scribe.verify, (), restored
         )
         counters: Counter[str] = Counter()
         own = OwnStream("n1", identity.actor, 1, identity.sign, now)
-        health_streams = HealthStreams(own, {}, scribe.verify, counters)
+        health_streams = HealthStreams(own, {}, Scribe.verify, counters)
         self.state = EngineState(identity, replica, MemberClocks(replica.registers.clock), health_streams, counters, Random(1))
         self.forgotten: list[str] = []
         self.mesh = Mesh(self.state, self.forgotten.append, now)
@@ -72,7 +72,7 @@ class Parts:
         self.mesh.on_up(peer, self.now)
         self.heartbeats.failure_detector.link_up(name)
         assert self.mesh.accept_session(peer, nonce[:8], True, self.now)
-        self.mesh.on_hello(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
+        self.mesh.on_hello(peer, Hello(Scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
         if met:
             self.pull.record_digest(peer, Digest(self.state.clocks.hash, self.state.replica.registers.state_hash))
         self.heartbeats.record_alive(name, self.now, direct=True)

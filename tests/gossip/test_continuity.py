@@ -16,6 +16,7 @@ from store.health.matrix import Freshness
 from store.limits import LIMITS, Limit
 from store.replica.auth.members import MemberState, Role, member_value
 from store.replica.edits import decode_edit
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -52,12 +53,12 @@ def write(w: Any, name: str, key: str, alias: str) -> Any:
 def test_a_node_that_all_vouch_for_uses_its_identity_actor(world: Make) -> None:
     w = world(3, seed=1).settled()
     assert w.nodes["n2"].engine.continuity is Continuity.SURE
-    assert write(w, "n2", "wwid/1", "a") == (w.scribe.actor("n2"), 1)
+    assert write(w, "n2", "wwid/1", "a") == (Scribe.actor("n2"), 1)
     w.kill("n2")
     w.start("n2")
     assert w.nodes["n2"].engine.continuity is Continuity.UNPROVEN
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 5_000)
-    assert write(w, "n2", "wwid/1", "b") == (w.scribe.actor("n2"), 2)
+    assert write(w, "n2", "wwid/1", "b") == (Scribe.actor("n2"), 2)
 
 
 def test_a_node_that_not_all_vouch_for_uses_a_session_actor(world: Make) -> None:
@@ -65,8 +66,8 @@ def test_a_node_that_not_all_vouch_for_uses_a_session_actor(world: Make) -> None
     w.kill("n3")
     w.run(500)
     first = write(w, "n2", "wwid/1", "a")
-    assert first.actor != w.scribe.actor("n2")
-    assert w.nodes["n2"].engine.replica.signed(first).edit.owner == w.scribe.actor("n2")
+    assert first.actor != Scribe.actor("n2")
+    assert w.nodes["n2"].engine.replica.signed(first).edit.owner == Scribe.actor("n2")
     assert write(w, "n2", "wwid/2", "a") == (first.actor, 2)
     w.start("n3")
     w.until(lambda: w.converged() and w.nodes["n2"].engine.continuity is Continuity.SURE, 10_000)
@@ -74,7 +75,7 @@ def test_a_node_that_not_all_vouch_for_uses_a_session_actor(world: Make) -> None
     w.kill("n2")
     w.start("n2")
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 10_000)
-    assert write(w, "n2", "wwid/4", "a").actor == w.scribe.actor("n2"), "a new life takes up no session actor"
+    assert write(w, "n2", "wwid/4", "a").actor == Scribe.actor("n2"), "a new life takes up no session actor"
 
 
 def test_a_single_node_uses_a_new_actor_in_each_incarnation(world: Make) -> None:
@@ -83,7 +84,7 @@ def test_a_single_node_uses_a_new_actor_in_each_incarnation(world: Make) -> None
     w.kill("n1")
     w.start("n1")
     second = write(w, "n1", "wwid/1", "b")
-    assert len({first.actor, second.actor, w.scribe.actor("n1")}) == 3
+    assert len({first.actor, second.actor, Scribe.actor("n1")}) == 3
 
 
 def test_a_pause_ends_every_vouch(world: Make) -> None:
@@ -113,7 +114,7 @@ def test_a_restored_node_uses_no_dot_twice_and_gets_its_lost_edits_back(world: M
     assert w.value("n1", "wwid/2") == lun("mine")
     assert w.nodes["n2"].engine.continuity is Continuity.RESTORED
     assert w.nodes["n2"].codes()["restored"] == 1
-    assert write(w, "n2", "wwid/3", "x").actor not in (lost.actor, w.scribe.actor("n2"))
+    assert write(w, "n2", "wwid/3", "x").actor not in (lost.actor, Scribe.actor("n2"))
 
 
 def test_a_restore_is_detected_even_if_the_node_wrote_nothing(world: Make) -> None:
@@ -180,7 +181,7 @@ def test_the_newer_of_two_clones_is_ignored(world: Make) -> None:
     w.until(lambda: w.nodes["n1"].codes()["clone"] and w.nodes["n3"].codes()["clone"], 20_000)
     assert any("were seen running as node n2" in alarm.message for alarm in w.nodes["n1"].alarms), "the alarm outlasts the copy"
     theirs = write(w, "twin", "wwid/1", "twin")
-    assert theirs.actor != w.scribe.actor("n2")
+    assert theirs.actor != Scribe.actor("n2")
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 20_000)
     write(w, "n2", "wwid/2", "original")
     w.run(10_000)
@@ -256,7 +257,7 @@ def test_a_member_that_is_down_blocks_compaction_and_is_listed(world: Make) -> N
     engine = w.nodes["n1"].engine
     assert len(engine.replica) >= 30
     assert engine.stability().blocked_by == ("n3",)
-    w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", state=MemberState.RETIRED))})
+    w.edit("n1", {"member/n3": member_value(Scribe.member("n3", state=MemberState.RETIRED))})
     w.until(lambda: len(engine.replica) < 12, 60_000, "that retiring it frees the floor")
     assert engine.stability().blocked_by == ()
 
@@ -308,7 +309,7 @@ def test_a_node_behind_the_stable_clock_installs_a_snapshot(world: Make) -> None
 
 def test_a_joiner_of_an_old_cluster_installs_a_snapshot(world: Make) -> None:
     w, _ = compacted_cluster_and_backup(world)
-    w.edit("n1", {"member/n4": member_value(w.scribe.member("n4"))})
+    w.edit("n1", {"member/n4": member_value(Scribe.member("n4"))})
     w.run(1_000)
     w.add("n4", bootstrap=["n1", "n2"])
     w.start("n4")
@@ -411,7 +412,7 @@ def test_the_longest_silent_guest_is_dropped_at_the_limit(world: Make, monkeypat
 def test_a_stable_clock_that_no_other_member_confirms_is_not_trusted(world: Make) -> None:
     w = world(4, seed=1).settled()
     liar = w.nodes["n4"]
-    claimed = {**liar.engine.replica.registers.clock, w.scribe.actor("n1"): 10**6}
+    claimed = {**liar.engine.replica.registers.clock, Scribe.actor("n1"): 10**6}
     digest = Digest(clock_hash(claimed), bytes(32), full=True, clock=claimed, floor=claimed, hears=w.nodes["n1"].engine.identity.session)
     frames = codec.encode_message(digest, liar.engine.identity.session)
     w.dispatch(w.nodes["n1"], MessageReceived(liar.member.curve_key, *frames))
@@ -448,7 +449,7 @@ def test_compaction_resumes_once_the_blocking_member_is_retired(world: Make, mon
     assert w.nodes["n1"].rejected[request].code == "log-full"
     w.start("n3")
     w.run(30_000)
-    w.edit("n1", {"member/n4": member_value(w.scribe.member("n4", state=MemberState.RETIRED))})
+    w.edit("n1", {"member/n4": member_value(Scribe.member("n4", state=MemberState.RETIRED))})
     w.until(lambda: len(w.nodes["n1"].engine.replica) < 20, 60_000)
     write(w, "n1", "wwid/1", "again")
 
@@ -457,9 +458,9 @@ def test_a_name_that_is_used_again_is_another_member(world: Make) -> None:
     w = world(3, seed=1).settled()
     w.kill("n3")
     write(w, "n1", "wwid/1", "a")
-    w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", state=MemberState.RETIRED))})
+    w.edit("n1", {"member/n3": member_value(Scribe.member("n3", state=MemberState.RETIRED))})
     w.run(1_000)
-    w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", actor="anew"))})
+    w.edit("n1", {"member/n3": member_value(Scribe.member("n3", actor="anew"))})
     w.run(1_000)
     w.add("n3", actor="anew", bootstrap=["n1", "n2"], label="n3anew")
     w.start("n3anew")

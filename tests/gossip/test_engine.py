@@ -27,6 +27,7 @@ from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.edits import RESOLVE, decode_edit
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -327,7 +328,7 @@ def test_a_held_back_edit_is_retried_without_new_messages(world: Make) -> None:
     w.commit_ms = (200, 200)
     w.commit_failure = 1.0
     mine = w.edit("n2", {"wwid/1": lun("mine")})
-    other = w.scribe.edit("n1", {"wwid/2": lun("other")}, n1.engine.replica.registers.clock)
+    other = Scribe.edit("n1", {"wwid/2": lun("other")}, n1.engine.replica.registers.clock)
     deliver(w, "n1", "n2", Delta(edits=(other.raw,)))
     w.run(210)
     assert mine in n2.rejected
@@ -369,7 +370,7 @@ def test_a_full_log_accepts_only_resolutions_and_member_changes(world: Make, mon
     w = world(2).settled()
     monkeypatch.setitem(limits.LIMITS, "unstable_edits", limits.Limit(2, "edits", "", ""))
     assert w.nodes["n1"].rejected[w.edit("n1", {"wwid/1": lun("a")})].code == "log-full"
-    retire = w.edit("n1", {"member/n2": member_value(w.scribe.member("n2", state=MemberState.RETIRED))})
+    retire = w.edit("n1", {"member/n2": member_value(Scribe.member("n2", state=MemberState.RETIRED))})
     resolve = w.edit("n1", {"wwid/1": lun("a")}, kind=RESOLVE, covers={"wwid/1": ()})
     w.run(100)
     assert {retire, resolve} <= set(w.nodes["n1"].accepted)
@@ -430,7 +431,7 @@ def test_a_new_node_is_not_caught_up_by_an_empty_peer(world: Make) -> None:
     deliver(w, "n2", "n1", Hello("c1", "n2", w.nodes["n2"].member.actor, 1, 1, bytes(16)))
     deliver(w, "n2", "n1", digest())
     assert not n1.engine.caught_up
-    deliver(w, "n2", "n1", digest({w.scribe.actor("n1"): 1}))
+    deliver(w, "n2", "n1", digest({Scribe.actor("n1"): 1}))
     assert n1.engine.caught_up
     assert settled_count(w, "n1") == 1
 
@@ -439,8 +440,8 @@ def test_held_back_and_uncommitted_edits_count_as_missing(world: Make) -> None:
     w = world(2).settled()
     n2, clock = w.nodes["n2"], dict(w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
-    first = w.scribe.edit("n1", {"wwid/1": lun("a")}, clock)
-    second = w.scribe.edit("n1", {"wwid/1": lun("b")}, clock | {w.scribe.actor("n1"): first.dot.counter})
+    first = Scribe.edit("n1", {"wwid/1": lun("a")}, clock)
+    second = Scribe.edit("n1", {"wwid/1": lun("b")}, clock | {Scribe.actor("n1"): first.dot.counter})
     deliver(w, "n1", "n2", Delta(edits=(second.raw,)))
     w.run(100)
     assert not n2.engine.caught_up
@@ -448,13 +449,13 @@ def test_held_back_and_uncommitted_edits_count_as_missing(world: Make) -> None:
     assert not n2.engine.caught_up
     w.until(lambda: n2.engine.replica.has(second.dot), 100)
     assert n2.engine.caught_up
-    deliver(w, "n1", "n2", Delta(edits=(first.raw,), ahead={w.scribe.actor("n1"): second.dot.counter + 1}))
+    deliver(w, "n1", "n2", Delta(edits=(first.raw,), ahead={Scribe.actor("n1"): second.dot.counter + 1}))
     assert not n2.engine.caught_up
 
 
 def test_an_edit_with_a_bogus_dependency_does_not_block_catching_up_permanently(world: Make) -> None:
     w = world(3, seed=1).settled()
-    junk = w.scribe.edit("n2", {"defaults": {}}, dict(w.nodes["n1"].engine.replica.registers.clock) | {bytes(16): 9})
+    junk = Scribe.edit("n2", {"defaults": {}}, dict(w.nodes["n1"].engine.replica.registers.clock) | {bytes(16): 9})
     deliver(w, "n2", "n1", Delta(edits=(junk.raw,)))
     assert not w.nodes["n1"].engine.caught_up
     w.run(31_000)
@@ -469,7 +470,7 @@ def test_a_member_that_advertises_too_much_is_trusted_until_it_is_gone(world: Ma
     w.pause("n3")
     w.run(60_000)
     assert not engine.caught_up, "that it is gone does not make its edits go"
-    w.edit("n2", {"member/n3": member_value(w.scribe.member("n3", state=MemberState.RETIRED))})
+    w.edit("n2", {"member/n3": member_value(Scribe.member("n3", state=MemberState.RETIRED))})
     w.run(500)
     assert engine.caught_up
 
@@ -477,7 +478,7 @@ def test_a_member_that_advertises_too_much_is_trusted_until_it_is_gone(world: Ma
 def test_an_edit_whose_commit_failed_counts_as_missing(world: Make) -> None:
     w = world(2, seed=1).settled()
     n2 = w.nodes["n2"]
-    edit = w.scribe.edit("n1", {"wwid/1": lun("a")}, w.nodes["n1"].engine.replica.registers.clock)
+    edit = Scribe.edit("n1", {"wwid/1": lun("a")}, w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
     w.commit_failure = 1.0
     deliver(w, "n1", "n2", Delta(edits=(edit.raw,)))
@@ -719,7 +720,7 @@ def test_strangers_are_dropped_message_by_message(world: Make) -> None:
     stranger = w.add("n9")
     before = dict(w.nodes["n1"].engine.counters)
     deliver(w, "n9", "n1", Hello("c1", "n9", stranger.member.actor, 1, 1, bytes(16)))
-    deliver(w, "n9", "n1", Delta(edits=(w.scribe.edit("n9", {"defaults": {}}).raw,)))
+    deliver(w, "n9", "n1", Delta(edits=(Scribe.edit("n9", {"defaults": {}}).raw,)))
     deliver(w, "n9", "n1", None, raw=(b"garbage", b""))
     assert w.nodes["n1"].engine.counters["messages_from_strangers"] == before.get("messages_from_strangers", 0) + 2
     assert "n9" not in w.nodes["n1"].engine.health.streams
@@ -729,7 +730,7 @@ def test_strangers_are_dropped_message_by_message(world: Make) -> None:
 def test_nothing_is_accepted_before_the_hello(world: Make) -> None:
     w = world(2, start=False)
     w.start("n1")
-    edit = w.scribe.edit("n2", {"defaults": {}}, w.nodes["n1"].engine.replica.registers.clock)
+    edit = Scribe.edit("n2", {"defaults": {}}, w.nodes["n1"].engine.replica.registers.clock)
     deliver(w, "n2", "n1", Delta(edits=(edit.raw,)))
     w.run(100)
     assert w.nodes["n1"].engine.counters["messages_before_hello"] == 1
@@ -739,7 +740,7 @@ def test_nothing_is_accepted_before_the_hello(world: Make) -> None:
 @pytest.mark.parametrize("state", [MemberState.RETIRED, MemberState.LEFT])
 def test_a_removed_member_is_dropped_by_all_nodes(world: Make, state: MemberState) -> None:
     w = world(4, seed=1).settled()
-    w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", state=state))})
+    w.edit("n1", {"member/n3": member_value(Scribe.member("n3", state=state))})
     w.run(500 if state is MemberState.RETIRED else DEPARTURE_GRACE_MS + 1_000)
     for name in ("n1", "n2", "n4"):
         engine = w.nodes[name].engine
@@ -749,7 +750,7 @@ def test_a_removed_member_is_dropped_by_all_nodes(world: Make, state: MemberStat
         before = engine.counters["messages_from_strangers"]
         deliver(w, "n3", name, Ping(1))
         assert engine.counters["messages_from_strangers"] == before + 1
-    late = w.scribe.edit("n3", {"wwid/1": lun("late")}, w.nodes["n3"].engine.replica.registers.clock)
+    late = Scribe.edit("n3", {"wwid/1": lun("late")}, w.nodes["n3"].engine.replica.registers.clock)
     deliver(w, "n1", "n2", Delta(edits=(late.raw,)))
     relayed = "its edits are taken when a member relays them"
     w.until(lambda: all(w.nodes[n].engine.replica.has(late.dot) for n in ("n1", "n2", "n4")), 5_000, relayed)
@@ -761,7 +762,7 @@ def test_a_removed_member_is_dropped_by_all_nodes(world: Make, state: MemberStat
 def test_a_retired_node_that_knows_it_is_read_only(world: Make) -> None:
     w = world(2).settled()
     clock = dict(w.nodes["n1"].engine.replica.registers.clock)
-    edit = w.scribe.registration("n1", w.scribe.member("n2", state=MemberState.RETIRED), clock)
+    edit = Scribe.registration("n1", Scribe.member("n2", state=MemberState.RETIRED), clock)
     deliver(w, "n1", "n2", Delta(edits=(edit.raw,)))
     w.run(100)
     assert w.nodes["n2"].rejected[w.edit("n2", {"wwid/1": lun("a")})].code == "retired"
@@ -833,7 +834,7 @@ def test_lost_hellos_are_repeated(world: Make) -> None:
 def test_a_forged_edit_is_blamed_on_its_sender_and_hides_nothing(world: Make) -> None:
     w = world(3, seed=1).settled()
     clock = dict(w.nodes["n1"].engine.replica.registers.clock)
-    forged = w.scribe.edit("n3", {"wwid/1": lun("evil")}, clock, signer="n2")
+    forged = Scribe.edit("n3", {"wwid/1": lun("evil")}, clock, signer="n2")
     deliver(w, "n2", "n1", Delta(edits=(forged.raw,)))
     assert w.nodes["n1"].engine.counters["messages_bad"] == 1
     assert w.nodes["n1"].codes()["bad-peer"] == 1
@@ -845,9 +846,9 @@ def test_a_forged_edit_is_blamed_on_its_sender_and_hides_nothing(world: Make) ->
 
 def test_an_observer_cannot_fill_any_log(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.OBSERVER}).settled()
-    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
+    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), Scribe.actor("n3"), []
     for n in range(300):
-        raws.append(w.scribe.edit("n3", {f"wwid/{n}": lun("a")}, clock).raw)
+        raws.append(Scribe.edit("n3", {f"wwid/{n}": lun("a")}, clock).raw)
         clock[actor] = n + 1
     before = len(w.nodes["n1"].engine.replica)
     for at in ("n1", "n2"):
@@ -869,9 +870,9 @@ def test_an_observer_cannot_fill_any_log(world: Make) -> None:
 @pytest.mark.parametrize("pieces", [1, 7, 300])
 def test_an_editor_cannot_fill_any_log_with_unauthorized_edits(world: Make, pieces: int) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
-    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
+    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), Scribe.actor("n3"), []
     for n in range(300):
-        raws.append(w.scribe.edit("n3", {CLUSTER_KEY: {"id": str(n)}}, clock).raw)
+        raws.append(Scribe.edit("n3", {CLUSTER_KEY: {"id": str(n)}}, clock).raw)
         clock[actor] = n + 1
     for start in range(0, 300, pieces):
         deliver(w, "n3", "n1", Delta(edits=tuple(raws[start : start + pieces])))
@@ -885,7 +886,7 @@ def test_an_editor_cannot_fill_any_log_with_unauthorized_edits(world: Make, piec
 def test_edits_beyond_a_role_are_void_on_every_node_alike(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
     clock = dict(w.nodes["n3"].engine.replica.registers.clock)
-    edit = w.scribe.edit("n3", {"wwid/1": lun("a"), CLUSTER_KEY: {"id": "mine"}}, clock)
+    edit = Scribe.edit("n3", {"wwid/1": lun("a"), CLUSTER_KEY: {"id": "mine"}}, clock)
     deliver(w, "n3", "n1", Delta(edits=(edit.raw,)))
     w.until(lambda: all(n.engine.replica.has(edit.dot) for n in w.up), 5_000)
     assert all(w.value(n, "wwid/1") is None for n in w.nodes)
@@ -898,7 +899,7 @@ def test_edits_beyond_a_role_are_void_on_every_node_alike(world: Make) -> None:
 
 def join(w: Any, sponsor: str, name: str, *, actor: str = "", label: str = "", role: Role = Role.EDITOR) -> Any:
     """Simulate a join: the sponsor registers the node, and the node receives the current members."""
-    request = w.edit(sponsor, {MEMBER_PREFIX + name: member_value(w.scribe.member(name, role, actor=actor))})
+    request = w.edit(sponsor, {MEMBER_PREFIX + name: member_value(Scribe.member(name, role, actor=actor))})
     w.until(lambda: request in w.nodes[sponsor].accepted, 1_000)
     members = [m.name for m in w.nodes[sponsor].engine.replica.registry.active if m.name != name]
     node = w.add(name, actor=actor, bootstrap=members, label=label)
@@ -933,7 +934,7 @@ def test_a_joiner_writes_nothing_before_it_is_a_member(world: Make) -> None:
         assert w.nodes["n4"].rejected[w.edit("n4", {"wwid/1": lun("a")})].code == "joining"
         w.run(500)
     w.heal()
-    w.edit("n1", {"member/n4": member_value(w.scribe.member("n4"))})
+    w.edit("n1", {"member/n4": member_value(Scribe.member("n4"))})
     w.until(w.converged, 5_000)
     request = w.edit("n4", {"wwid/1": lun("a")})
     w.run(500)
@@ -946,7 +947,7 @@ def test_a_founder_can_write_its_first_edit_itself(world: Make) -> None:
     node = w.add("f1")
     w.start("f1")
     assert node.rejected[w.edit("f1", {"defaults": {}})].code == "joining"
-    request = w.edit("f1", {CLUSTER_KEY: {"id": "c1"}, "member/f1": member_value(w.scribe.member("f1"))})
+    request = w.edit("f1", {CLUSTER_KEY: {"id": "c1"}, "member/f1": member_value(Scribe.member("f1"))})
     w.run(100)
     assert request in node.accepted
     assert node.engine.member is not None
@@ -1002,7 +1003,7 @@ def test_a_failure_is_detected_while_a_node_with_the_same_name_runs(world: Make)
 
 def test_a_change_of_endpoint_and_of_key_is_followed(world: Make) -> None:
     w = world(3, seed=1).settled()
-    moved = msgspec.structs.replace(w.scribe.member("n2"), endpoint="tcp://elsewhere:1")
+    moved = msgspec.structs.replace(Scribe.member("n2"), endpoint="tcp://elsewhere:1")
     w.edit("n1", {"member/n2": member_value(moved)})
     w.run(1_000)
     assert w.nodes["n3"].engine.peers[moved.curve_key].endpoint == "tcp://elsewhere:1"
@@ -1183,7 +1184,7 @@ def test_equivocation_is_reported_once(world: Make) -> None:
     w.run(1_000)
     n1 = w.nodes["n1"]
     head = n1.engine.health.own.stream.head
-    twin = OwnStream("n1", head.actor, head.epoch, lambda body: w.scribe.sign("n1", body), w.now)
+    twin = OwnStream("n1", head.actor, head.epoch, lambda body: Scribe.sign("n1", body), w.now)
     for n in range(head.seq):
         twin.report([Cell("multipath.map", "m1", f"other{n}")], w.now)
     for _ in range(5):
@@ -1209,7 +1210,7 @@ def test_an_unrepairable_divergence_freezes_the_key_on_the_odd_node(world: Make)
     original = w.nodes["n2"].engine.replica.signed(dot).edit
     twin = msgspec.structs.replace(original, changes={"wwid/1": lun("b")})
     body = msgspec.msgpack.encode(twin)
-    raw = msgspec.msgpack.encode((body, w.scribe.sign("n1", body)))
+    raw = msgspec.msgpack.encode((body, Scribe.sign("n1", body)))
     w.kill("n2")
     w.nodes["n2"].disk = [raw if decode_edit(kept).dot == dot else kept for kept in w.nodes["n2"].disk]
     w.start("n2")
@@ -1236,8 +1237,8 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
     for n in range(400):
         tag, position = random.choice([n2.member.actor[:4], random.randbytes(4)]), [random.randrange(9) for _ in range(3)]
         place, junk_beat = StreamVersion(tag, *position, tag), Beat(tag, *position, b"", 0, bytes(64))
-        junk = w.scribe.edit(f"x{n}", {"defaults": {}}, {random.randbytes(16): 2**50})
-        signed = OwnStream("n2", n2.member.actor, 7, lambda body: w.scribe.sign("n2", body), 0)
+        junk = Scribe.edit(f"x{n}", {"defaults": {}}, {random.randbytes(16): 2**50})
+        signed = OwnStream("n2", n2.member.actor, 7, lambda body: Scribe.sign("n2", body), 0)
         signed.report([Cell(str(n), str(m), "s") for m in range(4)], 0)
         part = msgspec.structs.replace(signed.stream.delta(None, 0), part=random.randrange(80), parts=random.randrange(2, 64))
         message = random.choice(
@@ -1271,9 +1272,9 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
 def test_one_edit_cannot_use_up_all_lamport_numbers(world: Make) -> None:
     w = world(2).settled()
     clock = dict(w.nodes["n1"].engine.replica.registers.clock)
-    edit = w.scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
+    edit = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
     body = msgspec.msgpack.encode(msgspec.structs.replace(edit.edit, lamport=2**53))
-    raw = msgspec.msgpack.encode((body, w.scribe.sign("n2", body)))
+    raw = msgspec.msgpack.encode((body, Scribe.sign("n2", body)))
     deliver(w, "n2", "n1", Delta(edits=(raw,)))
     w.run(500)
     assert w.nodes["n1"].engine.counters["messages_bad"] == 1
@@ -1283,13 +1284,13 @@ def test_one_edit_cannot_use_up_all_lamport_numbers(world: Make) -> None:
 # -- a single engine ---------------------------------------------------------------------------------------------------
 
 
-def single_engine(scribe: Any, *log: Any, name: str = "n1") -> Engine:
-    identity = EngineIdentity(name, scribe.actor(name), 1, bytes(16), lambda body: scribe.sign(name, body), scribe.verify)
-    return Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), 0)
+def single_engine(*log: Any, name: str = "n1") -> Engine:
+    identity = EngineIdentity(name, Scribe.actor(name), 1, bytes(16), lambda body: Scribe.sign(name, body), Scribe.verify)
+    return Engine(identity, Replica("c1", Scribe.verify, log), {}, Random(1), 0)
 
 
-def test_a_single_engine_works_without_peers(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_a_single_engine_works_without_peers() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     assert engine.start(0) == [Publish(freshness=frozenset({"n1"}))]
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
@@ -1300,16 +1301,16 @@ def test_a_single_engine_works_without_peers(scribe: Any) -> None:
         assert not any(isinstance(e, Send | Finding) for e in engine.handle(Tick(), now))
 
 
-def test_every_message_class_has_one_handler(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_every_message_class_has_one_handler() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     owners = (*vars(engine).values(), *vars(engine._replication).values(), engine._replication.commits.early)
     handlers = {pair for part in owners for pair in getattr(part, "handlers", {}).items()}
     assert handlers == set(engine._dispatcher.handlers.items()), "two parts take the same"
     assert engine._dispatcher.handlers.keys() | {Hello} == set(MESSAGE_TYPES.values())
 
 
-def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_a_failed_commit_leaves_the_engine_as_it_was() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
     dot = commit.batch[0].dot
@@ -1322,15 +1323,15 @@ def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
     assert again.batch[0].dot == dot, "it was never advertised, so the position is free"
 
 
-def test_freshness_of_a_non_member(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_freshness_of_a_non_member() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     assert engine.freshness("n1", 0) is Freshness.FRESH
     assert engine.freshness("zz", 0) is Freshness.LEFT
     assert engine.failure_detector.status("zz") is PeerStatus.OFFLINE
 
 
-def test_a_node_that_stops_observing_stops_its_heartbeat(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_a_node_that_stops_observing_stops_its_heartbeat() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     engine = Engine(engine.identity, engine.replica, {}, Random(1), 0, snapshot_within_ms=5_000)
     beats = []
     for now in range(0, 40_000, 500):
@@ -1344,7 +1345,7 @@ def test_a_node_that_stops_observing_stops_its_heartbeat(scribe: Any) -> None:
     assert engine.freshness("n1", 40_000) is Freshness.STALE
 
 
-def test_real_signatures_work_end_to_end(scribe: Any) -> None:
+def test_real_signatures_work_end_to_end() -> None:
     """Two engines exchange one edit and one report, signed with real node keys."""
     keys = pytest.importorskip("gossip.wire.keys")
     from store.replica.auth.members import Member
@@ -1352,7 +1353,7 @@ def test_real_signatures_work_end_to_end(scribe: Any) -> None:
 
     pairs = {name: keys.NodeKeys.generate() for name in ("n1", "n2")}
     members = {
-        name: Member(name, scribe.actor(name), pair.mesh_public, pair.signing_public, "tcp://127.0.0.1:1", Role.ADMIN, MemberState.JOINED)
+        name: Member(name, Scribe.actor(name), pair.mesh_public, pair.signing_public, "tcp://127.0.0.1:1", Role.ADMIN, MemberState.JOINED)
         for name, pair in pairs.items()
     }
     changes: dict[str, dict[str, str] | None] = {CLUSTER_KEY: {"id": "c1"}}
@@ -1387,8 +1388,8 @@ def test_real_signatures_work_end_to_end(scribe: Any) -> None:
     assert n2.replica.signer(forged) is None
 
 
-def test_a_node_reports_nothing_before_its_first_observation(scribe: Any) -> None:
-    engine = single_engine(scribe, scribe.founding("n1"))
+def test_a_node_reports_nothing_before_its_first_observation() -> None:
+    engine = single_engine(Scribe.founding("n1"))
     engine = Engine(engine.identity, engine.replica, {}, Random(1), 0, snapshot_within_ms=5_000)
     engine.start(0)
     engine.handle(Tick(), 1_000)

@@ -28,6 +28,7 @@ from store.health.streams import (
 )
 from store.limits import LIMITS, Limit, limit
 from store.replica.auth.members import MemberState, Registry
+from tests.support.edits import Scribe
 
 NAMES = ("n1", "n2", "n3")
 
@@ -39,12 +40,12 @@ def digest(health: dict[str, StreamVersion] | None = None, **more: Any) -> Diges
 class Site:
     """The health streams of one node, in a cluster with a fixed member list."""
 
-    def __init__(self, scribe: Any, name: str, *, epoch: int = 1, names: Iterable[str] = NAMES) -> None:
+    def __init__(self, name: str, *, epoch: int = 1, names: Iterable[str] = NAMES) -> None:
         self.name = name
         self.counters: Counter[str] = Counter()
-        self.registry = Registry({n: scribe.member(n) for n in names})
-        self.own = OwnStream(name, scribe.actor(name), epoch, lambda body: scribe.sign(name, body), 0)
-        self.health = HealthStreams(self.own, {}, scribe.verify, self.counters)
+        self.registry = Registry({n: Scribe.member(n) for n in names})
+        self.own = OwnStream(name, Scribe.actor(name), epoch, lambda body: Scribe.sign(name, body), 0)
+        self.health = HealthStreams(self.own, {}, Scribe.verify, self.counters)
 
     def digest(self, whole: tuple[str, ...] = ()) -> Digest:
         return digest(self.health.places(), whole=whole, refused=self.health.refused)
@@ -80,8 +81,8 @@ def cells(count: int, size: int = 0, state: str = "healthy") -> list[Cell]:
 
 
 @pytest.fixture
-def sites(scribe: Any) -> tuple[Site, Site, Site]:
-    one, two, three = (Site(scribe, name) for name in NAMES)
+def sites() -> tuple[Site, Site, Site]:
+    one, two, three = (Site(name) for name in NAMES)
     return one, two, three
 
 
@@ -120,20 +121,20 @@ def test_a_node_is_not_sent_its_own_stream(sites: tuple[Site, Site, Site]) -> No
     assert one.merge(one.own.stream.delta(None, 0)) is MergeResult.OLD
 
 
-def test_the_stalest_comes_first(scribe: Any) -> None:
-    hub = Site(scribe, "n1")
+def test_the_stalest_comes_first() -> None:
+    hub = Site("n1")
     for name in ("n2", "n3"):
-        other = Site(scribe, name)
+        other = Site(name)
         other.own.report(cells(1), 0)
         hub.pull(other)
-    theirs = digest({"n2": StreamVersion(scribe.actor("n2")[:4], 1, 0, 0, bytes(4))})
+    theirs = digest({"n2": StreamVersion(Scribe.actor("n2")[:4], 1, 0, 0, bytes(4))})
     assert hub.health.missing_at_peer(theirs, "n9", 0)[0] == ["n1", "n3", "n2"]
 
 
-def test_a_digest_of_a_slice_is_answered_with_that_slice(scribe: Any) -> None:
-    hub = Site(scribe, "n1", names=[f"n{n}" for n in range(1, 8)])
+def test_a_digest_of_a_slice_is_answered_with_that_slice() -> None:
+    hub = Site("n1", names=[f"n{n}" for n in range(1, 8)])
     for number in range(2, 8):
-        other = Site(scribe, f"n{number}", names=["n1"])
+        other = Site(f"n{number}", names=["n1"])
         other.own.report(cells(1), 0)
         hub.pull(other)
     assert sorted(hub.health.places(("n3", "n5"))) == ["n3", "n4", "n5"]
@@ -142,7 +143,7 @@ def test_a_digest_of_a_slice_is_answered_with_that_slice(scribe: Any) -> None:
     assert sorted(hub.health.missing_at_peer(digest(span=("", "n2")), "n9", 0)[0]) == ["n1", "n2"]
 
 
-def test_wanted_means_newer_content_of_members(sites: tuple[Site, Site, Site], scribe: Any) -> None:
+def test_wanted_means_newer_content_of_members(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(1), 0)
     places = one.health.places()
@@ -153,32 +154,32 @@ def test_wanted_means_newer_content_of_members(sites: tuple[Site, Site, Site], s
     one.own.heartbeat(10)
     assert two.health.newer_at_peer(one.health.places(), two.registry) == []
     assert two.health.peer_has_newer_heartbeats(one.health.places())
-    tag = scribe.actor("n9")[:4]
+    tag = Scribe.actor("n9")[:4]
     assert two.health.newer_at_peer({"n9": StreamVersion(tag, 1, 1, 1, tag), "n1": StreamVersion(tag, 9, 9, 9, tag)}, two.registry) == []
-    assert one.health.newer_at_peer({"n1": StreamVersion(scribe.actor("n1")[:4], 9, 9, 9, tag)}, one.registry) == []
+    assert one.health.newer_at_peer({"n1": StreamVersion(Scribe.actor("n1")[:4], 9, 9, 9, tag)}, one.registry) == []
 
 
-def test_a_node_detects_that_peers_have_a_later_position_of_its_stream(sites: tuple[Site, Site, Site], scribe: Any) -> None:
+def test_a_node_detects_that_peers_have_a_later_position_of_its_stream(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(3), 0)
     two.pull(one)
     assert one.health.conflicting_own_epoch(two.health.places()) is None
-    again = Site(scribe, "n1")
+    again = Site("n1")
     assert again.health.conflicting_own_epoch(two.health.places()) == 1
     again.own.report(cells(2), 0)
     again.own.begin_epoch(2, 5)
     assert again.health.conflicting_own_epoch(two.health.places()) is None
     two.pull(again, 10)
     assert two.cell_states("n1") == again.cell_states("n1")
-    tag = scribe.actor("n9")[:4]
+    tag = Scribe.actor("n9")[:4]
     assert one.health.conflicting_own_epoch({"n1": StreamVersion(tag, 9, 9, 9, tag)}) is None, "another's"
 
 
-def test_only_streams_of_registered_members_are_accepted(sites: tuple[Site, Site, Site], scribe: Any) -> None:
+def test_only_streams_of_registered_members_are_accepted(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(1), 0)
     delta = one.own.stream.delta(None, 0)
-    imposter = OwnStream("n1", scribe.actor("n9"), 5, lambda body: scribe.sign("n9", body), 0)
+    imposter = OwnStream("n1", Scribe.actor("n9"), 5, lambda body: Scribe.sign("n9", body), 0)
     imposter.report(cells(1, state="failed"), 0)
     assert two.merge(imposter.stream.delta(None, 0)) is MergeResult.OLD
     assert two.merge(msgspec.structs.replace(delta, node="n9")) is MergeResult.OLD
@@ -187,24 +188,24 @@ def test_only_streams_of_registered_members_are_accepted(sites: tuple[Site, Site
     assert two.merge(delta) is MergeResult.TAKEN
 
 
-def test_a_new_incarnation_of_a_name_replaces_the_old_one(scribe: Any, sites: tuple[Site, Site, Site]) -> None:
+def test_a_new_incarnation_of_a_name_replaces_the_old_one(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(1), 0)
     two.pull(one)
-    two.registry = Registry({"n1": scribe.member("n1", actor="anew"), "n2": scribe.member("n2")})
+    two.registry = Registry({"n1": Scribe.member("n1", actor="anew"), "n2": Scribe.member("n2")})
     assert two.health.prune(two.registry) == {"n1"}
     assert two.health.prune(two.registry) == set()
-    rebuilt = OwnStream("n1", scribe.actor("anew"), 1, lambda body: scribe.sign("anew", body), 0)
+    rebuilt = OwnStream("n1", Scribe.actor("anew"), 1, lambda body: Scribe.sign("anew", body), 0)
     assert two.merge(rebuilt.stream.delta(None, 0)) is MergeResult.TAKEN
     assert two.merge(one.own.stream.delta(None, 0)) is MergeResult.OLD
     one.own.heartbeat(1)
     assert two.health.merge_heartbeat("n1", one.health.heartbeat("n1", 1), two.registry, 1) is MergeResult.OLD
 
 
-def test_a_member_that_left_keeps_its_stream(scribe: Any, sites: tuple[Site, Site, Site]) -> None:
+def test_a_member_that_left_keeps_its_stream(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     two.pull(one)
-    two.registry = Registry({"n1": scribe.member("n1", state=MemberState.LEFT)})
+    two.registry = Registry({"n1": Scribe.member("n1", state=MemberState.LEFT)})
     assert two.health.prune(two.registry) == set()
 
 
@@ -403,13 +404,13 @@ def test_a_stream_beyond_the_bounds_is_refused_once_and_not_asked_for_again(
     assert two.health.refused == {}
 
 
-def test_a_refusal_is_forgotten_with_its_actor(scribe: Any, sites: tuple[Site, Site, Site], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_refusal_is_forgotten_with_its_actor(sites: tuple[Site, Site, Site], monkeypatch: pytest.MonkeyPatch) -> None:
     one, two, _ = sites
     one.own.report(cells(*LARGE), 0)
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(2_000_000, "", "", ""))
     two.pull(one)
     assert two.health.refused == {"n1": (1, 1)}
-    two.health.prune(Registry({"n1": scribe.member("n1", actor="anew")}))
+    two.health.prune(Registry({"n1": Scribe.member("n1", actor="anew")}))
     assert two.health.refused == {}
 
 

@@ -9,6 +9,7 @@ from gossip.wire.transport import MessageReceived
 from store.replica.auth.key_rotation import curve_key_of, possession_message, rotation_value, successor_actor
 from store.replica.auth.members import member_value, retirement_value
 from store.replica.feature_level import LEVEL_KEY, level_value
+from tests.support.edits import Scribe
 
 
 def write(w, name, changes):
@@ -18,7 +19,7 @@ def write(w, name, changes):
 
 def deliver(w, sender, receiver, message):
     frames = codec.encode_message(message, w.nodes[sender].engine.identity.session)
-    w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
+    w.dispatch(w.nodes[receiver], MessageReceived(Scribe.member(sender).curve_key, *frames))
 
 
 def test_edits_that_an_evicted_admin_relays_through_a_returning_node_have_no_effect(world):
@@ -26,8 +27,8 @@ def test_edits_that_an_evicted_admin_relays_through_a_returning_node_have_no_eff
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
     w.partition(["n1", "n2"], ["n3", "n4"])
-    write(w, "n1", {"member/n3": retirement_value(w.scribe.member("n3"), evicted=True)})
-    write(w, "n3", {"defaults": {"no-path-retry": "queue"}, "member/n9": member_value(w.scribe.member("n9"))})
+    write(w, "n1", {"member/n3": retirement_value(Scribe.member("n3"), evicted=True)})
+    write(w, "n3", {"defaults": {"no-path-retry": "queue"}, "member/n9": member_value(Scribe.member("n9"))})
     w.until(lambda: w.value("n4", "defaults") is not None, 20_000)
     w.kill("n3")
     w.heal()
@@ -39,10 +40,10 @@ def test_edits_that_an_evicted_admin_relays_through_a_returning_node_have_no_eff
 
 def test_only_its_own_signature_proves_to_a_node_that_it_runs_twice(world):
     w = world(2).settled()
-    context = {w.scribe.actor("n1"): 1}
-    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context, signer="n2").raw,)))
+    context = {Scribe.actor("n1"): 1}
+    deliver(w, "n2", "n1", Delta(edits=(Scribe.edit("n1", {"defaults": {}}, context, signer="n2").raw,)))
     write(w, "n1", {"defaults": {}})
-    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context).raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(Scribe.edit("n1", {"defaults": {}}, context).raw,)))
     assert w.edit("n1", {"defaults": None}) in w.nodes["n1"].rejected and w.nodes["n1"].engine.continuity == "cloned"
 
 
@@ -58,10 +59,10 @@ def test_an_address_stays_while_it_answers(world):
 
 def test_new_keys_that_are_only_announced_change_no_registration(world):
     w = world(2).settled()
-    old, key, engine = w.scribe.member("n2"), w.scribe.signing_key("new"), w.nodes["n1"].engine
+    old, key, engine = Scribe.member("n2"), Scribe.signing_key("new"), w.nodes["n1"].engine
     new = msgspec.structs.replace(old, actor=successor_actor("n2", key, curve_key_of(key)), curve_key=curve_key_of(key), signing_key=key)
-    value = rotation_value(new, old.actor, key + w.scribe.sign("new", possession_message(old.actor, new.actor)))
-    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n2", {"member/n2": value}, {bytes(16): 1}).raw,)))
+    value = rotation_value(new, old.actor, key + Scribe.sign("new", possession_message(old.actor, new.actor)))
+    deliver(w, "n2", "n1", Delta(edits=(Scribe.edit("n2", {"member/n2": value}, {bytes(16): 1}).raw,)))
     assert engine.allowed(new.curve_key) and not engine.allowed(old.curve_key) and engine.replica.registry.by_name["n2"] == old
     write(w, "n1", {"member/n2": retirement_value(old, evicted=False)})
     assert not engine.allowed(new.curve_key)
@@ -73,8 +74,8 @@ def test_a_member_comes_back_when_its_eviction_is_revoked(world, monkeypatch):
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
     w.partition(["n1"], ["n2", "n3"])
-    write(w, "n1", {"member/n2": retirement_value(w.scribe.member("n2"), evicted=True)})
-    write(w, "n2", {"member/n3": retirement_value(w.scribe.member("n3"), evicted=True)})
+    write(w, "n1", {"member/n2": retirement_value(Scribe.member("n2"), evicted=True)})
+    write(w, "n2", {"member/n3": retirement_value(Scribe.member("n3"), evicted=True)})
     w.until(lambda: w.nodes["n3"].engine.mesh.shut_out, 30_000)
     w.kill("n2")
     w.heal()

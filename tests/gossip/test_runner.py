@@ -37,6 +37,7 @@ from store.replica.auth.members import member_value
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 pytestmark = pytest.mark.anyio
 
@@ -105,16 +106,15 @@ class FakeLog:
 class Bench:
     """A runner for `n1`, with one other member, `n2`."""
 
-    def __init__(self, scribe: Any) -> None:
-        self.scribe = scribe
-        log = [scribe.founding("n1"), scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})]
-        identity = EngineIdentity("n1", scribe.actor("n1"), 1, b"session1nonce...", lambda body: scribe.sign("n1", body), scribe.verify)
-        self.engine = Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), boottime_ms())
+    def __init__(self) -> None:
+        log = [Scribe.founding("n1"), Scribe.registration("n1", Scribe.member("n2"), {Scribe.actor("n1"): 1})]
+        identity = EngineIdentity("n1", Scribe.actor("n1"), 1, b"session1nonce...", lambda body: Scribe.sign("n1", body), Scribe.verify)
+        self.engine = Engine(identity, Replica("c1", Scribe.verify, log), {}, Random(1), boottime_ms())
         self.transport, self.log = FakeTransport(), FakeLog()
         self.published: list[Publish] = []
         self.alarms: list[Finding] = []
         self.runner = Runner(self.engine, self.transport, self.log, published=self.published.append, alarmed=self.alarms.append)
-        self.peer = scribe.member("n2")
+        self.peer = Scribe.member("n2")
         self.task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
@@ -153,8 +153,8 @@ class Bench:
 
 
 @pytest.fixture
-async def bench(scribe: Any) -> Any:
-    bench = Bench(scribe)
+async def bench() -> Any:
+    bench = Bench()
     yield bench
     await bench.close()
 
@@ -183,7 +183,7 @@ async def test_an_edit_is_answered_when_it_is_durable_and_then_pushed(bench: Ben
     assert not any(message.edits for _, message in bench.transport.sent if isinstance(message, Delta))
     bench.log.unblocked.set()
     dot = await waiting
-    assert dot == Dot(bench.scribe.actor("n1"), 3)
+    assert dot == Dot(Scribe.actor("n1"), 3)
     assert [s.dot for s in bench.log.log] == [dot]
     assert bench.log.log[0].edit.reason == "because"
     assert Delta(edits=(bench.log.log[0].raw,), push=True) in [m for _, m in bench.transport.sent]
@@ -305,7 +305,7 @@ async def test_a_withdrawn_node_neither_receives_nor_sends(bench: Bench) -> None
     bench.receive(Ping(1))
     bench.runner.dispatch(PeerUp(bench.peer.curve_key))
     calls = len(bench.transport.calls)
-    await bench.runner.submit({"member/n9": member_value(bench.scribe.member("n9"))})
+    await bench.runner.submit({"member/n9": member_value(Scribe.member("n9"))})
     bench.runner.observe([Cell("multipath.map", "m1", "healthy")])
     bench.runner.dispatch(Tick())
     assert bench.transport.sent == [] and bench.engine.counters["messages_received"] == received
@@ -343,7 +343,7 @@ async def test_a_refused_send_is_reported_to_the_engine_and_retried(bench: Bench
     bench.transport.sent.clear()
     await bench.until(lambda: any(isinstance(m, Digest) and m.full for _, m in bench.transport.sent))
     (digest, *_) = [m for _, m in bench.transport.sent if isinstance(m, Digest) and m.full]
-    assert digest.clock[bench.scribe.actor("n1")] == 3
+    assert digest.clock[Scribe.actor("n1")] == 3
 
 
 async def test_nothing_more_is_encoded_for_a_peer_that_refuses_sends(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,6 +25,7 @@ from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 from store.replica.edits import Edit, decode_edit, encode_body
 from store.replica.feature_level import KIND_LEVELS, LEVEL_KEY, MAX_LEVEL, level_value
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 MERGE = "merge-9"
@@ -162,7 +163,7 @@ def write(w: Any, name: str, changes: Mapping[str, Any], **how: Any) -> Any:
 
 def join(w: Any, sponsor: str, name: str, *first: str) -> Any:
     """Simulate a join. `first` lists the members that the new node knows initially, by default all."""
-    write(w, sponsor, {MEMBER_PREFIX + name: member_value(w.scribe.member(name, Role.ADMIN))})
+    write(w, sponsor, {MEMBER_PREFIX + name: member_value(Scribe.member(name, Role.ADMIN))})
     members = [m.name for m in w.nodes[sponsor].engine.replica.registry.active if m.name != name]
     node = w.add(name, bootstrap=list(first) or members)
     w.start(name)
@@ -471,7 +472,7 @@ def test_a_kind_that_no_level_introduced_blocks_no_node(mixed: Make) -> None:
     w.until(lambda: same_edits(w), 2_000)
     clock, raws = dict(engine(w, "n1").replica.registers.clock), []
     for n, kind in enumerate((MERGE, "nonsense", MERGE)):
-        strange = w.scribe.edit("n3", {"wwid/1": lun(f"strange{n}"), "wwid/2": None}, clock, kind=kind)
+        strange = Scribe.edit("n3", {"wwid/1": lun(f"strange{n}"), "wwid/2": None}, clock, kind=kind)
         clock[strange.edit.actor] = strange.edit.counter
         raws.append(strange.raw)
     header, body = encode_message(Delta(edits=tuple(raws)), engine(w, "n3").identity.session)

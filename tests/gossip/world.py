@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from random import Random
-from typing import Any
 
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
@@ -53,6 +52,7 @@ from store.replica.checkpoint import decode_checkpoint
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 LATENCY_MS = 3
 
@@ -108,8 +108,7 @@ class Node:
 class World:
     """All nodes, the network between them, and the clock."""
 
-    def __init__(self, scribe: Any, count: int, *, seed: int = 0, roles: Mapping[str, Role] | None = None, start: bool = True) -> None:
-        self.scribe = scribe
+    def __init__(self, count: int, *, seed: int = 0, roles: Mapping[str, Role] | None = None, start: bool = True) -> None:
         self.random = Random(seed)
         self.now = 1_000_000
         self.loss = self.duplicate = self.refuse = self.commit_failure = 0.0
@@ -133,10 +132,10 @@ class World:
         self._heartbeat_times: dict[tuple[bytes, int, int], int] = {}
         self._commits: list[tuple[Node, int, tuple[SignedEdit, ...]]] = []
         names = [f"n{n}" for n in range(1, count + 1)]
-        log: list[SignedEdit] = [scribe.founding("n1")]
+        log: list[SignedEdit] = [Scribe.founding("n1")]
         for name in names[1:]:
-            member = scribe.member(name, (roles or {}).get(name, Role.ADMIN))
-            log.append(scribe.registration("n1", member, {scribe.actor("n1"): len(log)}))
+            member = Scribe.member(name, (roles or {}).get(name, Role.ADMIN))
+            log.append(Scribe.registration("n1", member, {Scribe.actor("n1"): len(log)}))
         for name in names:
             self.add(name, [s.raw for s in log])
             if start:
@@ -146,9 +145,7 @@ class World:
 
     def add(self, name: str, disk: Iterable[bytes] = (), *, actor: str = "", bootstrap: Iterable[str] = (), label: str = "") -> Node:
         """Add a node without starting it. `label` distinguishes two nodes that have the same name."""
-        node = Node(
-            name, self.scribe.member(name, actor=actor), self.scribe.cluster, tuple(self.nodes[n].member for n in bootstrap), list(disk)
-        )
+        node = Node(name, Scribe.member(name, actor=actor), Scribe.cluster, tuple(self.nodes[n].member for n in bootstrap), list(disk))
         node.on_disk = {decode_edit(raw).dot for raw in node.disk}
         self.nodes[label or name] = node
         return node
@@ -160,10 +157,10 @@ class World:
         node.incarnation += 1
         key = node.member.signing_key
         base = decode_checkpoint(node.base) if node.base is not None else None
-        replica = Replica(cluster or node.cluster, self.scribe.verify, [decode_edit(raw) for raw in node.disk], base)
+        replica = Replica(cluster or node.cluster, Scribe.verify, [decode_edit(raw) for raw in node.disk], base)
         identity = EngineIdentity(
-            node.name, node.member.actor, node.epoch, self.random.randbytes(16), lambda body: self.scribe.sign_with(key, body),
-            self.scribe.verify, node.bootstrap, restored,
+            node.name, node.member.actor, node.epoch, self.random.randbytes(16), lambda body: Scribe.sign_with(key, body),
+            Scribe.verify, node.bootstrap, restored,
         )  # fmt: skip
         streams = {n: decode_stream(blob, self.now) for n, blob in node.streams.items() if n != node.name}
         node.running = Engine(identity, replica, streams, Random(self.random.random()), self.now, compact_after_edits=self.collect_edits)

@@ -32,6 +32,7 @@ from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from tests.agent.problems_of import problems_of
+from tests.support.edits import Scribe
 from tests.support.waiting import until
 
 
@@ -128,9 +129,9 @@ class MemoryCluster:
         await until("the same configuration everywhere", same)
 
 
-def memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
-    identity = EngineIdentity(name, scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(scribe.sign, name), scribe.verify)
-    engine = Engine(identity, scribe.replica(*log), {}, Random(name), boottime_ms())
+def memory_node(network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
+    identity = EngineIdentity(name, Scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(Scribe.sign, name), Scribe.verify)
+    engine = Engine(identity, Scribe.replica(*log), {}, Random(name), boottime_ms())
     memory_log, view, alarms, published = MemoryLog(), ClusterView(engine), Alarms(), []
 
     def publish(change: Publish) -> None:
@@ -144,7 +145,7 @@ def memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[Signed
     transport = MemoryTransport(network, member.curve_key, member.endpoint, engine.allowed, received)
     runner = Runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
     writer = EditWriter(engine, runner, view)
-    birth = NodeIdentity(name, identity.actor, scribe.cluster, "test")
+    birth = NodeIdentity(name, identity.actor, Scribe.cluster, "test")
     address = OwnAddress(GossipSettings(advertise=member.endpoint, join_listen="tcp://127.0.0.1:7947"))
     members = MemberAdmin(engine, writer, view, TokenStore(MemoryRecords()), birth, address)
     members.join_key = member.curve_key
@@ -154,7 +155,7 @@ def memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[Signed
     return MemoryNode(name, engine, runner, memory_log, view, writer, members, alarms, published)
 
 
-async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
+async def wait_until_fresh(cluster: Any) -> None:
     """Wait until every node has a fresh report from every node."""
 
     def fresh() -> bool:
@@ -162,4 +163,4 @@ async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
             node.tick()
         return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
 
-    await eventually("all reports are fresh", fresh)
+    await until("all reports are fresh", fresh)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
+from inspect import signature
 from typing import Any
 
 from scripts.comparison.helpers import MissingHelper, helper
@@ -38,7 +39,9 @@ def play(names: Sequence[str], recorder: Recorder) -> None:
 
 
 def _play_one(name: str, sequence: Any, recorder: Recorder) -> None:
-    steps = helper("Sequences")(helper("Scribe"))
+    machine = helper("Sequences")
+    # In earlier commits, the caller supplies the factory of edits.
+    steps = machine(helper("Scribe")) if "scribe" in signature(machine).parameters else machine()
     ask, count = steps._ask, 0
 
     def ask_and_record(node: str) -> Any:

@@ -16,6 +16,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import wait_for
 from store.limits import limit
+from tests.support.nodes import LiveNode, make_settings
 
 ROOT = clients.Client(1, 0, frozenset())
 WRITER = clients.Client(1, 70_000, frozenset({1}))
@@ -49,10 +50,10 @@ class Users:
 
 
 @pytest.fixture(scope="module")
-def node(live_node: Any, settings_in: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    settings = settings_in(tmp_path_factory.mktemp("users"), api={"admin_group": grp.getgrgid(1).gr_name})
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    settings = make_settings(tmp_path_factory.mktemp("users"), api={"admin_group": grp.getgrgid(1).gr_name})
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as running:
+    with LiveNode(settings) as running:
         yield running
 
 

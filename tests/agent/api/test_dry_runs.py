@@ -13,6 +13,7 @@ from gossip.sync import actor_choice
 from store.limits import LIMITS, Limit
 from store.replica import feature_level
 from store.replica.edits import EditError
+from tests.support.nodes import LiveNode, make_settings, plant
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 NEW = WWID[:-1] + "6"
@@ -120,18 +121,16 @@ def test_every_operation_with_a_dry_run_is_covered() -> None:
 
 
 @pytest.mark.slow
-def test_a_dry_run_predicts_the_result_of_the_write(
-    tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    settings = settings_in(tmp_path)
+def test_a_dry_run_predicts_the_result_of_the_write(tmp_path: Path, map_cell: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(
+    plant(
         settings,
         {"n1": {f"wwid/{WWID}": {"alias": "start"}}},
         {"n1": {f"wwid/{WWID}": {"alias": "one"}}, "n2": {f"wwid/{WWID}": {"alias": "two"}}},
     )
     monkeypatch.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)  # a new cluster is at the highest
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         at_risk = map_cell(WWID, "failed", usable=1, reasons=("merged-luns", "lun-shrunk"))
         at_risk.detail.update(serials=["A", "B"], path_sizes=[2**29])
         node.observe(at_risk)

@@ -9,6 +9,7 @@ import pytest
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access, Operation, ParameterKind, QueryParam
 from agent.base.statedir.bootstrap import init_cluster
+from tests.support.nodes import LiveNode, make_settings, plant
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 BODIES: dict[str, Any] = {
@@ -56,14 +57,12 @@ VOLATILE = ("version", "reporters", "events", "next", "newest", "gap", "time", "
 
 
 @pytest.fixture(scope="module")
-def filled(
-    tmp_path_factory: pytest.TempPathFactory, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any]
-) -> Iterator[Any]:
+def filled(tmp_path_factory: pytest.TempPathFactory, map_cell: Callable[..., Any]) -> Iterator[Any]:
     """Run a node with state to lose: another member, a LUN with a lost path, a storage and overrides."""
-    settings = settings_in(tmp_path_factory.mktemp("filled"))
+    settings = make_settings(tmp_path_factory.mktemp("filled"))
     init_cluster(settings, "n1", "san")
-    plant_edits(settings, {"n2": {f"wwid/{WWID}": {"comment": "mine"}}})
-    with live_node(settings) as node:
+    plant(settings, {"n2": {f"wwid/{WWID}": {"comment": "mine"}}})
+    with LiveNode(settings) as node:
         assert node.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath"}).status == 200
         assert node.write("PUT", "/v1/overrides", "overrides {\n\tno_path_retry 9\n}\n", of="/v1/overrides").status == 200
         node.observe(map_cell(WWID, "degraded", usable=1))

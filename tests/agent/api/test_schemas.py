@@ -30,6 +30,7 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_
 from tests.agent.api.generated_client import GeneratedClient, generate
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.features.incidents.seeding import seed_incident
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A, B, C = (f"3624a9370e92ace0b12e941bf000cb4d{n}" for n in range(3))
 NQN = "nqn.2014-08.com.example:one"
@@ -71,14 +72,14 @@ NOT_PROVOKED = {
 
 
 @pytest.fixture
-def settings(tmp_path: Any, settings_in: Any) -> Any:
-    settings = settings_in(tmp_path)
+def settings(tmp_path: Any) -> Any:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     return settings
 
 
 @pytest.fixture
-def busy(settings: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
+def busy(settings: Any) -> Iterator[Any]:
     """Run a node that has storages, a conflict and an unreachable peer."""
     config = {
         f"wwid/{A}": {"alias": "vm-a"},
@@ -88,8 +89,8 @@ def busy(settings: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
         "storage/lvm": {"type": "lvm", "base": f"san:{A}", "vgname": "vg"},
         "storage/nas": {"type": "iscsi", "portal": "127.0.0.1", "target": "iqn.2001-05.com.example:a"},
     }
-    plant_edits(settings, {"n1": config}, {name: {f"wwid/{B}": {"alias": "vm-a", "comment": name}} for name in ("n1", "n2")})
-    with live_node(settings) as node:
+    plant(settings, {"n1": config}, {name: {f"wwid/{B}": {"alias": "vm-a", "comment": name}} for name in ("n1", "n2")})
+    with LiveNode(settings) as node:
         yield node
 
 
@@ -200,9 +201,9 @@ def test_a_generated_client_calls_every_read_and_makes_a_guarded_write(busy: Any
     assert client.called | writer.called == {operation.path for operation in READS}
 
 
-def test_the_reports_of_a_polled_host_match_their_schemas(settings: Any, live_node: Any) -> None:
+def test_the_reports_of_a_polled_host_match_their_schemas(settings: Any) -> None:
     check = SchemaCheck()
-    with live_node(settings, luns=(A,)) as node:
+    with LiveNode(settings, luns=(A,)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": A}).status == 200
         assert check.response("POST", "/v1/apply", node.ask("POST", "/v1/apply").json) == []
         wait_for("the map", lambda: any(entry["path_groups"] for entry in node.get("/v1/nodes/n1/maps")["maps"]))

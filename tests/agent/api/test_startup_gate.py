@@ -14,6 +14,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from gossip.engine import Engine
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -39,19 +40,17 @@ def test_the_only_member_is_caught_up(lone: Any) -> None:
 
 
 @pytest.mark.parametrize("heard", [True, False])
-def test_readiness_digests_and_writes_wait_and_the_status_does_not(
-    live_node: Any, settings_in: Any, plant_edits: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, heard: bool
-) -> None:
-    settings = settings_in(tmp_path)
+def test_readiness_digests_and_writes_wait_and_the_status_does_not(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, heard: bool) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(settings, {"n2": {f"wwid/{A}": {}}})
+    plant(settings, {"n2": {f"wwid/{A}": {}}})
     monkeypatch.setattr(startup_gate, "MAX_CATCH_UP_SECONDS", 600)
 
     def ask(*request: Any) -> Answer:
         with closing(Client(settings.api.socket)) as client:
             return client.ask(*request)
 
-    with live_node(settings) as node, ThreadPoolExecutor(3) as pool:
+    with LiveNode(settings) as node, ThreadPoolExecutor(3) as pool:
         requests = [("GET", "/readyz"), ("GET", "/v1/config"), ("PUT", "/v1/members/n2/maintenance", {"on": True})]
         ready, read, written = asked = [pool.submit(ask, *request) for request in requests]
         wait_for("all wait", lambda: len(node.server.server_state.tasks) == 3)

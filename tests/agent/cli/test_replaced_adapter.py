@@ -8,6 +8,7 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP
+from tests.support.nodes import LiveNode, make_settings
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 
@@ -29,8 +30,8 @@ def wait_paths(node: Any, *wanted: tuple[int, int]) -> None:
     wait_for(f"usable and expected paths are {wanted}", lambda: counts() == wanted, 20)
 
 
-def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, run: Any) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
 
     def pathmesh(line: str) -> Any:
@@ -38,7 +39,7 @@ def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, settin
         assert done.exit_code == 0, done.stderr
         return done
 
-    with live_node(settings, luns=luns("ab", "ab")) as node:
+    with LiveNode(settings, luns=luns("ab", "ab")) as node:
         for line in ("defaults set learn-window=0", f"lun add {A} --alias one", f"lun add {B} --alias two"):
             pathmesh(line)
         wait_paths(node, (2, 2), (2, 2))
@@ -47,7 +48,7 @@ def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, settin
             node.ask_host(f"del path {dev}")
         wait_paths(node, (1, 2), (1, 2))
         since = node.node.view.matrix.state_since(MULTIPATH_MAP, B)
-    with live_node(settings, luns=luns("bc", "b")) as node:
+    with LiveNode(settings, luns=luns("bc", "b")) as node:
         wait_paths(node, (2, 3), (1, 2))
         assert node.node.view.matrix.state_since(MULTIPATH_MAP, B) == since and not since.before
         first, second = pathmesh("lun ls").stdout.splitlines()[1:3]
@@ -65,15 +66,15 @@ def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, settin
         assert "warning: n1: only one usable path remains" in pathmesh("lun accept two").stderr
 
 
-def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path, run: Any) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     socket = ("--socket", str(settings.api.socket))
-    with live_node(settings, luns=luns("a", "a")) as node:
+    with LiveNode(settings, luns=luns("a", "a")) as node:
         run(*socket, "defaults", "set", "learn-window=0")
         run(*socket, "lun", "add", A)
         wait_paths(node, (1, 1))
-    with live_node(settings, luns=luns("c", "c")) as node:
+    with LiveNode(settings, luns=luns("c", "c")) as node:
         wait_paths(node, (1, 2))
         output = run(*socket, "lun", "accept-adapter").stderr
         assert node.get("/v1/dump")["acks"] == {} and "is skipped" in output and "single-path" in output

@@ -10,19 +10,20 @@ from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.node_facts import NodeFacts
 from scripts.cluster.nodes import wait_for
 from store.replica.feature_level import MAX_LEVEL
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any, plant_edits: Any) -> Iterator[Any]:
-    settings = settings_in(tmp_path_factory.mktemp("whole"))
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    settings = make_settings(tmp_path_factory.mktemp("whole"))
     init_cluster(settings, "n1", "san")
     sections = ({f"wwid/{A}": {"alias": "pool", "comment": "x"}}, {"storage/san": {"type": "multipath"}}, {"defaults": {"verbosity": "3"}})
-    plant_edits(settings, dict(zip(("n2", "n3", "n4"), sections, strict=True)))
+    plant(settings, dict(zip(("n2", "n3", "n4"), sections, strict=True)))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("agent.api.startup_gate.MAX_CATCH_UP_SECONDS", 0)
-        with live_node(settings, luns=(A, B)) as running:
+        with LiveNode(settings, luns=(A, B)) as running:
             wait_for("the map", lambda: running.get(f"/v1/luns/{A}")["nodes"]["n1"].get("paths", {}).get("usable"), 20)
             yield running
 

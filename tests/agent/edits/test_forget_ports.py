@@ -9,6 +9,7 @@ from agent.edits.accept.port import forget_ports, plan_changes
 from apply.cells.multipath_map import ListedPath, MapDetail, ReportedAcceptance, no_paths
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from tests.support.waiting import until
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 A, B, C, OLD = (f"fc:0x2100000000000001>0x500000000000000{digit}" for digit in "abc0")
@@ -69,7 +70,7 @@ def test_a_port_that_works_on_any_node_is_refused() -> None:
 
 
 @pytest.mark.anyio
-async def test_it_writes_acceptances_for_the_known_nodes_at_any_level(memory_cluster: Any, eventually: Any) -> None:
+async def test_it_writes_acceptances_for_the_known_nodes_at_any_level(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     n1, facts = cluster["n1"], Cell(NODE_FACTS, "node", "healthy")
     with pytest.raises(PathmeshError, match="all nodes are unknown"):
@@ -82,7 +83,7 @@ async def test_it_writes_acceptances_for_the_known_nodes_at_any_level(memory_clu
             node.tick()
         return all(n1.view.cell(name, MULTIPATH_MAP, WWID) for name in cluster.nodes) and len(n1.view.fresh_nodes()) == 3
 
-    await eventually("all nodes have reported", reported)
+    await until("all nodes have reported", reported)
     preview = await forget_ports(n1.view, n1.writer, PORT, reason="", shown=None, dry_run=True)
     with pytest.raises(PathmeshError, match="changed since they were shown"):
         await forget_ports(n1.view, n1.writer, PORT, reason="", shown="other", dry_run=False)
@@ -95,7 +96,7 @@ async def test_it_writes_acceptances_for_the_known_nodes_at_any_level(memory_clu
 
 
 @pytest.mark.anyio
-async def test_a_working_path_counts_although_another_lun_of_its_node_is_unknown(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_working_path_counts_although_another_lun_of_its_node_is_unknown(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, facts = cluster["n1"], Cell(NODE_FACTS, "node", "healthy")
     n1.runner.observe([facts, cell()])
@@ -106,6 +107,6 @@ async def test_a_working_path_counts_although_another_lun_of_its_node_is_unknown
             node.tick()
         return len(n1.view.cells_of("n2", MULTIPATH_MAP)) == len(n1.view.fresh_nodes()) == 2
 
-    await eventually("n2 has reported", reported)
+    await until("n2 has reported", reported)
     with pytest.raises(PathmeshError, match="n2 still has a working path"):
         await forget_ports(n1.view, n1.writer, PORT, reason="", shown=None, dry_run=False)

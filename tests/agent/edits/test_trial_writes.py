@@ -15,6 +15,7 @@ from store.health.cells import NODE_FACTS, Cell
 from store.replica.auth.members import Role
 from store.replica.clocks import short_edit_id
 from store.replica.feature_level import LEVEL_KEY, TRIALS_LEVEL, level_value
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 A, B, C = (f"wwid/3600140500000001000040008000000{n:02}" for n in range(3))
@@ -88,14 +89,14 @@ async def test_writes_that_depend_on_the_trial_are_refused(cluster):
     assert (await node.writer.replace({A: TRIED}, ExpectedDigests())).changed == (B,)
 
 
-async def test_a_trial_needs_the_level_and_names_an_older_node(memory_cluster, eventually):
+async def test_a_trial_needs_the_level_and_names_an_older_node(memory_cluster):
     cluster = memory_cluster("n1", "n2")
     with pytest.raises(PathmeshError, match="requires level 9"):
         await write(cluster["n1"], BEFORE, "n1")
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(TRIALS_LEVEL)})
     cluster["n2"].runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"level": 8}, {}, 1.0)])
     await cluster.converged()
-    await eventually("the downgrade is known", lambda: cluster["n2"].tick() or cluster["n1"].view.node_facts("n2").level)
+    await until("the downgrade is known", lambda: cluster["n2"].tick() or cluster["n1"].view.node_facts("n2").level)
     with pytest.raises(PathmeshError, match="not supported by n2"):
         await write(cluster["n1"], BEFORE, "n1")
 

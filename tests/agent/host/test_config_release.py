@@ -7,12 +7,12 @@ import gc
 import weakref
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 WWID = "360014050000000100004000800000000"
 
@@ -27,13 +27,13 @@ def gc_disabled() -> Iterator[None]:
 @pytest.mark.slow
 @pytest.mark.usefixtures("gc_disabled")
 @pytest.mark.parametrize("host", ["no-tools", "daemon-down", "works"])
-def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, live_node: Any, host: str) -> None:
-    settings = settings_in(tmp_path)
+def test_replaced_configurations_are_freed(tmp_path: Path, host: str) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     if host == "daemon-down":
         settings.multipath.program.touch(0o755)
     views = []
-    with live_node(settings, host=True, luns=(WWID,) if host == "works" else ()) as node:
+    with LiveNode(settings, host=True, luns=(WWID,) if host == "works" else ()) as node:
         for number in range(8):
             change = {"key": f"wwid/{WWID}", "set": {"alias": f"lun-{number}", "nodes": "n1"}}
             assert node.write("POST", "/v1/config/edits", {"changes": [change]}).status == 200

@@ -18,6 +18,7 @@ from store.codes.host import DUPLICATE_MULTIPATH_OWNER
 from store.health.cells import GOSSIP_REACH, NODE_FACTS
 from store.replica.auth.members import Member, MemberState, Role
 from store.replica.feature_level import MAX_LEVEL
+from tests.support.nodes import LiveNode, make_settings
 
 WWID = "360014050000000100004000800000000"
 OTHER = "360014050000000100004000800000001"
@@ -25,10 +26,10 @@ _numbers = itertools.count(1)
 
 
 @pytest.fixture(scope="module")
-def module_node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any) -> Iterator[Any]:
-    settings = settings_in(tmp_path_factory.mktemp("host"))
+def module_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    settings = make_settings(tmp_path_factory.mktemp("host"))
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=(WWID, OTHER)) as node:
+    with LiveNode(settings, luns=(WWID, OTHER)) as node:
         yield node
 
 
@@ -172,12 +173,10 @@ def test_a_restored_database_that_has_forgotten_its_peers_removes_nothing(node: 
         engine._state.identity = identity
 
 
-def test_the_note_of_a_periodic_check_is_published(
-    tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_note_of_a_periodic_check_is_published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     note = encode_note(DUPLICATE_MULTIPATH_OWNER, "another tool writes the same settings")
     monkeypatch.setattr(periodic_checks, "other_manager_notes", lambda _: (note,))
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=(WWID,)) as node:
+    with LiveNode(settings, luns=(WWID,)) as node:
         wait_for("the note is published", lambda: note in node.call(lambda: node.node.view.node_facts("n1").notes))

@@ -13,6 +13,7 @@ from apply.multipathd.client import Conversation, MultipathdClient
 from scripts.cluster.nodes import wait_for
 from store.errors import MonitorModeError
 from store.health.cells import MULTIPATH_APPLY
+from tests.support.nodes import LiveNode, make_settings
 
 WWID = "360014050000000100004000800000000"
 OTHER = "360014050000000100004000800000001"
@@ -36,14 +37,14 @@ def findings(node: Any) -> dict[str, Any]:
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any) -> Iterator[Any]:
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Yield a node with a configured LUN that has paths but no map. Assert afterwards that the host was only read."""
-    settings = settings_in(tmp_path_factory.mktemp("monitor"), multipath={"mode": "monitor"})
+    settings = make_settings(tmp_path_factory.mktemp("monitor"), multipath={"mode": "monitor"})
     init_cluster(settings, "n1", "san")
     commands, ask = [], Conversation.ask
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Conversation, "ask", lambda self, command: commands.append((self._socket, command)) or ask(self, command))
-        with live_node(settings, luns=(WWID,)) as node:
+        with LiveNode(settings, luns=(WWID,)) as node:
             before = files_of(settings.multipath.etc_dir)
             assert node.write("PATCH", "/v1/config/defaults", {"set": {"learn-window": "0"}}).status == 200
             add_lun(node, WWID, "data")
@@ -124,25 +125,25 @@ async def test_a_read_only_client_does_not_send_a_modifying_command(tmp_path: Pa
         await MultipathdClient(str(tmp_path / "none"), tmp_path, read_only=True).ask(command)
 
 
-def test_a_daemon_that_never_answered_is_reported(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
-    settings = settings_in(tmp_path, multipath={"mode": "monitor"})
+def test_a_daemon_that_never_answered_is_reported(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path, multipath={"mode": "monitor"})
     settings.multipath.program.touch()
     init_cluster(settings, "n1", "san")
-    with live_node(settings, host=True) as node:
+    with LiveNode(settings, host=True) as node:
         wait_for("the daemon is reported", lambda: "daemon-down" in findings(node) and node.apply()["errors"])
         assert (node.apply()["state"], node.get("/v1/status")["cluster_state"]) == ("monitor", "unknown")
 
 
-def test_earlier_files_stay_until_the_node_manages_again(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
-    settings, luns = settings_in(tmp_path), (WWID, OTHER)
+def test_earlier_files_stay_until_the_node_manages_again(tmp_path: Path) -> None:
+    settings, luns = make_settings(tmp_path), (WWID, OTHER)
     etc = settings.multipath.etc_dir
     drop_in, leftover = etc / "conf.d" / "90-pathmesh.conf", etc / "conf.d" / "90-pathmesh.conf.0.tmp"
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=luns) as node:
+    with LiveNode(settings, luns=luns) as node:
         add_lun(node, WWID, "first")
         wait_for("the LUN is applied", lambda: node.applied() and drop_in.exists())
     leftover.write_text("of an apply that crashed")
-    with live_node(in_mode(settings, "monitor"), luns=luns) as node:
+    with LiveNode(in_mode(settings, "monitor"), luns=luns) as node:
         before = files_of(etc)
         node.clear()
         wait_for("the empty configuration is seen", lambda: node.apply()["desired"] == node.node.view.config.apply_digest)
@@ -152,6 +153,6 @@ def test_earlier_files_stay_until_the_node_manages_again(tmp_path: Path, setting
         add_lun(node, OTHER, "second")
         wait_for("the change is seen", lambda: node.apply()["desired"] == node.node.view.config.apply_digest)
     assert files_of(etc) == before
-    with live_node(settings, luns=luns) as node:
+    with LiveNode(settings, luns=luns) as node:
         wait_for("the configuration is applied", lambda: node.applied() and "second" in drop_in.read_text())
         assert not leftover.exists() and node.get("/v1/nodes")["nodes"][0]["mode"] == "manage"

@@ -12,17 +12,18 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from agent.host import apply_loop
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 SHRUNK, EDITED = "360014050000000100004000800000000", "360014050000000100004000800000001"
 
 
 @pytest.fixture
-def waiting(tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
+def waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """A node on which one LUN has shrunk before another one was added."""
     monkeypatch.setattr(apply_loop, "AT_RISK_RECHECK_SECONDS", 0.1)
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=(SHRUNK, EDITED)) as node:
+    with LiveNode(settings, luns=(SHRUNK, EDITED)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": SHRUNK, "options": {"alias": "data"}}).status == 200
         wait_for("the first LUN is applied", lambda: node.applied() and sizes(node) == ["64M"])
         replace_size(node, 64 << 20, 32 << 20)

@@ -8,7 +8,7 @@ from tests.agent.reports.reported_san import NODES, San, ports
 
 
 @pytest.fixture
-async def san(memory_cluster: Any, eventually: Any) -> San:
-    san = San(memory_cluster(*NODES), eventually)
+async def san(memory_cluster: Any) -> San:
+    san = San(memory_cluster(*NODES))
     await san.report(ports())
     return san

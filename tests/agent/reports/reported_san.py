@@ -21,6 +21,7 @@ from store.codes.maps import ALL_PATHS_FAILED, PATH_FAILED, RECOVERING, SINGLE_P
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
+from tests.support.waiting import until
 
 NODES = ("n1", "n2", "n3")
 LUNS = [f"3600a{number:02}" for number in range(12)]
@@ -50,8 +51,8 @@ def ports(*down: str) -> IsDown:
 class San:
     """Three nodes with twelve LUNs of four paths, as n1 sees them."""
 
-    def __init__(self, cluster: Any, eventually: Any) -> None:
-        self._cluster, self._eventually = cluster, eventually
+    def __init__(self, cluster: Any) -> None:
+        self._cluster = cluster
         self.n1 = cluster["n1"]
         self.extra: dict[str, list[Cell]] = {}
         """Further cells for the next reports, by node."""
@@ -71,7 +72,7 @@ class San:
             same = all(got and (got.state, got.detail.get("paths")) == (cell.state, cell.detail.get("paths")) for cell, got in seen)
             return same and len(self.n1.view.fresh_nodes()) == len(NODES)
 
-        await self._eventually("n1 has all reports", arrived)
+        await until("n1 has all reports", arrived)
 
     async def maintain(self, part: str, on: bool = True, expires: int | None = None) -> None:
         await self.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})

@@ -30,6 +30,7 @@ from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
 from tests.agent.reports import reported_san
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, NODES, PORTS, IsDown, San, lun_cell, path, ports
+from tests.support.nodes import make_settings
 
 pytestmark = pytest.mark.anyio
 
@@ -53,8 +54,8 @@ async def test_a_dead_array_port_is_named_once_and_the_json_keeps_the_symptoms(s
     assert [line[-3:] for line in await san.metrics("lun_explained")] == ["1.0"] * 12
 
 
-async def test_the_doctor_lists_the_causes_that_affect_its_node(san: San, tmp_path: Any, settings_in: Any) -> None:
-    settings = settings_in(tmp_path, gossip={"advertise": san.n1.engine.member.endpoint})
+async def test_the_doctor_lists_the_causes_that_affect_its_node(san: San, tmp_path: Any) -> None:
+    settings = make_settings(tmp_path, gossip={"advertise": san.n1.engine.member.endpoint})
     settings.node.state_dir.mkdir()
     node = san.n1.shown(
         settings=settings,

@@ -25,6 +25,7 @@ from store.codes.retire import RETIRED_PATHS_BACK
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Freshness, Row, RowInputs
 from tests.agent.problems_of import alert_collector
+from tests.support.waiting import until
 
 A = "36001405a"
 DISK = DirectDisk(A, "sdb", "fc:a>b", 2, ["mount:/srv", "open:kvm 104"], confirmed=True)
@@ -103,7 +104,7 @@ def test_a_rollout_neither_creates_nor_hides_drift() -> None:
     assert drift(row, changing=["n2"]) == drift(row, excluded=["n2"]) == []
 
 
-async def test_drift_calls_a_lun_by_the_name_that_all_nodes_use(memory_cluster: Any, eventually: Any) -> None:
+async def test_drift_calls_a_lun_by_the_name_that_all_nodes_use(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     for name, queueing in (("n1", "on"), ("n2", "retry")):
         applied = {"state": "in-sync", "applied": cluster[name].view.config.apply_digest}
@@ -114,12 +115,12 @@ async def test_drift_calls_a_lun_by_the_name_that_all_nodes_use(memory_cluster: 
         cluster["n2"].tick()
         return cluster["n1"].view.cell("n2", MULTIPATH_MAP, A) is not None
 
-    await eventually("n1 has the report of n2", arrived)
+    await until("n1 has the report of n2", arrived)
     [drift] = json.loads(await status_body(cluster["n1"].shown()))["drift"]
     assert drift["message"].startswith("mpatha: queueing differs")
 
 
-async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory_cluster: Any, eventually: Any) -> None:
+async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
 
@@ -134,7 +135,7 @@ async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory
             cell = n1.view.cell("n2", MULTIPATH_MAP, A)
             return cell is not None and cell.detail["alias"] == alias and condition(n1.status())
 
-        await eventually("n1 has the report of n2", arrived)
+        await until("n1 has the report of n2", arrived)
         return dict(json.loads(await status_body(n1.shown())))
 
     uniform = await report("mpatha", [], lambda status: status["cluster_state"] == "healthy")
@@ -151,7 +152,7 @@ async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory
     ]
 
 
-async def test_a_lun_that_strict_leaves_without_a_map_alerts_only_while_it_is_used(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_lun_that_strict_leaves_without_a_map_alerts_only_while_it_is_used(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     note = {"code": str(FIND_MULTIPATHS_PINNED), "message": "no map for 36002"}
     outcome = {"state": "in-sync", "applied": node.view.config.apply_digest, "notes": [note]}
@@ -162,6 +163,6 @@ async def test_a_lun_that_strict_leaves_without_a_map_alerts_only_while_it_is_us
             node.tick()
             return node.view.cell("n1", MULTIPATH_APPLY, "config") is not None and len(node.view.direct_disks("n1").disks) == count
 
-        await eventually("the node has its report", is_reported)
+        await until("the node has its report", is_reported)
         problems = (await alert_collector(node.shown()).collect()).problems
         assert [problem.finding.code for problem in problems] == expected

@@ -26,6 +26,8 @@ from store.health.streams import OwnStream
 from store.replica.auth.members import MemberState
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.view.random_maps import NODES, RandomMaps
+from tests.support.nodes import make_settings
+from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -41,7 +43,7 @@ def healthy() -> list[Cell]:
     ]
 
 
-async def report_all_healthy(cluster: Any, eventually: Any) -> None:
+async def report_all_healthy(cluster: Any) -> None:
     for node in cluster.nodes.values():
         node.runner.observe(healthy())
 
@@ -51,12 +53,12 @@ async def report_all_healthy(cluster: Any, eventually: Any) -> None:
         documents = [node.status() for node in cluster.nodes.values()]
         return all(n["state"] == "online" and n["cells"] == {"healthy": 1} for d in documents for n in d["nodes"])
 
-    await eventually("every node shows all nodes as online", seen)
+    await until("every node shows all nodes as online", seen)
 
 
-async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await report_all_healthy(cluster, eventually)
+    await report_all_healthy(cluster)
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await cluster.converged()
     assert cluster["n1"].status()["findings"] == []
@@ -71,13 +73,11 @@ async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory
             "cluster_state"
         ] == "degraded"
 
-    await eventually("n1 names it", named)
+    await until("n1 names it", named)
 
 
 @pytest.mark.parametrize(("situation", "verdict"), [("sound", "OK"), ("past-alarm", "OK"), ("not-polled", "UNKNOWN"), ("left", "UNKNOWN")])
-async def test_the_verdict_is_that_of_the_check(
-    memory_cluster: Any, settings_in: Any, tmp_path: Any, monkeypatch: Any, situation: str, verdict: str
-) -> None:
+async def test_the_verdict_is_that_of_the_check(memory_cluster: Any, tmp_path: Any, monkeypatch: Any, situation: str, verdict: str) -> None:
     node = memory_cluster("n1")["n1"]
     engine = node.runner.engine
     node.runner.observe([] if situation == "not-polled" else healthy())
@@ -86,14 +86,14 @@ async def test_the_verdict_is_that_of_the_check(
         node.alarms.raise_alarm(Finding("equivocation", "twice", "stop one"))
     if situation == "left":
         monkeypatch.setattr(type(engine), "member", msgspec.structs.replace(engine.member, state=MemberState.LEFT))
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     check = await check_document(node.shown(settings=settings), lun=None, on=None, storage=None, per_lun=False)
     assert node.status(settings=settings)["verdict"] == check["status"] == verdict
 
 
-async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually: Any) -> None:
+async def test_every_node_shows_the_same_cluster(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await report_all_healthy(cluster, eventually)
+    await report_all_healthy(cluster)
     await cluster["n1"].writer.change({f"wwid/{A}": {"alias": "vm"}}, ExpectedDigests())
     await cluster.converged()
     documents = {name: node.status() for name, node in cluster.nodes.items()}
@@ -108,9 +108,9 @@ async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually
 
 
 @pytest.mark.slow
-async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await report_all_healthy(cluster, eventually)
+    await report_all_healthy(cluster)
     await cluster["n1"].writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, ExpectedDigests())
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     viewer = cluster["n1"].shown()
@@ -119,7 +119,7 @@ async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_clust
         cluster["n1"].tick()
         return bool(node_json(viewer, "n2")["state"] == "offline")
 
-    await eventually("n2 is offline", lost)
+    await until("n2 is offline", lost)
     document = cluster["n1"].status()
     [lun] = document["luns"]
     cell = lun["nodes"]["n2"]
@@ -139,9 +139,9 @@ async def test_a_node_that_has_never_reported(memory_cluster: Any) -> None:
     assert node["apply"] == {"state": "unknown", **nothing} and node["last"] == {"daemon": "unknown", "apply": None}
 
 
-async def test_retired_nodes_are_left_out(memory_cluster: Any, eventually: Any) -> None:
+async def test_retired_nodes_are_left_out(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await report_all_healthy(cluster, eventually)
+    await report_all_healthy(cluster)
     await cluster["n1"].endings.remove("n2", evict=False)
     document = cluster["n1"].status()
     assert cluster["n1"].shown().view.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
@@ -178,12 +178,10 @@ def random_edit(rng: Random) -> dict[str, Any]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-async def test_the_cached_status_equals_a_freshly_built_one(
-    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, seed: int
-) -> None:
+async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     monkeypatch.setattr("time.time", lambda: 1.8e9)
     cluster, rng = memory_cluster("n1", "n2"), Random(seed)
-    await report_all_healthy(cluster, eventually)
+    await report_all_healthy(cluster)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
     ages: dict[str, float | None] = {}
     monkeypatch.setattr("agent.cluster.view.matrix.rows.VIEW_BATCH_SIZE", 2)

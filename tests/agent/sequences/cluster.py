@@ -72,6 +72,7 @@ from tests.agent.sequences.truth import (
     PathState,
     Truth,
 )
+from tests.support.edits import Scribe
 from tests.support.memory_nodes import MemoryLog
 
 
@@ -201,15 +202,15 @@ class Agent:
     set_extra_health = Host.set_extra_health
 
     def __init__(self, cluster: "Cluster", name: str) -> None:
-        scribe, disk, host = cluster.scribe, cluster.disks[name], cluster.hosts[name]
+        disk, host = cluster.disks[name], cluster.hosts[name]
         disk.epoch += 1
         nonce = f"{name} {disk.epoch}".encode().ljust(16, b".")
-        identity = EngineIdentity(name, scribe.actor(name), disk.epoch, nonce, partial(scribe.sign, name), scribe.verify)
+        identity = EngineIdentity(name, Scribe.actor(name), disk.epoch, nonce, partial(Scribe.sign, name), Scribe.verify)
         streams = {node: decode_stream(row, boottime_ms()) for node, row in disk.streams.items()}
-        self.engine = engine = Engine(identity, scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
+        self.engine = engine = Engine(identity, Scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
         member = engine.replica.registry.by_name[name]
         self.settings = Settings(node=NodeSettings(name=name, state_dir=host.root), gossip=GossipSettings(advertise=member.endpoint))
-        self.identity, self.view, self.alarms = NodeIdentity(name, identity.actor, scribe.cluster, "san"), ClusterView(engine), Alarms()
+        self.identity, self.view, self.alarms = NodeIdentity(name, identity.actor, Scribe.cluster, "san"), ClusterView(engine), Alarms()
         self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
         self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
         self.writer = EditWriter(engine, self.runner, self.view)
@@ -269,13 +270,13 @@ class Agent:
 class Cluster:
     """The agents and their hosts. `inbox` has every alert, in order, and `on_alert` also gets its sender's list."""
 
-    def __init__(self, scribe: Any, directory: Path, truth: Truth, clock: Clock) -> None:
-        self.scribe, self.clock, self.network = scribe, clock, MemoryNetwork()
+    def __init__(self, directory: Path, truth: Truth, clock: Clock) -> None:
+        self.clock, self.network = clock, MemoryNetwork()
         first = NODES[0]
-        edits = [scribe.founding(first)]
+        edits = [Scribe.founding(first)]
         for name in NODES[1:]:
-            edits.append(scribe.registration(first, scribe.member(name), {scribe.actor(first): len(edits)}))
-        edits.append(scribe.edit(first, {LEVEL_KEY: level_value(MAX_LEVEL)}, {scribe.actor(first): len(edits)}))
+            edits.append(Scribe.registration(first, Scribe.member(name), {Scribe.actor(first): len(edits)}))
+        edits.append(Scribe.edit(first, {LEVEL_KEY: level_value(MAX_LEVEL)}, {Scribe.actor(first): len(edits)}))
         self.disks = {name: Disk(edits) for name in NODES}
         self.hosts = {name: SimulatedHost(directory, name, truth, clock) for name in NODES}
         self.agents: dict[str, Agent] = {}

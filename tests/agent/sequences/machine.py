@@ -71,11 +71,11 @@ def _step_back(lun: HostLun, path: int, now: float) -> None:
 class Sequences(RuleBasedStateMachine):
     """A healthy cluster of three nodes and two LUNs, and everything that can happen to it."""
 
-    def __init__(self, scribe: Any) -> None:
+    def __init__(self) -> None:
         super().__init__()
         self._directory, self._loop = tempfile.TemporaryDirectory(), asyncio.new_event_loop()
         self.truth, self.clock = Truth(), Clock()
-        self.cluster = Cluster(scribe, Path(self._directory.name), self.truth, self.clock)
+        self.cluster = Cluster(Path(self._directory.name), self.truth, self.clock)
         self._step_times: list[float] = []
         self._worsened_at = self._alerted_at = 0.0
         self._phases_end_at = 0.0

@@ -1,7 +1,6 @@
 """Fixed sequences, most of which once broke an invariant. They always run, so that finding a bug again does not depend on chance."""
 
 from collections.abc import Callable
-from typing import Any
 
 from tests.agent.sequences.machine import Sequences
 from tests.agent.sequences.truth import FILE_SYSTEM_ERRORS, FIRST_SIZE_GIB, IO_FAILING, LUNS, NODES, PATHS, SERIALS
@@ -10,9 +9,9 @@ LUN = LUNS[0]
 Scenario = Callable[[Sequences], None]
 
 
-def play(scribe: Any, scenario: Scenario) -> None:
+def play(scenario: Scenario) -> None:
     """Run the steps of a scenario on a new cluster, and then check all invariants."""
-    steps = Sequences(scribe)
+    steps = Sequences()
     try:
         scenario(steps)
     finally:

@@ -108,15 +108,15 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "mutate", "scenario", "broken"), MUTATIONS, ids=[each[0].rpartition(".")[2] for each in MUTATIONS])
 def test_the_disagreement_is_found(
-    scribe: Any, monkeypatch: pytest.MonkeyPatch, name: str, mutate: Mutation, scenario: scenarios.Scenario, broken: str
+    monkeypatch: pytest.MonkeyPatch, name: str, mutate: Mutation, scenario: scenarios.Scenario, broken: str
 ) -> None:
     monkeypatch.setattr(f"agent.{name}", mutate(pkgutil.resolve_name(f"agent.{name}")))
     with pytest.raises(AssertionError, match=broken):
-        scenarios.play(scribe, scenario)
+        scenarios.play(scenario)
 
 
 @pytest.mark.slow
-def test_an_unknown_state_without_a_reason_is_found(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_state_without_a_reason_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     passed = []
 
     def pending(cells: list[Any]) -> list[Any]:
@@ -132,5 +132,5 @@ def test_an_unknown_state_without_a_reason_is_found(scribe: Any, monkeypatch: py
 
     monkeypatch.setattr(SimulatedHost, "with_guests_and_facts", returning(pending)(SimulatedHost.with_guests_and_facts))
     with pytest.raises(AssertionError, match="an unknown state has no reason"):
-        scenarios.play(scribe, scenario)
+        scenarios.play(scenario)
     assert passed, "the state had no reason before the mutation"

@@ -106,9 +106,7 @@ MUTATIONS = [
 
 
 @pytest.mark.parametrize(("mutate", "scenario", "broken"), MUTATIONS, ids=[each[0].__name__ for each in MUTATIONS])
-def test_the_bug_is_found(
-    scribe: Any, monkeypatch: Patch, mutate: Callable[[Patch], None], scenario: scenarios.Scenario, broken: str
-) -> None:
+def test_the_bug_is_found(monkeypatch: Patch, mutate: Callable[[Patch], None], scenario: scenarios.Scenario, broken: str) -> None:
     mutate(monkeypatch)
     with pytest.raises(AssertionError, match=broken):
-        scenarios.play(scribe, scenario)
+        scenarios.play(scenario)

@@ -1,7 +1,6 @@
 """Random sequences of faults, recoveries and admin actions: no interface is better than the truth, all agree, and alerts keep up."""
 
 from functools import partial
-from typing import Any
 
 import pytest
 from hypothesis import settings
@@ -14,18 +13,19 @@ from tests.agent.sequences.truth import NODES
 
 
 @pytest.mark.slow
-def test_random_sequences(scribe: Any) -> None:
+def test_random_sequences() -> None:
     examples = min(settings().max_examples // 3, 100)  # each takes several seconds
-    run_state_machine_as_test(partial(Sequences, scribe), settings=settings(max_examples=examples, stateful_step_count=12))
+    # Hypothesis derives its seed from the factory's source. A partial has none, so an edit of the class keeps the seed.
+    run_state_machine_as_test(partial(Sequences), settings=settings(max_examples=examples, stateful_step_count=12))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
-def test_known_sequences(scribe: Any, scenario: Scenario) -> None:
-    play(scribe, scenario)
+def test_known_sequences(scenario: Scenario) -> None:
+    play(scenario)
 
 
-def test_alert_failed_ends_on_all_nodes_when_the_destination_works_again(scribe: Any) -> None:
+def test_alert_failed_ends_on_all_nodes_when_the_destination_works_again() -> None:
     def scenario(steps: Sequences) -> None:
         def failing_nodes() -> list[str]:
             with steps.clock.installed():
@@ -40,4 +40,4 @@ def test_alert_failed_ends_on_all_nodes_when_the_destination_works_again(scribe:
         steps.minutes_pass(long=False)
         assert failing_nodes() == [] and len(steps.cluster.inbox) == 1
 
-    play(scribe, scenario)
+    play(scenario)

@@ -23,6 +23,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 from store.limits import limit
 from tests.agent.web.client import Browser, connects, link
+from tests.support.nodes import LiveNode, make_settings
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 ADMINS = 1
@@ -32,13 +33,13 @@ STRANGER = next(user.pw_uid for user in pwd.getpwall() if user.pw_uid not in (0,
 
 
 @pytest.fixture(scope="module")
-def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
+def web_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Run a node that serves the web page."""
-    settings = settings_in(
+    settings = make_settings(
         tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"}, api={"admin_group": grp.getgrgid(ADMINS).gr_name}
     )
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         yield node
 
@@ -253,16 +254,16 @@ def _seconds(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def test_no_session_outlives_the_agent(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
+def test_no_session_outlives_the_agent(tmp_path: Path) -> None:
     """A process that binds the port while the agent is down can collect the cookies of open pages."""
-    settings = settings_in(tmp_path, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
+    settings = make_settings(tmp_path, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
     browser = Browser(settings.web.listen)
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         browser.log_in(link(node))
         unused = link(node)
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         assert browser.code("GET", "/v1/status") == (401, "no-session")
         assert browser.code("POST", "/login", {"link": unused.partition("#")[2]}) == (403, "link-unknown")

@@ -16,6 +16,7 @@ from agent.web.connections import PageProtocol
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 from store.limits import limit
+from tests.support.nodes import LiveNode, make_settings
 
 SOON = 0.3
 LATER = 2.0
@@ -25,11 +26,11 @@ WAIT = 10
 
 
 @pytest.fixture(scope="module")
-def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
+def web_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Run a node that serves the web page."""
-    settings = settings_in(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
+    settings = make_settings(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         wait_for("the page is served", lambda: served(node))
         yield node
 

@@ -18,6 +18,7 @@ from scripts.cluster.ports import free_ports
 from store.errors import PathmeshError
 from store.limits import limit
 from tests.agent.web.client import Browser, connects, link
+from tests.support.nodes import LiveNode, make_settings
 
 HOST = "san.example"
 PUBLIC = f"https://{HOST}"
@@ -57,11 +58,11 @@ def test_anything_but_an_https_origin_is_rejected(tmp_path: Path, written: str) 
     assert "hunter2" not in caught.value.message
 
 
-def test_without_a_listener_the_agent_starts_and_the_doctor_warns(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
-    settings = settings_in(tmp_path, web={"public_url": PUBLIC})
+def test_without_a_listener_the_agent_starts_and_the_doctor_warns(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path, web={"public_url": PUBLIC})
     init_cluster(settings, "n1", "san")
     assert [finding.code for finding in check_offline(settings.source)] == ["setting-ignored"]
-    with live_node(settings) as running:
+    with LiveNode(settings) as running:
         doctor = running.get("/v1/doctor")
     advice, *_ = doctor["recommendations"]
     assert (advice["code"], advice["severity"]) == ("setting-ignored", "warning")
@@ -70,10 +71,10 @@ def test_without_a_listener_the_agent_starts_and_the_doctor_warns(tmp_path: Path
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    settings = settings_in(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}", "public_url": PUBLIC})
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    settings = make_settings(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}", "public_url": PUBLIC})
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as running:
+    with LiveNode(settings) as running:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         yield running
 

@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.apply.simulated.harness import make_lun
+
 CAPTURES = Path(__file__).parents[2] / "data" / "captures"
 W1, W2 = "35000c500a0b00001", "35000c500a0b00002"
 A1, A2 = "360014050000000100004000800000000", "360014050000000200004000800000000"
@@ -37,69 +39,69 @@ VOLATILE_STATUS = {
 VOLATILE_DAEMON = r"^pid \d+ "  # the process id
 
 
-def scsi(host: Any, lun: Callable[..., dict[str, Any]], **fields: Any) -> None:
+def scsi(host: Any, **fields: Any) -> None:
     """Set up the host of captures 02 to 14: one LUN to allow-list and one that is never allow-listed."""
-    host.write_luns(lun(W1, "sdb", "sdd", 1, **fields), lun(W2, "sda", "sdc", 2))
+    host.write_luns(make_lun(W1, "sdb", "sdd", 1, **fields), make_lun(W2, "sda", "sdc", 2))
     host.conf(BASE, "multipath.conf")
 
 
-def no_maps(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    scsi(host, lun)
+def no_maps(host: Any) -> None:
+    scsi(host)
     host.start()
 
 
-def healthy(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    no_maps(host, lun)
+def healthy(host: Any) -> None:
+    no_maps(host)
     host.allow([W1])
     host.reconfigure()
     host.reconfigure()
 
 
-def one_offline(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    healthy(host, lun)
+def one_offline(host: Any) -> None:
+    healthy(host)
     host.set_path("sdb", state="offline")
 
 
-def restored(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    one_offline(host, lun)
+def restored(host: Any) -> None:
+    one_offline(host)
     host.ask("show maps")
     host.set_path("sdb", state="ready")
 
 
-def removed(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    restored(host, lun)
+def removed(host: Any) -> None:
+    restored(host)
     host.ask("show maps")
     host.set_path("sdb", state="offline")  # a deleted device fails before it disappears
     host.ask("show maps")
     assert host.ask("del path sdb") == "ok\n"
 
 
-def rescanned(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    removed(host, lun)
+def rescanned(host: Any) -> None:
+    removed(host)
     host.set_path("sdb", state="ready")
     assert host.ask("add path sdb") == "ok\n"
 
 
-def all_failed(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    rescanned(host, lun)
+def all_failed(host: Any) -> None:
+    rescanned(host)
     host.path("sdb")["state"] = "offline"
     host.set_path("sdd", state="offline")
 
 
-def healthy_queue(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    healthy(host, lun)
+def healthy_queue(host: Any) -> None:
+    healthy(host)
     host.conf(f"multipaths {{\n multipath {{\n  wwid {W1}\n  no_path_retry queue\n }}\n}}\n")
     host.reconfigure()
 
 
-def failed_queueing(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    healthy_queue(host, lun)
+def failed_queueing(host: Any) -> None:
+    healthy_queue(host)
     host.path("sdb")["state"] = "offline"
     host.set_path("sdd", state="offline")
 
 
-def retry_expired(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    failed_queueing(host, lun)
+def retry_expired(host: Any) -> None:
+    failed_queueing(host)
     host.ask("show maps")
     host.path("sdb")["state"] = "ready"
     host.set_path("sdd", state="ready")
@@ -112,23 +114,23 @@ def retry_expired(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
         host.now += 2.5
 
 
-def all_removed(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    healthy(host, lun)
+def all_removed(host: Any) -> None:
+    healthy(host)
     host.unplug("sdb", "sdd")
 
 
-def all_removed_open(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    healthy(host, lun)
+def all_removed_open(host: Any) -> None:
+    healthy(host)
     host.luns[0]["open"] = True
     host.save_luns()
     for command in ("del path sdb", "add path sdb", "del path sdb", "del path sdd"):
         assert host.ask(command) == "ok\n"
 
 
-def alua(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
+def alua(host: Any) -> None:
     def make(wwid: str, number: int, first: str, second: str) -> dict[str, Any]:
         serial = f"0000000{number}-0000-4000-8000-000000000000"
-        made = lun(wwid, first, second, number, product=f"SANDISK{number}", rev="4.0", hwhandler="1 alua", serial=serial)
+        made = make_lun(wwid, first, second, number, product=f"SANDISK{number}", rev="4.0", hwhandler="1 alua", serial=serial)
         for n, path in enumerate(made["path"]):
             path["hcil"] = f"{n}:0:1:{number}"
         return made
@@ -140,23 +142,23 @@ def alua(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
     host.reconfigure()
 
 
-def alua_nonoptimized(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    alua(host, lun)
+def alua_nonoptimized(host: Any) -> None:
+    alua(host)
     host.set_path("sdb", prio=10)
 
 
-def alua_standby(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    alua(host, lun)
+def alua_standby(host: Any) -> None:
+    alua(host)
     host.set_path("sdb", state="ghost")
 
 
-def aliased(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    alua(host, lun)
+def aliased(host: Any) -> None:
+    alua(host)
     host.conf(f'multipaths {{\n multipath {{\n  wwid "{A1}"\n  alias "data01"\n  no_path_retry 3\n }}\n}}\n')
     host.reconfigure()
 
 
-STATES: dict[str, Callable[[Any, Callable[..., dict[str, Any]]], None]] = {
+STATES: dict[str, Callable[[Any], None]] = {
     "02_no_maps": no_maps,
     "03_healthy_2paths": healthy,
     "04_one_path_offline": one_offline,
@@ -177,9 +179,9 @@ STATES: dict[str, Callable[[Any, Callable[..., dict[str, Any]]], None]] = {
 
 
 @pytest.fixture(params=list(STATES))
-def capture(request: pytest.FixtureRequest, host: Any, lun: Callable[..., dict[str, Any]]) -> str:
+def capture(request: pytest.FixtureRequest, host: Any) -> str:
     """Put the host into the state of a capture and return the name of that capture."""
-    STATES[request.param](host, lun)
+    STATES[request.param](host)
     return str(request.param)
 
 

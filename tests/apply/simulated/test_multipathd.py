@@ -3,7 +3,6 @@
 import json
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import perf_counter
@@ -16,17 +15,16 @@ from hypothesis import strategies as st
 from apply.simulated import allow_list
 from apply.simulated.allow_list import WWIDS_HEADER
 from apply.simulated.commands import COMMAND_REFERENCE, ParsedCommand, ParseFailure, parse_command
+from tests.apply.simulated.harness import Host, make_lun
 
 W1, W2 = "35000c500a0b00001", "35000c500a0b00002"
 NAMES = "%n|%w|%d|%N"
 
-Make = Callable[..., dict[str, Any]]
-
 
 @pytest.fixture
-def two(host: Any, lun: Make) -> Any:
+def two(host: Any) -> Any:
     """Two healthy allowed maps, the first one in use."""
-    host.write_luns(lun(W1, "sdb", "sdd", 1, open=True), lun(W2, "sda", "sdc", 2))
+    host.write_luns(make_lun(W1, "sdb", "sdd", 1, open=True), make_lun(W2, "sda", "sdc", 2))
     host.allow([W1, W2])
     return host.start()
 
@@ -43,8 +41,8 @@ FIRST_LAST = BEFORE[::-1]
 # The allow-list
 
 
-def test_allow_list_entries_start_in_column_zero_and_end_at_the_second_slash(host: Any, lun: Make) -> None:
-    host.write_luns(lun(W1, "sda", "sdb"), lun(W2, "sdc", "sdd", 2))
+def test_allow_list_entries_start_in_column_zero_and_end_at_the_second_slash(host: Any) -> None:
+    host.write_luns(make_lun(W1, "sda", "sdb"), make_lun(W2, "sdc", "sdd", 2))
     host.start()
     for content, maps in {
         f"/{W1}/\n": 1,
@@ -63,8 +61,8 @@ def test_allow_list_entries_start_in_column_zero_and_end_at_the_second_slash(hos
         host.reconfigure()
 
 
-def test_no_map_is_made_before_reconfigure(host: Any, lun: Make) -> None:
-    host.write_luns(lun(W1, "sda", "sdb"))
+def test_no_map_is_made_before_reconfigure(host: Any) -> None:
+    host.write_luns(make_lun(W1, "sda", "sdb"))
     host.start()
     host.allow([W1])
     assert host.maps() == []
@@ -74,8 +72,8 @@ def test_no_map_is_made_before_reconfigure(host: Any, lun: Make) -> None:
     assert host.maps("%A|%2") == ["|0"]
 
 
-def test_the_header_is_written_into_a_new_or_empty_file_only(host: Any, lun: Make) -> None:
-    host.write_luns(lun(W1, "sda", "sdb"), lun(W2, "sdc", "sdd"))
+def test_the_header_is_written_into_a_new_or_empty_file_only(host: Any) -> None:
+    host.write_luns(make_lun(W1, "sda", "sdb"), make_lun(W2, "sdc", "sdd"))
     host.conf("defaults {\n find_multipaths yes\n}\n")
     host.start()
     assert host.wwids() == WWIDS_HEADER.decode() + f"/{W1}/\n/{W2}/\n"
@@ -99,10 +97,10 @@ def test_removing_a_wwid_removes_an_unused_map_and_is_undone_for_one_in_use(two:
 
 
 @pytest.mark.parametrize(("mode", "maps"), [("strict", 0), ("no", 2), ("off", 2), ("greedy", 2), ("yes", 1), ("on", 1), ("smart", 1)])
-def test_other_modes_create_maps_automatically(host: Any, lun: Make, mode: str, maps: int) -> None:
-    single = lun(W2, "sdc", "sdd", 2)
+def test_other_modes_create_maps_automatically(host: Any, mode: str, maps: int) -> None:
+    single = make_lun(W2, "sdc", "sdd", 2)
     single["path"] = single["path"][:1]
-    host.write_luns(lun(W1, "sda", "sdb"), single)
+    host.write_luns(make_lun(W1, "sda", "sdb"), single)
     host.conf(f"defaults {{\n find_multipaths {mode}\n}}\n")
     host.start()
     assert len(host.maps()) == maps
@@ -428,9 +426,9 @@ def test_maps_are_deleted_unless_in_use(two: Any) -> None:
     assert two.maps(NAMES) == BEFORE
 
 
-def test_plugged_in_luns_become_maps_only_if_allowed(two: Any, lun: Make) -> None:
+def test_plugged_in_luns_become_maps_only_if_allowed(two: Any) -> None:
     two.allow([W1, W2, "w3"])
-    two.write_luns(*two.luns, lun("w3", "sde", "sdf", 3), lun("w4", "sdg", "sdh", 4))
+    two.write_luns(*two.luns, make_lun("w3", "sde", "sdf", 3), make_lun("w4", "sdg", "sdh", 4))
     assert two.maps("%w|%d|%A|%2")[2:] == ["w3|dm-2|create|1"]
     assert two.ask('show paths raw format "%d"').split()[-4:] == ["sde", "sdg", "sdf", "sdh"]
     two.unplug("sde", "sdf")
@@ -463,8 +461,8 @@ def test_a_new_size_shows_in_the_map_after_resize(two: Any) -> None:
     assert two.maps("%S") == ["3.0G", "3.0G"]
 
 
-def test_two_luns_of_one_wwid_are_merged(host: Any, lun: Make) -> None:
-    host.write_luns(lun(W1, "sda", "sdb", 1), lun(W1, "sdc", "sdd", 2, size_bytes=1024))
+def test_two_luns_of_one_wwid_are_merged(host: Any) -> None:
+    host.write_luns(make_lun(W1, "sda", "sdb", 1), make_lun(W1, "sdc", "sdd", 2, size_bytes=1024))
     host.allow([W1])
     host.start()
     assert host.maps("%w|%N|%S") == [f"{W1}|4|64M"]
@@ -599,13 +597,13 @@ def test_the_whole_configuration_shows_every_section(two: Any) -> None:
 
 
 @pytest.mark.slow
-def test_a_thousand_luns_are_listed_quickly(host: Any, lun: Make) -> None:
+def test_a_thousand_luns_are_listed_quickly(host: Any) -> None:
     letters = [a + b + c for a in "abcdefghij" for b in "abcdefghijklmnopqrst" for c in "abcdefghijklmnopqrst"]
     devices = iter(f"sd{x}" for x in letters)
     luns = []
     for number in range(1000):
-        made = lun(f"3600{number:028x}", next(devices), next(devices), number + 1)
-        made["path"] += lun("", next(devices), next(devices))["path"]
+        made = make_lun(f"3600{number:028x}", next(devices), next(devices), number + 1)
+        made["path"] += make_lun("", next(devices), next(devices))["path"]
         for n, path in enumerate(made["path"]):
             path["hcil"] = f"{n}:0:0:{number}"
         luns.append(made)
@@ -662,10 +660,10 @@ STEPS = st.one_of(
 
 
 @given(steps=st.lists(STEPS, max_size=25))
-def test_the_listings_agree_after_any_sequence_of_steps(steps: list[tuple[Any, ...]], host_in: Any, lun_of: Make) -> None:
+def test_the_listings_agree_after_any_sequence_of_steps(steps: list[tuple[Any, ...]]) -> None:
     with TemporaryDirectory() as directory:
-        host = host_in(Path(directory))
-        host.write_luns(lun_of(W1, "sda", "sdb", 1), lun_of(W2, "sdc", "sdd", 2))
+        host = Host(Path(directory))
+        host.write_luns(make_lun(W1, "sda", "sdb", 1), make_lun(W2, "sdc", "sdd", 2))
         host.allow([W1, W2])
         host.start()
         for step in steps:

@@ -1,19 +1,20 @@
 """The side effects of `reconfigure` on maps that no file changed, as they were measured on the real multipathd."""
 
-from collections.abc import Callable
 from typing import Any
 
 import pytest
+
+from tests.apply.simulated.harness import make_lun
 
 WWID = "3600a"
 LARGER, SMALLER = 96 << 20, 32 << 20
 
 
 @pytest.fixture
-def started(host: Any, lun: Callable[..., dict[str, Any]]) -> Any:
+def started(host: Any) -> Any:
     """A host with one map that has 5 retries, on an array whose default is to queue indefinitely."""
     host.release = "0.11.1"
-    host.write_luns(lun(WWID, "sda", "sdb"))
+    host.write_luns(make_lun(WWID, "sda", "sdb"))
     host.allow([WWID])
     host.conf(f"defaults {{\nno_path_retry queue\n}}\nmultipaths {{\nmultipath {{\nwwid {WWID}\nalias data\nno_path_retry 5\n}}\n}}\n")
     return host.start()
@@ -78,8 +79,8 @@ def test_retries_that_ran_out_start_again(started: Any) -> None:
     assert started.maps("%Q %f") == ["26 sec 1 queue_if_no_path"]
 
 
-def test_add_map_does_not_need_a_line_in_the_allow_list(host: Any, lun: Any) -> None:
-    host.write_luns(lun(WWID, "sda", "sdb"))
+def test_add_map_does_not_need_a_line_in_the_allow_list(host: Any) -> None:
+    host.write_luns(make_lun(WWID, "sda", "sdb"))
     host.start()
     assert host.maps() == []
     assert host.ask(f"add map {WWID}") == "ok\n"

@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
-W = "35000c500a0b00001"
+from tests.apply.simulated.harness import make_lun
 
-Make = Callable[..., dict[str, Any]]
+W = "35000c500a0b00001"
 
 
 @pytest.fixture
-def started(host: Any, lun: Make) -> Callable[[str], Any]:
+def started(host: Any) -> Callable[[str], Any]:
     def start(release: str) -> Any:
         host.release = release
-        host.write_luns(lun(W, "sda", "sdb", 1))
+        host.write_luns(make_lun(W, "sda", "sdb", 1))
         host.allow([W])
         host.conf('defaults {\n path_grouping_policy "group_by_prio"\n}\n')
         return host.start()

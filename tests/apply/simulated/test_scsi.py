@@ -3,7 +3,7 @@
 import asyncio
 import json
 import tempfile
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -16,6 +16,7 @@ from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from apply.tasks.task import Operation
 from store.errors import MonitorModeError, UnavailableError, UsageError
+from tests.apply.simulated.harness import make_lun
 from tests.apply.tasks.fake_host import FakeHost
 
 WWID, OTHER = "3600a", "3600b"
@@ -23,10 +24,10 @@ OLD, LARGER = 64 << 20, 96 << 20
 
 
 @pytest.fixture
-def started(host: Any, lun: Callable[..., dict[str, Any]]) -> Any:
+def started(host: Any) -> Any:
     """A host with one map that has two paths."""
     host.release = "0.11.1"
-    host.write_luns(lun(WWID, "sda", "sdb"))
+    host.write_luns(make_lun(WWID, "sda", "sdb"))
     host.allow([WWID])
     return host.start()
 
@@ -87,8 +88,8 @@ def test_a_path_that_is_discovered_after_the_growth_is_left_out(started: Any) ->
     assert (started.ask("add path sdb"), started.maps("%N %S")) == ("ok\n", ["2 96M"])
 
 
-def test_a_new_lun_appears_at_a_scan_on_the_paths_that_work(started: Any, lun: Callable[..., dict[str, Any]]) -> None:
-    started.write_luns(*started.luns, lun(OTHER, "sdc", "sdd", 2, needs_scan=True))
+def test_a_new_lun_appears_at_a_scan_on_the_paths_that_work(started: Any) -> None:
+    started.write_luns(*started.luns, make_lun(OTHER, "sdc", "sdd", 2, needs_scan=True))
     started.set_path("sdd", state="offline")
     assert list(disks(started, "wwid")) == ["sda", "sdb"]
     started.ask("scsi scan")
@@ -139,8 +140,8 @@ def test_only_root_changes_disks(started: Any) -> None:
 
 
 @pytest.mark.parametrize("fields", [{"array_size_bytes": 100}, {"reused_by": "a/b"}, {"unmapped": True, "reused_by": OTHER}])
-def test_an_invalid_array_state_is_rejected_with_its_place(host: Any, lun: Callable[..., dict[str, Any]], fields: dict[str, Any]) -> None:
-    host.write_luns(lun(WWID, "sda", "sdb", **fields))
+def test_an_invalid_array_state_is_rejected_with_its_place(host: Any, fields: dict[str, Any]) -> None:
+    host.write_luns(make_lun(WWID, "sda", "sdb", **fields))
     with pytest.raises(UsageError, match=rf"lun\[0\]\.{list(fields)[-1]}"):
         host.start()
 

@@ -4,7 +4,7 @@ import asyncio
 import os
 import socket
 import struct
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -14,6 +14,7 @@ import pytest
 from apply.simulated import server
 from apply.simulated.server import MAX_REQUEST_BYTES, PLACEHOLDER_PROGRAM, peer_uid, serve_simulated_host
 from store.errors import UnavailableError, UsageError
+from tests.apply.simulated.harness import make_lun
 
 pytestmark = pytest.mark.anyio
 
@@ -83,9 +84,9 @@ async def running(host: Any, address: str, program: Path | None = None, uid: int
 
 
 @pytest.fixture
-def address(host: Any, lun: Callable[..., dict[str, Any]], tmp_path: Path) -> str:
+def address(host: Any, tmp_path: Path) -> str:
     """Set up a host with one allow-listed LUN and return the address for its server."""
-    host.write_luns(lun(W1, "sda", "sdb"))
+    host.write_luns(make_lun(W1, "sda", "sdb"))
     host.allow([W1])
     return str(tmp_path / "multipathd.socket")
 

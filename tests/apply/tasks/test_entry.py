@@ -21,6 +21,7 @@ from store.health.detail import read_detail
 from store.limits import limit
 from store.replica.auth.members import Role, may_author
 from store.replica.registers import RegisterMap
+from tests.support.edits import Scribe
 
 GOLDEN = Path(__file__).parents[2] / "data/golden/tasks-1"
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -28,15 +29,15 @@ RETIRE = Task(id="0123abcd", operation=Operation.RETIRE, nodes=("n1", "n2"), wwi
 RESIZE = replace(RETIRE, operation=Operation.RESIZE)
 
 
-def read(scribe: Any, *edits: Any) -> Any:
+def read(*edits: Any) -> Any:
     registers = RegisterMap()
     for changes in edits:
-        registers.apply(scribe.edit("n1", changes, registers.clock).edit)
+        registers.apply(Scribe.edit("n1", changes, registers.clock).edit)
     return read_tasks(registers, registers.winners().others)
 
 
-def test_the_golden_entries_are_read(scribe: Any) -> None:
-    entries = read(scribe, json.loads((GOLDEN / "entries.json").read_text()))
+def test_the_golden_entries_are_read() -> None:
+    entries = read(json.loads((GOLDEN / "entries.json").read_text()))
     assert {name: entry.task for name, entry in entries.items()} == {task.id: task for task in TASKS}
     cancelled = entries[TASKS[-1].id]
     assert (cancelled.author, cancelled.wall, cancelled.reason) == ("n2", 1_700_000_000, "unmapped by mistake")
@@ -106,19 +107,19 @@ def test_an_accepted_entry_has_no_option_that_the_task_loses(task: Task, changes
     assert task_options(parsed) == {name: value for name, value in options.items() if value}
 
 
-def test_an_editor_cannot_hide_a_retirement(scribe: Any) -> None:
+def test_an_editor_cannot_hide_a_retirement() -> None:
     flood = {f"task/{number:08x}": task_options(RESIZE) for number in range(limit("tasks") + 5)}
-    entries = read(scribe, flood, creation_changes(RETIRE))
+    entries = read(flood, creation_changes(RETIRE))
     assert len(entries) == limit("tasks") + 1 and [*entries.values()][-1].task == RETIRE
-    assert read(scribe, creation_changes(RETIRE), creation_changes(RESIZE))[RETIRE.id].task == RETIRE
+    assert read(creation_changes(RETIRE), creation_changes(RESIZE))[RETIRE.id].task == RETIRE
 
 
-def test_a_lun_counts_as_added_again_after_any_later_edit_of_it(scribe: Any) -> None:
+def test_a_lun_counts_as_added_again_after_any_later_edit_of_it() -> None:
     created, key = creation_changes(RETIRE), f"wwid/{WWID}"
-    assert not read(scribe, {key: {}}, created)[RETIRE.id].lun_added_again
-    assert read(scribe, created, {key: {}})[RETIRE.id].lun_added_again
-    assert read(scribe, created, {key: {}}, {key: None})[RETIRE.id].lun_added_again
-    assert not read(scribe, {key: {}}, creation_changes(RESIZE))[RETIRE.id].lun_added_again
+    assert not read({key: {}}, created)[RETIRE.id].lun_added_again
+    assert read(created, {key: {}})[RETIRE.id].lun_added_again
+    assert read(created, {key: {}}, {key: None})[RETIRE.id].lun_added_again
+    assert not read({key: {}}, creation_changes(RESIZE))[RETIRE.id].lun_added_again
 
 
 def test_the_golden_records_of_operations_are_read() -> None:

@@ -10,13 +10,14 @@ from store.health.matrix import Freshness
 from store.replica.auth.members import MemberState, member_value
 from store.replica.clocks import covers
 from store.replica.edits import decode_edit
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
 
 def leave(w: Any, name: str) -> Any:
     """Leave the cluster, wait for the acknowledgement and return the edit's dot."""
-    request = w.edit(name, {f"member/{name}": member_value(w.scribe.member(name, state=MemberState.LEFT))})
+    request = w.edit(name, {f"member/{name}": member_value(Scribe.member(name, state=MemberState.LEFT))})
     w.until(lambda: w.made(name, request), 1_000, "that the edit is made")
     return w.nodes[name].accepted[request]
 
@@ -74,7 +75,7 @@ def test_a_registry_from_when_it_was_alone_does_not_keep_a_restored_node_alone(w
 def test_a_restored_node_drops_a_member_that_was_retired_since_its_backup(world: Make) -> None:
     w = world(3, seed=5).settled()
     node = w.nodes["n1"]
-    request = w.edit("n2", {"member/n3": member_value(w.scribe.member("n3", state=MemberState.RETIRED))})
+    request = w.edit("n2", {"member/n3": member_value(Scribe.member("n3", state=MemberState.RETIRED))})
     w.until(lambda: w.made("n2", request), 1_000)
     w.run(1_000)
     w.kill("n1")

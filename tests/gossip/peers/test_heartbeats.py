@@ -28,6 +28,7 @@ from store.health.matrix import Freshness
 from store.health.streams import OwnStream
 from store.limits import limit
 from store.replica.auth.members import MemberState
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -35,10 +36,10 @@ Make = Callable[..., Any]
 class RemoteStream:
     """The health stream of another member."""
 
-    def __init__(self, scribe: Any, parts: Any, name: str) -> None:
+    def __init__(self, parts: Any, name: str) -> None:
         self.name = name
         self.parts = parts
-        self.own = OwnStream(name, scribe.actor(name), 1, lambda body: scribe.sign(name, body), parts.now)
+        self.own = OwnStream(name, Scribe.actor(name), 1, lambda body: Scribe.sign(name, body), parts.now)
         self.own.report([Cell("multipath.map", "a", "healthy")], parts.now)
 
     def content(self, carrier: str) -> None:
@@ -81,13 +82,13 @@ def pass_time(parts: Any, ms: int, *, step: int = 500) -> None:
 # -- freshness ---------------------------------------------------------------------------------------------------------
 
 
-def test_freshness_of_another_node(scribe: Any, parts: Make) -> None:
+def test_freshness_of_another_node(parts: Make) -> None:
     p = parts("n2", "n3")
     assert p.heartbeats.freshness("n2", p.now) is Freshness.OFFLINE
     assert p.heartbeats.freshness("n9", p.now) is Freshness.LEFT
     p.open("n2")
     assert p.heartbeats.freshness("n2", p.now) is Freshness.UNHEARD, "it is online but has not reported its health"
-    RemoteStream(scribe, p, "n2").content("n2")
+    RemoteStream(p, "n2").content("n2")
     assert p.heartbeats.freshness("n2", p.now) is Freshness.FRESH
     pass_time(p, SUSPECT_AFTER_MS)
     assert p.heartbeats.freshness("n2", p.now) is Freshness.SUSPECT
@@ -99,7 +100,7 @@ def test_freshness_of_another_node(scribe: Any, parts: Make) -> None:
     assert p.heartbeats.freshness("n2", p.now) is Freshness.STALE, "it lives, and has no beat"
     pass_time(p, 2 * OFFLINE_AFTER_MS)
     assert p.heartbeats.freshness("n2", p.now) is Freshness.OFFLINE
-    p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.LEFT), p.clock))
+    p.commit(Scribe.registration("n1", Scribe.member("n2", state=MemberState.LEFT), p.clock))
     assert p.heartbeats.freshness("n2", p.now) is Freshness.LEFT
 
 
@@ -113,15 +114,15 @@ def test_this_node_is_fresh_while_it_sends_heartbeats(parts: Make) -> None:
     assert p.heartbeats.freshness("n1", p.now) is Freshness.STALE
 
 
-def test_freshness_is_published_only_when_it_changes(scribe: Any, parts: Make) -> None:
+def test_freshness_is_published_only_when_it_changes(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    RemoteStream(scribe, p, "n2").content("n2")
+    RemoteStream(p, "n2").content("n2")
     assert "n2" in freshness_changes(p)
     p.heartbeats.publish_changes(["n2", "n3"], p.now)
     p.heartbeats.record_alive("n2", p.now, direct=True)
     assert not freshness_changes(p)
-    p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.RETIRED), p.clock))
+    p.commit(Scribe.registration("n1", Scribe.member("n2", state=MemberState.RETIRED), p.clock))
     p.mesh.update_peers()
     p.heartbeats.on_members_changed(p.now)
     assert freshness_changes(p) == {"n2"}
@@ -147,10 +148,10 @@ def test_the_heartbeat_interval_grows_with_the_cluster(parts: Make, members: int
     assert abs(p.state.health.own.stream.head.beat - first - 20_000 // every) <= 1
 
 
-def test_a_relayed_heartbeat_is_evidence_of_its_age(scribe: Any, parts: Make) -> None:
+def test_a_relayed_heartbeat_is_evidence_of_its_age(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = RemoteStream(scribe, p, "n3")
+    heart = RemoteStream(p, "n3")
     heart.content("n2")
     pass_time(p, SUSPECT_AFTER_MS)
     assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT
@@ -161,10 +162,10 @@ def test_a_relayed_heartbeat_is_evidence_of_its_age(scribe: Any, parts: Make) ->
     assert p.state.health.streams["n3"].age_ms(p.now) == 100
 
 
-def test_a_heartbeat_for_missing_content_is_reported(scribe: Any, parts: Make) -> None:
+def test_a_heartbeat_for_missing_content_is_reported(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = RemoteStream(scribe, p, "n3")
+    heart = RemoteStream(p, "n3")
     assert receive_heartbeats(p, "n2", n3=heart.beat()) == (["n3"], 0)
     heart.content("n2")
     heart.own.report([], p.now)
@@ -172,9 +173,9 @@ def test_a_heartbeat_for_missing_content_is_reported(scribe: Any, parts: Make) -
     assert p.state.health.streams["n3"].head.seq == 1
 
 
-def test_forged_heartbeats_are_counted_until_the_message_is_dropped(scribe: Any, parts: Make) -> None:
+def test_forged_heartbeats_are_counted_until_the_message_is_dropped(parts: Make) -> None:
     p = large_cluster(parts, more=5)
-    hearts = [RemoteStream(scribe, p, name) for name in sorted(p.mesh.by_name)]
+    hearts = [RemoteStream(p, name) for name in sorted(p.mesh.by_name)]
     for heart in hearts:
         heart.content("n2")
     forged = {heart.name: msgspec.structs.replace(heart.beat(), signature=b"x" * 64) for heart in hearts}
@@ -183,30 +184,30 @@ def test_forged_heartbeats_are_counted_until_the_message_is_dropped(scribe: Any,
     assert p.state.counters["beats_forged"] == limit("forged_beats")
 
 
-def test_the_clock_tag_of_a_heartbeat_identifies_the_nodes_clock(scribe: Any, parts: Make) -> None:
+def test_the_clock_tag_of_a_heartbeat_identifies_the_nodes_clock(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = RemoteStream(scribe, p, "n3")
+    heart = RemoteStream(p, "n3")
     heart.content("n2")
-    assert p.state.clocks.clock_of(scribe.actor("n3")) is None
+    assert p.state.clocks.clock_of(Scribe.actor("n3")) is None
     heart.own.clock_tag = p.state.clocks.tag
     receive_heartbeats(p, "n2", n3=heart.beat())
-    assert p.state.clocks.clock_of(scribe.actor("n3")) == p.clock
+    assert p.state.clocks.clock_of(Scribe.actor("n3")) == p.clock
 
 
-def test_a_small_cluster_does_not_relay_heartbeats(scribe: Any, parts: Make) -> None:
+def test_a_small_cluster_does_not_relay_heartbeats(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    heart = RemoteStream(scribe, p, "n3")
+    heart = RemoteStream(p, "n3")
     heart.content("n3")
     receive_heartbeats(p, "n3", n3=heart.beat())
     assert not p.heartbeats.forwarding
 
 
-def test_new_heartbeats_are_relayed_to_a_few_peers_but_not_back(scribe: Any, parts: Make) -> None:
+def test_new_heartbeats_are_relayed_to_a_few_peers_but_not_back(parts: Make) -> None:
     p = large_cluster(parts)
-    heart = RemoteStream(scribe, p, "n3")
+    heart = RemoteStream(p, "n3")
     heart.content("n2")
     newest = heart.beat()
     receive_heartbeats(p, "n2", n3=newest)

@@ -13,6 +13,7 @@ from store.limits import limit
 from store.replica.auth.key_rotation import curve_key_of, possession_message, replacement_value, rotation_value, successor_actor
 from store.replica.auth.members import Member, member_value
 from store.replica.feature_level import LEVEL_KEY, level_value
+from tests.support.edits import Scribe
 
 
 def write(w: Any, name: str, changes: dict[str, Any]) -> None:
@@ -22,14 +23,14 @@ def write(w: Any, name: str, changes: dict[str, Any]) -> None:
 
 def deliver(w: Any, sender: str, receiver: str, *edits: Any) -> None:
     frames = codec.encode_message(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes[sender].engine.identity.session)
-    w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
+    w.dispatch(w.nodes[receiver], MessageReceived(Scribe.member(sender).curve_key, *frames))
 
 
 def new_keys(w: Any, name: str) -> tuple[Member, dict[str, Any]]:
     """Return the member with new keys, and the changes that register them."""
-    old, key = w.scribe.member(name), w.scribe.signing_key("new")
+    old, key = Scribe.member(name), Scribe.signing_key("new")
     new = msgspec.structs.replace(old, actor=successor_actor(name, key, curve_key_of(key)), curve_key=curve_key_of(key), signing_key=key)
-    return new, {f"member/{name}": rotation_value(new, old.actor, key + w.scribe.sign("new", possession_message(old.actor, new.actor)))}
+    return new, {f"member/{name}": rotation_value(new, old.actor, key + Scribe.sign("new", possession_message(old.actor, new.actor)))}
 
 
 def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> Member:
@@ -41,9 +42,9 @@ def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> 
         write(w, "n1", {"wwid/1": {"alias": "secret"}})
     new, changes = new_keys(w, "n3")
     if leaked:
-        write(w, "n1", {"member/n3": replacement_value(new, w.scribe.actor("n3"))})
+        write(w, "n1", {"member/n3": replacement_value(new, Scribe.actor("n3"))})
     else:
-        deliver(w, "n2", "n1", w.scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.registers.clock)))
+        deliver(w, "n2", "n1", Scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.registers.clock)))
     w.until(lambda: w.nodes["n2"].engine.replica.registry.by_name["n3"] == new, 5_000)
     return new
 
@@ -67,20 +68,20 @@ def test_only_its_own_signature_proves_that_a_node_changed_its_keys(world: Any) 
     engine = w.nodes["n3"].engine
     context, (new, changes) = {**engine.replica.registers.clock, bytes(16): 1}, new_keys(w, "n3")
     for forged in (
-        w.scribe.edit("n3", changes, context, signer="n2"),
-        w.scribe.edit("n3", changes, context, signer="new"),
-        w.scribe.edit("n2", changes, context),
-        w.scribe.edit("n1", new_keys(w, "n1")[1], context),
+        Scribe.edit("n3", changes, context, signer="n2"),
+        Scribe.edit("n3", changes, context, signer="new"),
+        Scribe.edit("n2", changes, context),
+        Scribe.edit("n1", new_keys(w, "n1")[1], context),
     ):
         deliver(w, "n2", "n3", forged)
         assert engine.replacement is None and engine.member.active
-    deliver(w, "n2", "n3", w.scribe.edit("n3", changes, context))
+    deliver(w, "n2", "n3", Scribe.edit("n3", changes, context))
     assert engine.replacement == new
 
 
 def test_old_keys_are_called_only_at_known_addresses_and_are_never_admitted(world: Any) -> None:
     w = world(3, seed=1).settled()
-    new, old_key = replace_keys(w), w.scribe.member("n3").curve_key
+    new, old_key = replace_keys(w), Scribe.member("n3").curve_key
     write(w, "n1", {"member/n3": member_value(msgspec.structs.replace(new, endpoint="tcp://moved:1"))})
     first = w.nodes["n1"]
 
@@ -100,10 +101,10 @@ def test_old_keys_are_called_only_at_known_addresses_and_are_never_admitted(worl
 def test_a_member_that_announced_new_keys_is_followed_to_a_new_address(world: Any) -> None:
     w = world(2, seed=1).settled()
     (new, changes), first = new_keys(w, "n2"), w.nodes["n1"]
-    deliver(w, "n2", "n1", w.scribe.edit("n2", changes, {bytes(16): 1}))
+    deliver(w, "n2", "n1", Scribe.edit("n2", changes, {bytes(16): 1}))
     nonce, address = bytes(range(16)), "tcp://moved:1"
-    hello = Hello(w.scribe.cluster, "n2", new.actor, codec.VERSION_MIN, codec.VERSION_MAX, nonce)
-    moved = Moved(address, w.scribe.sign("new", msgspec.msgpack.encode(("pathmesh-address", w.scribe.cluster, nonce, address))))
+    hello = Hello(Scribe.cluster, "n2", new.actor, codec.VERSION_MIN, codec.VERSION_MAX, nonce)
+    moved = Moved(address, Scribe.sign("new", msgspec.msgpack.encode(("pathmesh-address", Scribe.cluster, nonce, address))))
     for message in (hello, moved, moved):
         w.dispatch(first, MessageReceived(new.curve_key, *codec.encode_message(message, nonce[:8])))
         w.run(2_000)

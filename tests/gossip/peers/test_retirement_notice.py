@@ -15,6 +15,7 @@ from gossip.wire.messages import Delta, Hello
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -25,7 +26,7 @@ def write(w: Any, name: str, changes: dict[str, Any]) -> None:
 
 
 def register(w: Any, sponsor: str, name: str, state: MemberState, role: Role = Role.ADMIN) -> None:
-    write(w, sponsor, {MEMBER_PREFIX + name: member_value(w.scribe.member(name, role, state))})
+    write(w, sponsor, {MEMBER_PREFIX + name: member_value(Scribe.member(name, role, state))})
 
 
 def retired(w: Any, name: str) -> bool:
@@ -102,23 +103,23 @@ def test_a_still_connected_node_is_notified_when_it_sends_a_message(world: Make)
 def test_a_notice_without_valid_proof_is_ignored(world: Make, role: Role) -> None:
     """An editor or an observer cannot retire a member, and another member's signature does not help."""
     w = world(3, seed=1, roles={"n2": role}).settled()
-    n3, scribe = w.nodes["n3"], w.scribe
-    change = {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.RETIRED))}
+    n3 = w.nodes["n3"]
+    change = {MEMBER_PREFIX + "n3": member_value(Scribe.member("n3", state=MemberState.RETIRED))}
     seen = {**n3.engine.replica.registers.clock, bytes(16): 7}  # more than n3 has: it can never be committed
-    stranger = scribe.registration("n1", scribe.member("n9"), seen)
+    stranger = Scribe.registration("n1", Scribe.member("n9"), seen)
     for edits in (
-        [scribe.edit("n2", change, seen)],
-        [scribe.edit("n1", change, seen, signer="n2")],
-        [scribe.edit("n9", change, {**seen, stranger.edit.actor: stranger.edit.counter})],
-        [scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.LEFT))}, seen)],
-        [scribe.edit("n1", change, seen, kind="nonsense")],
-        [scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.RETIRED, actor="other"))}, seen)],
-        [scribe.edit("n1", change, seen)] * (MAX_PROOF_EDITS + 1),
+        [Scribe.edit("n2", change, seen)],
+        [Scribe.edit("n1", change, seen, signer="n2")],
+        [Scribe.edit("n9", change, {**seen, stranger.edit.actor: stranger.edit.counter})],
+        [Scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(Scribe.member("n3", state=MemberState.LEFT))}, seen)],
+        [Scribe.edit("n1", change, seen, kind="nonsense")],
+        [Scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(Scribe.member("n3", state=MemberState.RETIRED, actor="other"))}, seen)],
+        [Scribe.edit("n1", change, seen)] * (MAX_PROOF_EDITS + 1),
     ):
         frames = encode_message(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes["n2"].engine.identity.session)
         w.dispatch(n3, MessageReceived(w.nodes["n2"].member.curve_key, *frames))
         assert not retired(w, "n3")
-    good = (stranger.raw, scribe.edit("n9", change, {**seen, stranger.edit.actor: stranger.edit.counter}).raw)
+    good = (stranger.raw, Scribe.edit("n9", change, {**seen, stranger.edit.actor: stranger.edit.counter}).raw)
     w.dispatch(
         n3, MessageReceived(w.nodes["n2"].member.curve_key, *encode_message(Delta(edits=good), w.nodes["n2"].engine.identity.session))
     )
@@ -132,7 +133,7 @@ def test_notification_attempts_are_bounded(world: Make) -> None:
     for name in names:
         register(w, "n1", name, MemberState.RETIRED)
     engine, now = w.nodes["n1"].engine, w.now
-    keys = [w.scribe.member(name).curve_key for name in names]
+    keys = [Scribe.member(name).curve_key for name in names]
 
     def knock(key: str, at: int) -> list[Any]:
         found: list[Any] = engine.handle(Knocked(key), at)
@@ -161,7 +162,7 @@ def test_a_node_that_received_its_retirement_is_not_notified(world: Make) -> Non
     engine = w.nodes["n1"].engine
     register(w, "n1", "n3", MemberState.RETIRED)
     words = encode_message(
-        Delta(edits=(engine.replica.raw(engine.replica.removals[w.scribe.actor("n3")].by),), push=True), engine.identity.session
+        Delta(edits=(engine.replica.raw(engine.replica.removals[Scribe.actor("n3")].by),), push=True), engine.identity.session
     )
     w.dispatch(w.nodes["n3"], MessageReceived(w.nodes["n1"].member.curve_key, *words))
     w.until(lambda: retired(w, "n3"), 1_000)
@@ -175,7 +176,7 @@ def test_only_retired_members_are_notified(world: Make, state: MemberState) -> N
     w = world(2, seed=1).settled()
     register(w, "n1", "n9", state)
     engine = w.nodes["n1"].engine
-    for key in ("x" * 40, w.scribe.member("n9").curve_key, w.scribe.member("n2").curve_key, w.scribe.member("n1").curve_key):
+    for key in ("x" * 40, Scribe.member("n9").curve_key, Scribe.member("n2").curve_key, Scribe.member("n1").curve_key):
         assert not engine.is_retired_key(key) and engine.handle(Knocked(key), w.now) == []
 
 
@@ -184,7 +185,7 @@ def test_a_retired_node_sends_no_notices(world: Make) -> None:
     register(w, "n1", "n9", MemberState.RETIRED)
     register(w, "n1", "n3", MemberState.RETIRED)
     w.until(lambda: retired(w, "n3"), 20_000)
-    n3, key = w.nodes["n3"].engine, w.scribe.member("n9").curve_key
+    n3, key = w.nodes["n3"].engine, Scribe.member("n9").curve_key
     assert n3.is_retired_key(key)
     for at in (w.now, w.now + 2 * RETIRED_GRACE_MS):
         assert n3.handle(Knocked(key), at) == []
@@ -194,17 +195,17 @@ def test_the_proof_survives_compaction_and_reuse_of_the_name(world: Make) -> Non
     w = world(2, seed=1).settled()
     register(w, "n1", "n9", MemberState.JOINED)
     register(w, "n1", "n9", MemberState.RETIRED)
-    write(w, "n1", {MEMBER_PREFIX + "n9": member_value(w.scribe.member("n9", actor="anew"))})
+    write(w, "n1", {MEMBER_PREFIX + "n9": member_value(Scribe.member("n9", actor="anew"))})
     for n in range(3):
         write(w, "n1", {"wwid/1": {"alias": f"a{n}"}})
     replica = w.nodes["n1"].engine.replica.copy()
     collection = replica.plan_compaction(replica.registers.clock)
     assert collection is not None
     replica.apply_compaction(collection)
-    proof = removal_proof(replica, w.scribe.actor("n9"))
+    proof = removal_proof(replica, Scribe.actor("n9"))
     assert [signed.edit.counter for signed in proof][:1] == [1] and MEMBER_PREFIX + "n9" in proof[-1].edit.changes
     assert replica.registry.by_name["n9"].active
-    assert removal_proof(replica, w.scribe.actor("n1")) == () == removal_proof(replica, b"?" * 16)
+    assert removal_proof(replica, Scribe.actor("n1")) == () == removal_proof(replica, b"?" * 16)
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])

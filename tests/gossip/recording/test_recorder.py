@@ -46,6 +46,7 @@ from store.limits import limit
 from store.replica.clocks import Dot
 from store.replica.edits import RESOLVE
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 LARGE = 10**6
 
@@ -125,13 +126,13 @@ def run_with_faults(world: Any, seed: int) -> Any:
     return world
 
 
-def test_a_run_from_the_beginning_is_repeated_exactly(recording_world: Callable[..., Any], scribe: Any) -> None:
+def test_a_run_from_the_beginning_is_repeated_exactly(recording_world: Callable[..., Any]) -> None:
     kinds = set()
     for seed in range(4):
         world = run_with_faults(recording_world(3, seed=seed), seed)
         tape = RecordingEngine.instances["n1"]
         ((image, inputs),) = load_recording(tape.recording.dump())
-        engine, first = start_from_image(image, Random(), scribe.verify)
+        engine, first = start_from_image(image, Random(), Scribe.verify)
         assert first == tape.effect_log[0]
         assert len(inputs) == len(tape.effect_log) - 1 > 100
         for (at_ms, event), effects in zip(inputs, tape.effect_log[1:], strict=True):
@@ -143,7 +144,7 @@ def test_a_run_from_the_beginning_is_repeated_exactly(recording_world: Callable[
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_replay_from_a_running_image_continues_as_after_a_restart(recording_world: Callable[..., Any], scribe: Any, seed: int) -> None:
+def test_replay_from_a_running_image_continues_as_after_a_restart(recording_world: Callable[..., Any], seed: int) -> None:
     world = run_with_faults(recording_world(3, seed=seed, bound=60_000), seed)
     world.run(20_000)
     tape = RecordingEngine.instances["n1"]
@@ -152,7 +153,7 @@ def test_replay_from_a_running_image_continues_as_after_a_restart(recording_worl
     assert len(segments) == 2
     for image, inputs in segments:
         assert inputs
-        engine, _ = start_from_image(image, Random(), scribe.verify)
+        engine, _ = start_from_image(image, Random(), Scribe.verify)
         for at_ms, event in inputs:
             engine.handle(event, at_ms)
     assert image.epoch == live.identity.epoch + 1
@@ -182,9 +183,9 @@ def test_the_ring_stays_within_its_bound(recording_world: Callable[..., Any]) ->
 # -- one event at a time ----------------------------------------------------------------------------------------------
 
 
-def examples(scribe: Any) -> list[EngineEvent]:
-    batch = (scribe.founding("n1"), scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1}))
-    dot = Dot(scribe.actor("n1"), 1)
+def examples() -> list[EngineEvent]:
+    batch = (Scribe.founding("n1"), Scribe.registration("n1", Scribe.member("n2"), {Scribe.actor("n1"): 1}))
+    dot = Dot(Scribe.actor("n1"), 1)
     return [
         Tick(),
         LocalEdit(2, {"k": None}, 5.5, person="alice"),
@@ -212,8 +213,8 @@ def round_trip(event: EngineEvent, out: RecordedHealth, back: RecordedHealth, la
     return record_to_event(type(kept).__name__, body, back)
 
 
-def test_every_event_type_round_trips(scribe: Any) -> None:
-    found = examples(scribe)
+def test_every_event_type_round_trips() -> None:
+    found = examples()
     assert {type(event) for event in found} == set(typing.get_args(EngineEvent))
     for event in found:
         assert round_trip(event, {}, {}) == event
@@ -264,9 +265,9 @@ def test_large_health_is_recorded_without_its_detail() -> None:
 # -- the ring buffer, with synthetic inputs ----------------------------------------------------------------------------
 
 
-def image(scribe: Any, now_ms: int) -> EngineImage:
-    replica = scribe.replica(scribe.founding("n1"))
-    identity = EngineIdentity("n1", scribe.actor("n1"), 1, bytes(16), lambda body: b"", scribe.verify)
+def image(now_ms: int) -> EngineImage:
+    replica = Scribe.replica(Scribe.founding("n1"))
+    identity = EngineIdentity("n1", Scribe.actor("n1"), 1, bytes(16), lambda body: b"", Scribe.verify)
     return initial_image(identity, replica, {}, Random(1), now_ms, EngineOptions())
 
 
@@ -278,25 +279,25 @@ def recorded_keys(recording: Recording) -> list[list[str]]:
     return [[event.key for _, event in inputs if isinstance(event, MessageReceived)] for _, inputs in load_recording(recording.dump())]
 
 
-def test_a_third_segment_drops_the_first(scribe: Any) -> None:
-    recording = Recording(12_000, lambda now: (image(scribe, now), (message(-1, 0),)))
+def test_a_third_segment_drops_the_first() -> None:
+    recording = Recording(12_000, lambda now: (image(now), (message(-1, 0),)))
     recording.record(message(0), 0)  # before it has begun
-    recording.start_segment(image(scribe, 0))
+    recording.start_segment(image(0))
     for n in range(13):
         recording.record(message(n), 20_000 * n)
     assert recorded_keys(recording) == [["-1", *"56789"], ["-1", "10", "11", "12"]]
 
 
-def test_under_a_flood_a_segment_ends_early_and_has_no_hole(scribe: Any) -> None:
+def test_under_a_flood_a_segment_ends_early_and_has_no_hole() -> None:
     """Images are expensive, so they are rate-limited. Inputs in between are lost, and the next segment begins with a new image."""
     made: list[int] = []
 
     def renew(now: int) -> tuple[EngineImage, tuple[EngineEvent, ...]] | None:
         made.append(now)
-        return (image(scribe, now), ()) if now < 10_500 or now > 11_000 else None
+        return (image(now), ()) if now < 10_500 or now > 11_000 else None
 
     recording = Recording(12_000, renew)
-    recording.start_segment(image(scribe, 0))
+    recording.start_segment(image(0))
     for n in range(120):
         recording.record(message(n), 100 * n)
     assert made == [10_000]
@@ -306,20 +307,20 @@ def test_under_a_flood_a_segment_ends_early_and_has_no_hole(scribe: Any) -> None
     assert recorded_keys(recording) == [[str(n) for n in range(100, 105)], ["200"]]
 
 
-def test_an_image_that_cannot_be_made_now_is_made_later(scribe: Any) -> None:
-    answers: list[tuple[EngineImage, tuple[EngineEvent, ...]] | None] = [None, None, (image(scribe, 30_000), ())]
+def test_an_image_that_cannot_be_made_now_is_made_later() -> None:
+    answers: list[tuple[EngineImage, tuple[EngineEvent, ...]] | None] = [None, None, (image(30_000), ())]
     recording = Recording(4_000, lambda now: answers.pop(0))
-    recording.start_segment(image(scribe, 0))
+    recording.start_segment(image(0))
     for n in range(5):
         recording.record(message(n), 20_000 + n)
     assert recorded_keys(recording) == [["0", "1"], ["4"]]
 
 
-def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> None:
-    recording = Recording(2_000, lambda now: (image(scribe, now), ()))
+def test_signatures_are_in_the_segment_in_which_they_were_made() -> None:
+    recording = Recording(2_000, lambda now: (image(now), ()))
     sign = recording.wrap_signer(lambda body: b"s" * 60 + body)
     assert sign(b"none") == b"s" * 60 + b"none"
-    recording.start_segment(image(scribe, 0))
+    recording.start_segment(image(0))
     sign(b"1234")
     for n in range(20):
         recording.record(message(n), 20_000 * n)
@@ -334,7 +335,7 @@ def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> N
     assert second.signatures.keys() & first.signatures.keys() == set()
 
 
-def test_health_in_an_image_is_bounded(scribe: Any, recording_world: Callable[..., Any]) -> None:
+def test_health_in_an_image_is_bounded(recording_world: Callable[..., Any]) -> None:
     world = recording_world(2)
     world.settled()
     for _ in range(3):
@@ -357,35 +358,35 @@ def test_garbage_is_no_recording(data: bytes) -> None:
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 @given(place=st.integers(0, 10**6), value=st.integers(0, 255), cut=st.booleans())
-def test_a_damaged_recording_is_refused_or_read(scribe: Any, place: int, value: int, cut: bool) -> None:
+def test_a_damaged_recording_is_refused_or_read(place: int, value: int, cut: bool) -> None:
     recording = Recording(LARGE, lambda now: None)
-    recording.start_segment(image(scribe, 0))
-    for event in examples(scribe):
+    recording.start_segment(image(0))
+    for event in examples():
         recording.record(event, 1)
     data = bytearray(recording.dump())
     data[place % len(data)] = value
     try:
         for found, _ in load_recording(bytes(data[: place % len(data)] if cut else data)):
-            start_from_image(found, Random(), scribe.verify)
+            start_from_image(found, Random(), Scribe.verify)
     except RecordingError:
         pass
 
 
-def test_another_version_is_refused(scribe: Any) -> None:
+def test_another_version_is_refused() -> None:
     recording = Recording(LARGE, lambda now: None)
-    recording.start_segment(image(scribe, 0))
+    recording.start_segment(image(0))
     written = msgspec.msgpack.decode(recording.dump())
     for magic, version in (("other", written[1]), (written[0], 2)):
         with pytest.raises(RecordingError, match="version 1"):
             load_recording(msgspec.msgpack.encode([magic, version, written[2]]))
 
 
-def test_a_recording_contains_no_secrets(scribe: Any) -> None:
+def test_a_recording_contains_no_secrets() -> None:
     secret = b"the secret key of this node"
     recording = Recording(LARGE, lambda now: None)
     identity = EngineIdentity(
-        "n1", scribe.actor("n1"), 1, bytes(16), recording.wrap_signer(lambda body: scribe.sign_with(secret, body)), scribe.verify
+        "n1", Scribe.actor("n1"), 1, bytes(16), recording.wrap_signer(lambda body: Scribe.sign_with(secret, body)), Scribe.verify
     )
-    recording.start_segment(initial_image(identity, scribe.replica(scribe.founding("n1")), {}, Random(1), 0, EngineOptions()))
+    recording.start_segment(initial_image(identity, Scribe.replica(Scribe.founding("n1")), {}, Random(1), 0, EngineOptions()))
     identity.sign(b"x")
     assert secret not in recording.dump()

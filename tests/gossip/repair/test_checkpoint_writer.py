@@ -15,15 +15,16 @@ from store.codes.finding import Finding
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import LATE, SignedEdit, decode_edit
 from store.replica.snapshot import make_snapshot
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 KEY = "wwid/36000"
 
 
-def commit_edits(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[SignedEdit]:
+def commit_edits(parts: Any, count: int, author: str = "n2") -> list[SignedEdit]:
     made = []
     for number in range(count):
-        made.append(scribe.edit(author, {KEY: {"alias": f"lun-{number}"}}, dict(parts.state.replica.registers.clock)))
+        made.append(Scribe.edit(author, {KEY: {"alias": f"lun-{number}"}}, dict(parts.state.replica.registers.clock)))
         parts.commit(made[-1])
     return made
 
@@ -58,9 +59,9 @@ def receive_digest(parts: Any, name: str, clock: dict[bytes, int], floor: dict[b
 # -- compaction --------------------------------------------------------------------------------------------------------
 
 
-def test_nothing_is_compacted_before_all_members_have_it(scribe: Any, parts: Make) -> None:
+def test_nothing_is_compacted_before_all_members_have_it(parts: Make) -> None:
     p = parts("n2", "n3")
-    commit_edits(scribe, p, 4)
+    commit_edits(p, 4)
     p.state.clocks.record_same_clock(p.members["n2"].actor)
     assert not check_compaction(p) and p.compactor.stability().blocked_by == ("n3",)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
@@ -68,9 +69,9 @@ def test_nothing_is_compacted_before_all_members_have_it(scribe: Any, parts: Mak
     assert effect.log is None and len(effect.gone) == 3 and decode_checkpoint(effect.base).floor == p.state.clocks.own
 
 
-def test_a_compaction_takes_effect_when_it_is_durable(scribe: Any, parts: Make) -> None:
+def test_a_compaction_takes_effect_when_it_is_durable(parts: Make) -> None:
     p = parts("n2")
-    edits = commit_edits(scribe, p, 4)
+    edits = commit_edits(p, 4)
     all_have_it(p)
     before = p.state.replica.registers.state_hash
     assert check_compaction(p) and p.checkpoints.busy
@@ -83,9 +84,9 @@ def test_a_compaction_takes_effect_when_it_is_durable(scribe: Any, parts: Make) 
     assert not check_compaction(p), "there is nothing more"
 
 
-def test_a_failed_compaction_changes_nothing_and_is_retried(scribe: Any, parts: Make) -> None:
+def test_a_failed_compaction_changes_nothing_and_is_retried(parts: Make) -> None:
     p = parts("n2")
-    edits = commit_edits(scribe, p, 4)
+    edits = commit_edits(p, 4)
     all_have_it(p)
     assert check_compaction(p)
     p.checkpoints.on_failed()
@@ -93,11 +94,11 @@ def test_a_failed_compaction_changes_nothing_and_is_retried(scribe: Any, parts: 
     assert check_compaction(p)
 
 
-def test_nothing_is_compacted_during_a_commit_or_a_transfer(scribe: Any, parts: Make) -> None:
+def test_nothing_is_compacted_during_a_commit_or_a_transfer(parts: Make) -> None:
     p = parts("n2")
-    commit_edits(scribe, p, 4)
+    commit_edits(p, 4)
     all_have_it(p)
-    p.holdback.in_flight = (scribe.edit("n2", {KEY: None}, dict(p.state.clocks.own)),)
+    p.holdback.in_flight = (Scribe.edit("n2", {KEY: None}, dict(p.state.clocks.own)),)
     assert not check_compaction(p)
     p.holdback.in_flight = ()
     assert check_compaction(p)
@@ -106,10 +107,10 @@ def test_nothing_is_compacted_during_a_commit_or_a_transfer(scribe: Any, parts: 
 # -- catching up by a snapshot --------------------------------------------------------------------------------------------------
 
 
-def client_and_server(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
+def client_and_server(parts: Make, **options: Any) -> tuple[Any, Any]:
     """Return a client and a server, both built as n1 with peers n2 and n3. The server has written and compacted further edits."""
     server = parts("n2", "n3")
-    commit_edits(scribe, server, 5)
+    commit_edits(server, 5)
     all_have_it(server)
     check_compaction(server)
     server.checkpoints.on_installed()
@@ -131,7 +132,7 @@ def transfer(client: Any, server: Any, fetch: Fetch, *, carrier: str = "n2") -> 
             waiting += [e.message for e in client.state.effects[effects:] if isinstance(e, Send) and isinstance(e.message, Fetch)]
 
 
-def test_a_covered_stable_clock_needs_no_snapshot(scribe: Any, parts: Make) -> None:
+def test_a_covered_stable_clock_needs_no_snapshot(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
@@ -139,8 +140,8 @@ def test_a_covered_stable_clock_needs_no_snapshot(scribe: Any, parts: Make) -> N
     assert not p.sent(Fetch) and not p.pull.suspended
 
 
-def test_a_stable_clock_ahead_of_this_node_needs_a_witness(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts)
+def test_a_stable_clock_ahead_of_this_node_needs_a_witness(parts: Make) -> None:
+    client, server = client_and_server(parts)
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     assert not client.snapshots.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
     receive_digest(client, "n3", dict(server.state.clocks.own))
@@ -149,8 +150,8 @@ def test_a_stable_clock_ahead_of_this_node_needs_a_witness(scribe: Any, parts: M
     assert client.pull.suspended and client.snapshots.source == "n2"
 
 
-def test_a_node_that_knows_it_was_restored_needs_no_witness(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts, restored=True)
+def test_a_node_that_knows_it_was_restored_needs_no_witness(parts: Make) -> None:
+    client, server = client_and_server(parts, restored=True)
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     assert client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
@@ -160,8 +161,8 @@ def test_a_node_that_knows_it_was_restored_needs_no_witness(scribe: Any, parts: 
     assert client.state.clocks.own == server.state.clocks.own
 
 
-def test_a_snapshot_takes_effect_when_it_is_durable_and_no_edits_are_sent_until_then(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts)
+def test_a_snapshot_takes_effect_when_it_is_durable_and_no_edits_are_sent_until_then(parts: Make) -> None:
+    client, server = client_and_server(parts)
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     receive_digest(client, "n3", dict(server.state.clocks.own))
     client.snapshots.fetch_if_behind(peer, client.now)
@@ -177,9 +178,9 @@ def test_a_snapshot_takes_effect_when_it_is_durable_and_no_edits_are_sent_until_
     assert not client.pull.suspended and client.state.counters["snapshots_taken"] == 1
 
 
-def test_unreplicated_edits_are_rewritten_as_late_edits_of_a_new_actor(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts, restored=True)
-    unseen = scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here")
+def test_unreplicated_edits_are_rewritten_as_late_edits_of_a_new_actor(parts: Make) -> None:
+    client, server = client_and_server(parts, restored=True)
+    unseen = Scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here")
     client.commit(unseen)
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
@@ -196,10 +197,10 @@ def test_unreplicated_edits_are_rewritten_as_late_edits_of_a_new_actor(scribe: A
     assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it conflicts with the other nodes' edits"
 
 
-def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: Make) -> None:
+def test_late_edits_of_a_failed_installation_are_discarded(parts: Make) -> None:
     """They are not durable, so the next checkpoint must not push them."""
-    client, server = client_and_server(scribe, parts, restored=True)
-    client.commit(scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here"))
+    client, server = client_and_server(parts, restored=True)
+    client.commit(Scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here"))
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
@@ -210,8 +211,8 @@ def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: M
 
 
 @pytest.mark.parametrize("damage", ["garbage", "forged", "floor"])
-def test_an_untrusted_snapshot_changes_nothing(scribe: Any, parts: Make, damage: str) -> None:
-    client, server = client_and_server(scribe, parts)
+def test_an_untrusted_snapshot_changes_nothing(parts: Make, damage: str) -> None:
+    client, server = client_and_server(parts)
     receive_digest(client, "n3", dict(server.state.clocks.own))
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
@@ -232,8 +233,8 @@ def test_an_untrusted_snapshot_changes_nothing(scribe: Any, parts: Make, damage:
     assert not client.sent(Fetch), "it is not asked again so soon"
 
 
-def test_a_peer_whose_transfer_failed_is_asked_again_later(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts)
+def test_a_peer_whose_transfer_failed_is_asked_again_later(parts: Make) -> None:
+    client, server = client_and_server(parts)
     receive_digest(client, "n3", dict(server.state.clocks.own))
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     peer.distrusted_until = client.now + SNAPSHOT_BACKOFF_MS
@@ -241,8 +242,8 @@ def test_a_peer_whose_transfer_failed_is_asked_again_later(scribe: Any, parts: M
     assert client.snapshots.fetch_if_behind(peer, client.now + SNAPSHOT_BACKOFF_MS) and client.sent(Fetch)
 
 
-def test_a_transfer_from_a_silent_peer_is_abandoned(scribe: Any, parts: Make) -> None:
-    client, server = client_and_server(scribe, parts)
+def test_a_transfer_from_a_silent_peer_is_abandoned(parts: Make) -> None:
+    client, server = client_and_server(parts)
     receive_digest(client, "n3", dict(server.state.clocks.own))
     peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
@@ -255,7 +256,7 @@ def test_a_transfer_from_a_silent_peer_is_abandoned(scribe: Any, parts: Make) ->
     assert peer.distrusted_until > client.now
 
 
-def test_no_snapshot_is_served_during_an_installation_or_to_a_non_member(scribe: Any, parts: Make) -> None:
+def test_no_snapshot_is_served_during_an_installation_or_to_a_non_member(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     p.pull.suspended = True
@@ -277,10 +278,10 @@ def test_a_peer_in_the_same_state_agrees(parts: Make) -> None:
     assert not p.divergence.diverged and not p.effects()
 
 
-def test_a_state_corrupted_in_memory_is_rebuilt(scribe: Any, parts: Make) -> None:
+def test_a_state_corrupted_in_memory_is_rebuilt(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    commit_edits(scribe, p, 2)
+    commit_edits(p, 2)
     right = p.state.replica.registers.state_hash
     p.state.replica.registers._hash ^= 1
     p.divergence.compare(peer, right, p.now)
@@ -333,10 +334,10 @@ def test_a_rate_limited_check_runs_later_and_once(parts: Make, monkeypatch: pyte
     assert checks == [0, 30]
 
 
-def damaged(scribe: Any, parts: Make) -> tuple[Any, Any]:
+def damaged(parts: Make) -> tuple[Any, Any]:
     """Return two nodes with the same clock. The second has a corrupted value."""
     sound, other = parts("n2", "n3"), parts("n2", "n3")
-    (signed,) = commit_edits(scribe, sound, 1)
+    (signed,) = commit_edits(sound, 1)
     other.commit(signed)
     registers = other.state.replica.registers
     registers._siblings[KEY] = (registers._siblings[KEY][0]._replace(value={"alias": "damaged"}),)
@@ -360,8 +361,8 @@ def compare_states(sound: Any, other: Any) -> list[str]:
             sound.divergence.on_ranges(there, reply, sound.now)
 
 
-def test_a_key_stays_frozen_until_no_peer_differs(scribe: Any, parts: Make) -> None:
-    p, other = damaged(scribe, parts)
+def test_a_key_stays_frozen_until_no_peer_differs(parts: Make) -> None:
+    p, other = damaged(parts)
     assert compare_states(p, other) == ["diverged", "frozen"]
     assert p.divergence.in_doubt
     assert p.divergence.frozen == {KEY} and p.state.replica.registers.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
@@ -369,8 +370,8 @@ def test_a_key_stays_frozen_until_no_peer_differs(scribe: Any, parts: Make) -> N
     assert not p.divergence.frozen and not p.divergence.diverged
 
 
-def test_a_node_that_agrees_with_another_peer_does_not_freeze(scribe: Any, parts: Make) -> None:
-    p, other = damaged(scribe, parts)
+def test_a_node_that_agrees_with_another_peer_does_not_freeze(parts: Make) -> None:
+    p, other = damaged(parts)
     p.divergence.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
     assert compare_states(p, other) == ["diverged"]
     assert not p.divergence.frozen and p.divergence.diverged == {"n2"} and not p.divergence.in_doubt

@@ -23,6 +23,7 @@ from store.replica.clocks import Dot
 from store.replica.edits import LATE, RESOLVE, SignedEdit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 SLOW_SETTINGS = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 
@@ -109,17 +110,17 @@ class Pair:
     receives the other's deletions only after compacting. Most later edits by `n3` and `n4` are concurrent with the deletions.
     """
 
-    def __init__(self, scribe: Any, fates: Mapping[str, tuple[str, str]], *, batched: bool = False) -> None:
-        self.scribe, self.fates = scribe, fates
+    def __init__(self, fates: Mapping[str, tuple[str, str]], *, batched: bool = False) -> None:
+        self.fates = fates
         self.written: Counter[str] = Counter()
         keys = sorted(fates)
-        setup = [scribe.founding("n1")]
+        setup = [Scribe.founding("n1")]
         for name in ("n2", "n3", "n4"):
-            setup.append(scribe.registration("n1", scribe.member(name), {scribe.actor("n1"): len(setup)}))
+            setup.append(Scribe.registration("n1", Scribe.member(name), {Scribe.actor("n1"): len(setup)}))
         for n in range(0, len(keys), 4096):
-            setup.append(scribe.edit("n1", {k: {"v": "0"} for k in keys[n : n + 4096]}, {scribe.actor("n1"): len(setup)}))
+            setup.append(Scribe.edit("n1", {k: {"v": "0"} for k in keys[n : n + 4096]}, {Scribe.actor("n1"): len(setup)}))
         self.setup = setup
-        self.past = {scribe.actor("n1"): len(setup)}
+        self.past = {Scribe.actor("n1"): len(setup)}
 
         def with_fate(*wanted: str) -> list[str]:
             return [key for key in keys if fates[key][0] in wanted]
@@ -133,13 +134,13 @@ class Pair:
         rest += self.write("n4", with_fate("conflict", "lost", "collected and lost"), {"v": "4"})
         rest += self.write("n4", with_fate("deleted", "double"), None)
         # Edits that list the siblings they replace, and omit the deletion that they have seen.
-        clock = scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest).registers.clock
+        clock = Scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest).registers.clock
         for key in with_fate("late", "resolved"):
             kind = LATE if fates[key][0] == "late" else RESOLVE
-            rest.append(scribe.edit("n4", {key: {"v": "5"}}, clock, kind=kind, covers={key: []}))
-            clock = clock | {scribe.actor("n4"): rest[-1].edit.counter}
+            rest.append(Scribe.edit("n4", {key: {"v": "5"}}, clock, kind=kind, covers={key: []}))
+            clock = clock | {Scribe.actor("n4"): rest[-1].edit.counter}
         self.rest = rest
-        self.truth = scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest)
+        self.truth = Scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest)
         self.a = Side(self.damaged("a", self.made("a", "b")))
         self.b = Side(self.damaged("b", self.made("b", "a")))
 
@@ -151,16 +152,16 @@ class Pair:
     def write(self, author: str, keys: Sequence[str], value: dict[str, str] | None, step: int = 1) -> list[SignedEdit]:
         """Return consecutive edits of one author on top of the setup, with `step` keys in each."""
         made: list[SignedEdit] = []
-        actor = self.scribe.actor(author)
+        actor = Scribe.actor(author)
         for n in range(0, len(keys), step):
             before = self.past.get(actor, 0) + self.written[author]
             context = self.past | ({actor: before} if before else {})
-            made.append(self.scribe.edit(author, dict.fromkeys(keys[n : n + step], value), context))
+            made.append(Scribe.edit(author, dict.fromkeys(keys[n : n + step], value), context))
             self.written[author] += 1
         return made
 
     def made(self, own: str, other: str) -> Replica:
-        replica: Replica = self.scribe.replica(*self.setup)
+        replica: Replica = Scribe.replica(*self.setup)
         replica.commit(*self.deletions[own])
         compaction = replica.plan_compaction(replica.registers.clock)
         if compaction is not None:
@@ -176,7 +177,7 @@ class Pair:
         }
         if changes == signed.edit.changes:
             return signed
-        other: SignedEdit = self.scribe.edit("n3", changes, signed.edit.context)
+        other: SignedEdit = Scribe.edit("n3", changes, signed.edit.context)
         return other
 
     def damaged(self, side: str, replica: Replica) -> Replica:
@@ -187,7 +188,7 @@ class Pair:
             dots = tuple(s.dot for s in replica.registers.siblings(key))
             fate = fates.get(key, "")
             if fate in ("lost", "collected and lost"):
-                dots = tuple(dot for dot in dots if dot.actor != self.scribe.actor("n3"))
+                dots = tuple(dot for dot in dots if dot.actor != Scribe.actor("n3"))
             elif fate == "stale":
                 dots = tuple(s.dot for s in self.setup if key in s.edit.changes)
             if fate != "emptied":
@@ -223,8 +224,8 @@ FATE = st.tuples(st.sampled_from(FATES), st.sampled_from("ab"))
 @pytest.mark.parametrize("side", "ab")
 @pytest.mark.parametrize("fate", FATES)
 @pytest.mark.parametrize("batched", [True, False])
-def test_each_way_to_differ(scribe: Any, fate: str, side: str, batched: bool) -> None:
-    pair = Pair(scribe, {"k": (fate, side), "other": ("plain", "a"), "third": ("conflict", "a")}, batched=batched)
+def test_each_way_to_differ(fate: str, side: str, batched: bool) -> None:
+    pair = Pair({"k": (fate, side), "other": ("plain", "a"), "third": ("conflict", "a")}, batched=batched)
     differ = siblings(pair.a.replica, "k") != siblings(pair.b.replica, "k")
     assert differ == (fate not in SAME)
     assert pair.run() <= 2 * 2 * 4
@@ -232,41 +233,41 @@ def test_each_way_to_differ(scribe: Any, fate: str, side: str, batched: bool) ->
 
 @SLOW_SETTINGS
 @given(st.dictionaries(st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=6), FATE, max_size=60), st.booleans())
-def test_any_mixture_of_keys(scribe: Any, fates: dict[str, tuple[str, str]], batched: bool) -> None:
+def test_any_mixture_of_keys(fates: dict[str, tuple[str, str]], batched: bool) -> None:
     assume(not any(key.startswith(("member/", "cluster/")) for key in fates))
-    pair = Pair(scribe, fates, batched=batched)
+    pair = Pair(fates, batched=batched)
     assert pair.run() <= max_messages(len(fates), len(fates))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("place", [0, 1, 4_999, 9_999])
 @pytest.mark.parametrize("fate", ["collected", "stale"])
-def test_one_key_of_ten_thousand(scribe: Any, place: int, fate: str) -> None:
+def test_one_key_of_ten_thousand(place: int, fate: str) -> None:
     fates = {f"wwid/{n:08}": ("plain", "a") for n in range(10_000)}
     fates[f"wwid/{place:08}"] = (fate, "b")
-    assert Pair(scribe, fates).run() <= 2 * 2 * 7
+    assert Pair(fates).run() <= 2 * 2 * 7
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [1_000, pytest.param(10_000, marks=pytest.mark.nightly)])
-def test_keys_that_all_differ(scribe: Any, count: int) -> None:
+def test_keys_that_all_differ(count: int) -> None:
     every = (*HONEST[:3], *DAMAGE)
     fates = {f"wwid/{n:08}": (every[n % len(every)], "ab"[n // 64 % 2]) for n in range(count)}
-    pair = Pair(scribe, fates, batched=True)
+    pair = Pair(fates, batched=True)
     assert pair.run() <= 2 * 2 * count // 50
 
 
-def test_a_side_that_has_lost_everything(scribe: Any) -> None:
+def test_a_side_that_has_lost_everything() -> None:
     fates = {f"wwid/{n:08}": ("emptied", "b") for n in range(3_000)}
-    assert Pair(scribe, fates).run() <= 2 * 2 * 40
+    assert Pair(fates).run() <= 2 * 2 * 40
 
 
 # -- a misbehaving peer ------------------------------------------------------------------------------------------------
 
 
-def small_pair(scribe: Any) -> Pair:
+def small_pair() -> Pair:
     names = [f"k{n:03}" for n in range(60)]
-    return Pair(scribe, {key: (FATES[n % len(FATES)], "ab"[n // len(FATES) % 2]) for n, key in enumerate(names)})
+    return Pair({key: (FATES[n % len(FATES)], "ab"[n // len(FATES) % 2]) for n, key in enumerate(names)})
 
 
 def answer_of(side: Side, question: Ranges) -> Ranges:
@@ -274,14 +275,14 @@ def answer_of(side: Side, question: Ranges) -> Ranges:
     return round_trip(answer)
 
 
-def test_a_lost_answer_affects_nothing_else(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_a_lost_answer_affects_nothing_else() -> None:
+    pair = small_pair()
     answer_of(pair.b, pair.a.repair.start("b"))
     pair.run()
 
 
-def test_answers_that_were_not_asked_for_do_nothing(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_answers_that_were_not_asked_for_do_nothing() -> None:
+    pair = small_pair()
     first = pair.a.repair.start("b")
     answer = answer_of(pair.b, first)
     nobody = pair.a.repair.on_message("c", answer)
@@ -292,11 +293,11 @@ def test_answers_that_were_not_asked_for_do_nothing(scribe: Any) -> None:
     assert third.send or third.frozen is not None
 
 
-def test_a_state_change_ends_the_comparison(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_a_state_change_ends_the_comparison() -> None:
+    pair = small_pair()
     answer = answer_of(pair.b, pair.a.repair.start("b"))
     clock = pair.a.replica.registers.clock
-    pair.a.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, clock))
+    pair.a.replica.commit(Scribe.edit("n1", {"new": {"v": "1"}}, clock))
     assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
     other = pair.a.repair.start("b")
@@ -305,47 +306,47 @@ def test_a_state_change_ends_the_comparison(scribe: Any) -> None:
     assert pair.a.repair.on_message("b", refused) == RepairStep()
 
 
-def test_nothing_is_compared_with_edits_of_unknown_kinds(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_nothing_is_compared_with_edits_of_unknown_kinds() -> None:
+    pair = small_pair()
     for side in (pair.a, pair.b):
-        side.replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, side.replica.registers.clock))
-        side.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, side.replica.registers.clock, kind="of a later version"))
+        side.replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, side.replica.registers.clock))
+        side.replica.commit(Scribe.edit("n1", {"new": {"v": "1"}}, side.replica.registers.clock, kind="of a later version"))
     answer = answer_of(pair.b, pair.a.repair.start("b"))
     assert answer.parts == ()
     assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
 
 
-def test_concurrent_comparisons_are_bounded(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_concurrent_comparisons_are_bounded() -> None:
+    pair = small_pair()
     first = {f"p{n}": pair.a.repair.start(f"p{n}") for n in range(limit("repairs") + 2)}
     assert pair.a.counters == {"repairs_dropped": 2}
     alive = [peer for peer, question in first.items() if pair.a.repair.on_message(peer, answer_of(pair.b, question)).send]
     assert alive == [f"p{n}" for n in range(2, limit("repairs") + 2)]
 
 
-def test_the_longest_keys_and_the_widest_question_fit(scribe: Any) -> None:
+def test_the_longest_keys_and_the_widest_question_fit() -> None:
     keys = [f"{n:04}" + "\U0001f600" * 296 for n in range(1_000)]
-    replica = scribe.replica(scribe.founding("n1"))
+    replica = Scribe.replica(Scribe.founding("n1"))
     for n in range(0, 1_000, 100):
-        replica.commit(scribe.edit("n1", {key: {"v": "1"} for key in keys[n : n + 100]}, replica.registers.clock))
+        replica.commit(Scribe.edit("n1", {key: {"v": "1"} for key in keys[n : n + 100]}, replica.registers.clock))
     side = Side(replica)
     bounds = ["", *keys[2::4], ""]
     ask = tuple(KeyRange(low, high, 0, bytes(32)) for low, high in pairwise(bounds))[: limit("repair_ranges")]
     question = round_trip(Ranges(1, clock_hash(replica.registers.clock), ask=ask))
     answer = answer_of(side, question)
     assert 0 < len(answer.parts) < len(ask)  # the rest is asked for again
-    absent = tuple(KeyDot(key, scribe.actor("n1"), 2**53) for key in keys[: limit("repair_ranges")])
+    absent = tuple(KeyDot(key, Scribe.actor("n1"), 2**53) for key in keys[: limit("repair_ranges")])
     round_trip(Ranges(1, clock_hash(replica.registers.clock), ask=(), absent=absent))
 
 
-def test_edits_of_any_size_fit_an_answer(scribe: Any) -> None:
-    replica = scribe.replica(scribe.founding("n1"))
+def test_edits_of_any_size_fit_an_answer() -> None:
+    replica = Scribe.replica(Scribe.founding("n1"))
     sizes = (200_000, 700_000, 10, 300_000, 100_000, 100_000)
     for size in sizes:
-        replica.commit(scribe.edit("n1", {f"k{n}": {"v": "x" * 50_000} for n in range(max(1, size // 50_000))}, replica.registers.clock))
+        replica.commit(Scribe.edit("n1", {f"k{n}": {"v": "x" * 50_000} for n in range(max(1, size // 50_000))}, replica.registers.clock))
     side = Side(replica)
-    want = [(scribe.actor("n1"), n) for n in range(1, len(sizes) + 2)]
+    want = [(Scribe.actor("n1"), n) for n in range(1, len(sizes) + 2)]
     got = 0
     while want:
         answer = answer_of(side, Ranges(1, clock_hash(replica.registers.clock), want=tuple(want)))
@@ -360,21 +361,21 @@ def reply_to(question: Ranges, *parts: RangePart, edits: Sequence[bytes] = ()) -
 
 
 @pytest.mark.parametrize("what", ["forged", "void", "another key's", "no deletion", "no edit", "another edit"])
-def test_an_invented_deletion_is_not_restored(scribe: Any, what: str) -> None:
-    one, two = scribe.actor("n1"), scribe.actor("n2")
-    log = [scribe.founding("n1"), scribe.registration("n1", scribe.member("n2", Role.EDITOR), {one: 1})]
-    log.append(scribe.registration("n1", scribe.member("n3"), {one: 2}))
-    log.append(scribe.edit("n1", {"other": {"v": "1"}}, {one: 3}))
-    log.append(scribe.edit("n1", {"other": None}, {one: 4}))
-    log.append(scribe.edit("n2", {"k": None, "member/n1": None}, {one: 3}))
-    log.append(scribe.edit("n3", {"k": {"v": "1"}}, {one: 3}))
-    asker = Side(scribe.replica(*log))
+def test_an_invented_deletion_is_not_restored(what: str) -> None:
+    one, two = Scribe.actor("n1"), Scribe.actor("n2")
+    log = [Scribe.founding("n1"), Scribe.registration("n1", Scribe.member("n2", Role.EDITOR), {one: 1})]
+    log.append(Scribe.registration("n1", Scribe.member("n3"), {one: 2}))
+    log.append(Scribe.edit("n1", {"other": {"v": "1"}}, {one: 3}))
+    log.append(Scribe.edit("n1", {"other": None}, {one: 4}))
+    log.append(Scribe.edit("n2", {"k": None, "member/n1": None}, {one: 3}))
+    log.append(Scribe.edit("n3", {"k": {"v": "1"}}, {one: 3}))
+    asker = Side(Scribe.replica(*log))
     asker.replica.apply_compaction(asker.replica.plan_compaction(asker.replica.registers.clock))
     raws = {
-        "forged": (Dot(one, 5), scribe.edit("n1", {"k": None}, {one: 4}, signer="n2").raw),
+        "forged": (Dot(one, 5), Scribe.edit("n1", {"k": None}, {one: 4}, signer="n2").raw),
         "void": (Dot(two, 1), log[5].raw),
         "another key's": (Dot(one, 5), log[4].raw),
-        "no deletion": (Dot(one, 4), scribe.edit("n1", {"k": {"v": "2"}}, {one: 3}).raw),
+        "no deletion": (Dot(one, 4), Scribe.edit("n1", {"k": {"v": "2"}}, {one: 3}).raw),
         "no edit": (Dot(one, 5), b"no edit"),
         "another edit": (Dot(one, 4), log[4].raw),
     }
@@ -415,8 +416,8 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("what", MALFORMED)
-def test_a_malformed_answer_ends_the_comparison(scribe: Any, what: str) -> None:
-    asker = small_pair(scribe).a
+def test_a_malformed_answer_ends_the_comparison(what: str) -> None:
+    asker = small_pair().a
     assert asker.repair.on_message("b", reply_to(asker.repair.start("b"), *MALFORMED[what])) == RepairStep()
     assert asker.counters == {"repairs_failed": 1}
 
@@ -430,8 +431,8 @@ def test_a_malformed_answer_ends_the_comparison(scribe: Any, what: str) -> None:
         RangePart(15, False, even(["", *"0123456789ABCDE", "b"], [2] * 16)),
     ],
 )
-def test_an_answer_must_be_consistent_with_earlier_answers(scribe: Any, part: RangePart) -> None:
-    asker = small_pair(scribe).a
+def test_an_answer_must_be_consistent_with_earlier_answers(part: RangePart) -> None:
+    asker = small_pair().a
     (question,) = asker.repair.on_message("b", reply_to(asker.repair.start("b"), RangePart(0, False, GOOD))).send
     assert question.ask[15].low == ""
     assert question.ask[15].high == "b"
@@ -460,8 +461,8 @@ class Liar:
         return Ranges(question.number, question.clock, True, parts=tuple(parts))
 
 
-def test_a_liar_with_many_keys_wastes_its_own_time(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_a_liar_with_many_keys_wastes_its_own_time() -> None:
+    pair = small_pair()
     liar = Liar(3_000)
     step, count = RepairStep((pair.a.repair.start("b"),)), 0
     while step.send:
@@ -473,8 +474,8 @@ def test_a_liar_with_many_keys_wastes_its_own_time(scribe: Any) -> None:
     assert len(step.frozen) <= 3_000 + len(pair.a.replica.registers.clock) + 100
 
 
-def test_a_liar_with_too_many_keys_is_dropped_immediately(scribe: Any) -> None:
-    pair = small_pair(scribe)
+def test_a_liar_with_too_many_keys_is_dropped_immediately() -> None:
+    pair = small_pair()
     question = pair.a.repair.start("b")
     total = limit("repair_keys") + 16
     lows = ["", *"abcdefghijklmno", ""]
@@ -484,9 +485,9 @@ def test_a_liar_with_too_many_keys_is_dropped_immediately(scribe: Any) -> None:
 
 
 @pytest.fixture(scope="module")
-def shared_pair(scribe: Any) -> Pair:
+def shared_pair() -> Pair:
     """Return a pair that is built once. The tests that use it change neither side."""
-    return small_pair(scribe)
+    return small_pair()
 
 
 def corrupt(data: st.DataObject, answer: Ranges, pair: Pair) -> Ranges:
@@ -495,8 +496,7 @@ def corrupt(data: st.DataObject, answer: Ranges, pair: Pair) -> Ranges:
     def some(values: Sequence[Any]) -> tuple[Any, ...]:
         return tuple(data.draw(st.lists(st.sampled_from(values), max_size=6))) if values else ()
 
-    scribe = pair.scribe
-    forged = scribe.edit("n1", {"k003": None}, pair.past, signer="n9").raw
+    forged = Scribe.edit("n1", {"k003": None}, pair.past, signer="n9").raw
     raws = [*answer.edits, *(signed.raw for signed in pair.replayable), forged, b"no edit"]
     ranges = [r for part in answer.parts for r in part.split] or [KeyRange("", "", 17, bytes(32))]
     listed = [key for part in answer.parts for key in part.keys] or [ListedKey("k001", bytes(32), ())]
@@ -564,57 +564,57 @@ def test_no_message_raises_an_exception(shared_pair: Pair, data: st.DataObject, 
         assert round_trip(reply).answer is not answer
 
 
-def test_a_deletion_that_was_replaced_is_not_restored(scribe: Any) -> None:
+def test_a_deletion_that_was_replaced_is_not_restored() -> None:
     """A peer that still reports the deletion is damaged or lying."""
-    pair = Pair(scribe, {"k": ("collected", "a")})
+    pair = Pair({"k": ("collected", "a")})
     clock = pair.a.replica.registers.clock
-    newer = scribe.edit("n4", {"k": {"v": "6"}}, clock)
+    newer = Scribe.edit("n4", {"k": {"v": "6"}}, clock)
     for side in (pair.a, pair.b):
         side.replica.commit(newer)
     assert siblings(pair.a.replica, "k") == siblings(pair.b.replica, "k") == {newer.dot: {"v": "6"}}
     base = pair.b.replica.current_checkpoint()
     back = {**base.siblings, "k": tuple(sorted((newer.dot, pair.deletions["a"][0].dot)))}
     log = sorted([*pair.b.replica.edits(), *pair.deletions["a"]], key=lambda s: s.edit.lamport)
-    pair.b.replica = Replica(scribe.cluster, scribe.verify, {s.dot: s for s in log}.values(), msgspec.structs.replace(base, siblings=back))
+    pair.b.replica = Replica(Scribe.cluster, Scribe.verify, {s.dot: s for s in log}.values(), msgspec.structs.replace(base, siblings=back))
     assert len(siblings(pair.b.replica, "k")) == 2
     compare(pair.a, pair.b)
     assert pair.a.frozen == pair.b.frozen == {"k"}
     assert pair.a.readmitted == pair.b.readmitted == 0
 
 
-def test_a_deletion_above_the_stable_clock_cannot_have_been_compacted(scribe: Any) -> None:
+def test_a_deletion_above_the_stable_clock_cannot_have_been_compacted() -> None:
     """A side that does not report the deletion is therefore damaged."""
-    pair = Pair(scribe, {"k": ("conflict", "a"), "other": ("collected", "b")})
-    deletion = scribe.edit("n2", {"k": None}, pair.past | {scribe.actor("n2"): 1})
+    pair = Pair({"k": ("conflict", "a"), "other": ("collected", "b")})
+    deletion = Scribe.edit("n2", {"k": None}, pair.past | {Scribe.actor("n2"): 1})
     for side in (pair.a, pair.b):
         side.replica.commit(deletion)
     base = pair.b.replica.current_checkpoint()
     without = {**base.siblings, "k": tuple(dot for dot in base.siblings["k"] if dot != deletion.dot)}
-    pair.b.replica = Replica(scribe.cluster, scribe.verify, list(pair.b.replica.edits()), msgspec.structs.replace(base, siblings=without))
+    pair.b.replica = Replica(Scribe.cluster, Scribe.verify, list(pair.b.replica.edits()), msgspec.structs.replace(base, siblings=without))
     compare(pair.a, pair.b)
     assert pair.a.frozen == pair.b.frozen == {"k"}
     assert pair.b.readmitted == 1
 
 
-def test_more_siblings_than_are_listed_are_frozen_if_they_differ(scribe: Any) -> None:
+def test_more_siblings_than_are_listed_are_frozen_if_they_differ() -> None:
     names = [f"m{n}" for n in range(limit("repair_siblings") + 6)]
-    log = [scribe.founding("n1")]
+    log = [Scribe.founding("n1")]
     for name in names:
-        log.append(scribe.registration("n1", scribe.member(name), {scribe.actor("n1"): len(log)}))
-    past = {scribe.actor("n1"): len(log)}
-    log += [scribe.edit(name, {"same": {"v": name}, "k": {"v": name}}, past) for name in names]
-    one = scribe.replica(*log)
+        log.append(Scribe.registration("n1", Scribe.member(name), {Scribe.actor("n1"): len(log)}))
+    past = {Scribe.actor("n1"): len(log)}
+    log += [Scribe.edit(name, {"same": {"v": name}, "k": {"v": name}}, past) for name in names]
+    one = Scribe.replica(*log)
     base = one.current_checkpoint()
     lacking = msgspec.structs.replace(base, siblings={**base.siblings, "k": base.siblings["k"][:-1]})
-    a, b = Side(one), Side(Replica(scribe.cluster, scribe.verify, log, lacking))
+    a, b = Side(one), Side(Replica(Scribe.cluster, Scribe.verify, log, lacking))
     compare(a, b)
     assert a.frozen == b.frozen == {"k"}
 
 
 @pytest.mark.slow
-def test_an_oversized_comparison_continues_in_the_next_round(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_comparison_continues_in_the_next_round(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(LIMITS, "repair_bytes", Limit(4_000, "bytes", "", ""))
-    pair = Pair(scribe, {f"k{n:04}": ("collected", "a") for n in range(1_500)})
+    pair = Pair({f"k{n:04}": ("collected", "a") for n in range(1_500)})
     rounds = 0
     while pair.a.replica.registers.state_hash != pair.b.replica.registers.state_hash:
         before = pair.a.readmitted

@@ -1,7 +1,6 @@
 """The index of live keys: the count and hash of a range, and its split or key list."""
 
 from itertools import pairwise
-from typing import Any
 
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -9,23 +8,24 @@ from hypothesis import strategies as st
 from gossip.repair.key_ranges import KeyIndex, split_offsets
 from gossip.wire.messages import REPAIR_FAN, KeyRange
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 KEYS = st.dictionaries(st.text("ab\u00e4\U0001f600", min_size=1, max_size=4), st.sampled_from([None, {"v": "1"}, {"v": "2"}]), max_size=80)
 BOUND = st.text("ab\u00e4\U0001f600c", max_size=4)
 WHOLE = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 
 
-def replica_of(scribe: Any, values: dict[str, dict[str, str] | None]) -> Replica:
-    found: Replica = scribe.replica(scribe.founding("n1"))
+def replica_of(values: dict[str, dict[str, str] | None]) -> Replica:
+    found: Replica = Scribe.replica(Scribe.founding("n1"))
     if values:
-        found.commit(scribe.edit("n1", values, found.registers.clock))
+        found.commit(Scribe.edit("n1", values, found.registers.clock))
     return found
 
 
 @WHOLE
 @given(KEYS, BOUND, BOUND)
-def test_a_range_is_its_live_keys(scribe: Any, values: dict[str, dict[str, str] | None], low: str, high: str) -> None:
-    index = KeyIndex(replica_of(scribe, values))
+def test_a_range_is_its_live_keys(values: dict[str, dict[str, str] | None], low: str, high: str) -> None:
+    index = KeyIndex(replica_of(values))
     live = {k for k, v in values.items() if v is not None} | {"cluster/identity", "member/n1"}
     inside = sorted(k for k in live if k >= low and (not high or k < high))
     assert index.keys_in(low, high) == inside
@@ -50,13 +50,13 @@ def test_a_range_is_its_live_keys(scribe: Any, values: dict[str, dict[str, str] 
 @WHOLE
 @given(KEYS, KEYS)
 def test_an_index_made_from_an_older_one_is_the_same(
-    scribe: Any, before: dict[str, dict[str, str] | None], after: dict[str, dict[str, str] | None]
+    before: dict[str, dict[str, str] | None], after: dict[str, dict[str, str] | None]
 ) -> None:
-    replica = replica_of(scribe, before)
+    replica = replica_of(before)
     old = KeyIndex(replica)
     assert old.is_current(replica)
     if after:
-        replica.commit(scribe.edit("n1", after, replica.registers.clock))
+        replica.commit(Scribe.edit("n1", after, replica.registers.clock))
         assert not old.is_current(replica)
     new, fresh = KeyIndex(replica, old), KeyIndex(replica)
     assert new.summarize("", "") == fresh.summarize("", "")
@@ -66,8 +66,8 @@ def test_an_index_made_from_an_older_one_is_the_same(
 
 @WHOLE
 @given(KEYS.filter(bool))
-def test_a_lone_tombstone_is_not_indexed(scribe: Any, values: dict[str, dict[str, str] | None]) -> None:
-    replica = replica_of(scribe, values)
+def test_a_lone_tombstone_is_not_indexed(values: dict[str, dict[str, str] | None]) -> None:
+    replica = replica_of(values)
     whole = KeyIndex(replica).summarize("", "")
     collection = replica.plan_compaction(replica.registers.clock)
     if collection is not None:

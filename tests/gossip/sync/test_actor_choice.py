@@ -17,6 +17,7 @@ from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.edits import CHANGE, LATE, RESOLVE, EditError, SignedEdit, decode_edit
 from store.replica.replica import Admission
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -49,7 +50,7 @@ def vouch(parts: Any, name: str, *, clock: dict[bytes, int] | None = None, hears
 # -- choosing the actor ------------------------------------------------------------------------------------------------
 
 
-def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(scribe: Any, parts: Make) -> None:
+def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
@@ -60,7 +61,7 @@ def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(scribe: Any,
     assert p.authoring.continuity(caught_up=True) is Continuity.SURE
     assert p.authoring.continuity(caught_up=False) is Continuity.UNPROVEN
     signed = make(p, write())
-    assert signed.dot.actor == scribe.actor("n1") and not signed.edit.identity
+    assert signed.dot.actor == Scribe.actor("n1") and not signed.edit.identity
     p.mesh.on_down(p.mesh.by_name["n3"])
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN, "a vouch ends with the connection"
 
@@ -69,12 +70,12 @@ def test_a_single_node_has_no_peer_to_vouch_for_it(parts: Make) -> None:
     assert parts().authoring.continuity(caught_up=True) is Continuity.UNPROVEN
 
 
-def test_without_vouching_a_node_creates_a_session_actor_and_keeps_it(scribe: Any, parts: Make) -> None:
+def test_without_vouching_a_node_creates_a_session_actor_and_keeps_it(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     first, second = make(p, write("a")), make(p, write("b"))
-    assert first.dot.actor == second.dot.actor == p.authoring.actor != scribe.actor("n1")
-    assert first.edit.owner == scribe.actor("n1") and (first.dot.counter, second.dot.counter) == (1, 2)
+    assert first.dot.actor == second.dot.actor == p.authoring.actor != Scribe.actor("n1")
+    assert first.edit.owner == Scribe.actor("n1") and (first.dot.counter, second.dot.counter) == (1, 2)
     vouch(p, "n2")
     assert p.authoring.continuity(caught_up=True) is Continuity.SURE
     assert make(p, write("c")).dot.actor == first.dot.actor, "it is not taken back"
@@ -95,10 +96,10 @@ def test_a_doubt_costs_one_actor_unless_all_vouch(parts: Make) -> None:
     assert make(p, write(), caught_up=False).dot.actor == second.dot.actor, "that doubt is over"
 
 
-def test_a_peer_with_unknown_edits_of_this_node_does_not_vouch(scribe: Any, parts: Make) -> None:
+def test_a_peer_with_unknown_edits_of_this_node_does_not_vouch(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    ahead = {scribe.actor("n1"): p.clock[scribe.actor("n1")] + 1}
+    ahead = {Scribe.actor("n1"): p.clock[Scribe.actor("n1")] + 1}
     assert not vouch(p, "n2", clock=ahead) and not p.mesh.by_name["n2"].vouched, "one edit may have left early: that is no restore"
     assert vouch(p, "n2", clock={actor: counter + 1 for actor, counter in ahead.items()}) and not p.mesh.by_name["n2"].vouched
     assert not vouch(p, "n2", clock=p.clock) and p.mesh.by_name["n2"].vouched
@@ -107,8 +108,8 @@ def test_a_peer_with_unknown_edits_of_this_node_does_not_vouch(scribe: Any, part
     assert vouch(p, "n2", clock={signed.dot.actor: signed.dot.counter + 1})
 
 
-def test_edits_of_a_former_incarnation_count_as_this_nodes_own(scribe: Any, parts: Make) -> None:
-    former = scribe.edit("n1", {"overrides": {"text": "before"}}, {scribe.actor("n1"): 2}, life="before")
+def test_edits_of_a_former_incarnation_count_as_this_nodes_own(parts: Make) -> None:
+    former = Scribe.edit("n1", {"overrides": {"text": "before"}}, {Scribe.actor("n1"): 2}, life="before")
     p = parts("n2", log=[former])
     p.open("n2")
     assert not vouch(p, "n2", clock={former.dot.actor: 1})
@@ -138,12 +139,12 @@ def test_a_node_becomes_passive_when_all_peers_accept_another_session(parts: Mak
     assert p.authoring.continuity(caught_up=True) is Continuity.SURE
 
 
-def test_a_restored_node_never_uses_its_identity_actor(scribe: Any, parts: Make) -> None:
+def test_a_restored_node_never_uses_its_identity_actor(parts: Make) -> None:
     p = parts("n2", restored=True)
     p.open("n2")
     vouch(p, "n2")
     assert p.authoring.continuity(caught_up=True) is Continuity.RESTORED
-    assert make(p, write()).dot.actor != scribe.actor("n1")
+    assert make(p, write()).dot.actor != Scribe.actor("n1")
 
 
 # -- refused edits -----------------------------------------------------------------------------------------------------
@@ -154,24 +155,24 @@ def refusal_code(parts: Any, event: LocalEdit) -> str | None:
     return reason and str(reason[0])
 
 
-def test_a_node_that_is_no_member_writes_nothing(scribe: Any, parts: Make) -> None:
+def test_a_node_that_is_no_member_writes_nothing(parts: Make) -> None:
     for state, expected in ((MemberState.RETIRED, "retired"), (MemberState.LEFT, "left")):
         p = parts("n2")
         assert refusal_code(p, write()) is None
-        p.commit(scribe.registration("n1", scribe.member("n1", state=state), p.clock))
+        p.commit(Scribe.registration("n1", Scribe.member("n1", state=state), p.clock))
         assert refusal_code(p, write()) == expected
     p = parts()
-    p.state.replica = scribe.replica()
+    p.state.replica = Scribe.replica()
     assert refusal_code(p, write()) == "joining"
     assert refusal_code(p, LocalEdit(1, {CLUSTER_KEY: {"id": "c"}}, 1.0)) is None, "unless it founds a cluster"
-    p.state.replica = scribe.replica(
-        scribe.founding("n2"), scribe.registration("n2", scribe.member("n1", actor="n3"), {scribe.actor("n2"): 1})
+    p.state.replica = Scribe.replica(
+        Scribe.founding("n2"), Scribe.registration("n2", Scribe.member("n1", actor="n3"), {Scribe.actor("n2"): 1})
     )
     assert refusal_code(p, write()) == "name-taken"
 
 
-def test_limits_refuse_additions_and_allow_cleanup(scribe: Any, parts: Make, tight: Callable[[str, int], None]) -> None:
-    member = {MEMBER_PREFIX + "n2": member_value(scribe.member("n2"))}
+def test_limits_refuse_additions_and_allow_cleanup(parts: Make, tight: Callable[[str, int], None]) -> None:
+    member = {MEMBER_PREFIX + "n2": member_value(Scribe.member("n2"))}
     for name, refused in (("unstable_edits", "log-full"), ("unstable_bytes", "log-full"), ("actors", "too-many-actors")):
         p = parts("n2")
         p.authoring.new_session_actor()
@@ -213,9 +214,9 @@ def test_an_edit_beyond_the_limits_is_refused(parts: Make) -> None:
 # -- created edits -----------------------------------------------------------------------------------------------------
 
 
-def test_only_a_resolution_lists_the_dots_it_replaces(scribe: Any, parts: Make) -> None:
+def test_only_a_resolution_lists_the_dots_it_replaces(parts: Make) -> None:
     p = parts("n2")
-    other = scribe.edit("n2", {"overrides": {"text": "other"}}, p.clock)
+    other = Scribe.edit("n2", {"overrides": {"text": "other"}}, p.clock)
     p.commit(other)
     covers = {"overrides": (other.dot,)}
     for kind, named in ((CHANGE, {}), (RESOLVE, {"overrides": [tuple(other.dot)]})):
@@ -223,19 +224,19 @@ def test_only_a_resolution_lists_the_dots_it_replaces(scribe: Any, parts: Make) 
         assert {key: [tuple(dot) for dot in dots] for key, dots in signed.edit.covers.items()} == named
 
 
-def test_a_late_edit_keeps_its_rank(scribe: Any, parts: Make) -> None:
+def test_a_late_edit_keeps_its_rank(parts: Make) -> None:
     p = parts("n2")
     for number in range(5):
-        p.commit(scribe.edit("n2", {"overrides": {"text": str(number)}}, dict(p.state.replica.registers.clock)))
+        p.commit(Scribe.edit("n2", {"overrides": {"text": str(number)}}, dict(p.state.replica.registers.clock)))
     signed = p.authoring.seal(p.state.replica, {"overrides": {"text": "late"}}, 1.0, "late", LATE, {"overrides": ()}, lamport=3)
     assert signed.edit.lamport == 3 < p.state.replica.registers.lamport
     assert p.state.replica.admit(decode_edit(signed.raw)) is Admission.READY
 
 
-def test_the_context_encoding_does_not_depend_on_actor_order(scribe: Any, parts: Make) -> None:
+def test_the_context_encoding_does_not_depend_on_actor_order(parts: Make) -> None:
     p = parts("n2", "n3")
     for life in ("c", "a", "b", "d"):
-        p.commit(scribe.edit("n3", {"wwid/1": {"alias": life}}, dict(p.state.replica.registers.clock), life=life))
+        p.commit(Scribe.edit("n3", {"wwid/1": {"alias": life}}, dict(p.state.replica.registers.clock), life=life))
     first = make(p, write())
     p.authoring.require_proof()
     second = make(p, write())
@@ -247,13 +248,13 @@ def test_the_context_encoding_does_not_depend_on_actor_order(scribe: Any, parts:
 
 
 @given(seed=st.integers(0, 10_000), steps=st.integers(1, 25))
-def test_peers_accept_own_edits_in_the_order_of_their_creation(scribe: Any, parts: Make, seed: int, steps: int) -> None:
+def test_peers_accept_own_edits_in_the_order_of_their_creation(parts: Make, seed: int, steps: int) -> None:
     """No dot is used twice, and each edit follows all earlier ones and has a greater Lamport number."""
     random = Random(seed)
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    other = scribe.replica(*p.state.replica.edits())
+    other = Scribe.replica(*p.state.replica.edits())
     made: list[SignedEdit] = []
     for _ in range(steps):
         match random.randrange(6):
@@ -264,7 +265,7 @@ def test_peers_accept_own_edits_in_the_order_of_their_creation(scribe: Any, part
             case 2:
                 p.mesh.on_down(p.mesh.by_name[random.choice(("n2", "n3"))])
             case 3 if not p.holdback.own_pending:
-                theirs = scribe.edit("n2", {"wwid/2": {"alias": "theirs"}}, dict(p.state.replica.registers.clock))
+                theirs = Scribe.edit("n2", {"wwid/2": {"alias": "theirs"}}, dict(p.state.replica.registers.clock))
                 p.commit(theirs)
                 made.append(theirs)
             case 4:

@@ -30,6 +30,7 @@ from store.limits import LIMITS, Limit, limit
 from store.replica.auth.members import MemberState
 from store.replica.clocks import dominates, join_clocks
 from store.replica.edits import SignedEdit, decode_edit
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 OTHER = b"o" * 32
@@ -41,11 +42,11 @@ def overrides(text: str) -> dict[str, dict[str, str]]:
     return {"overrides": {"text": text}}
 
 
-def commit_edits(scribe: Any, parts: Any, count: int, author: str = "n1") -> list[SignedEdit]:
+def commit_edits(parts: Any, count: int, author: str = "n1") -> list[SignedEdit]:
     """Commit and return `count` consecutive edits of one author."""
     made = []
     for number in range(count):
-        signed = scribe.edit(author, overrides(f"{author} {number}"), dict(parts.state.replica.registers.clock))
+        signed = Scribe.edit(author, overrides(f"{author} {number}"), dict(parts.state.replica.registers.clock))
         parts.commit(signed)
         made.append(signed)
     return made
@@ -72,10 +73,10 @@ def sent_edits(parts: Any) -> list[tuple[tuple[str, ...], list[str]]]:
 # -- requests ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_full_digest_has_the_clock_and_held_back_edits_and_a_short_one_only_the_hash(scribe: Any, parts: Make) -> None:
+def test_a_full_digest_has_the_clock_and_held_back_edits_and_a_short_one_only_the_hash(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    later = scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1})
+    later = Scribe.edit("n2", overrides("waits"), {**p.clock, Scribe.actor("n3"): 1})
     p.holdback.offer([later.raw])
     p.pull.request(peer, p.now)
     p.pull.request(peer, p.now, full=False, answer=True, span=NO_NODES)
@@ -130,7 +131,7 @@ def test_a_peer_that_was_just_asked_is_not_asked_again(parts: Make) -> None:
 
 @settings(max_examples=25)
 @given(count=st.integers(1, 700), seed=st.integers(0, 99))
-def test_consecutive_digests_cover_every_stream(scribe: Any, parts: Make, count: int, seed: int) -> None:
+def test_consecutive_digests_cover_every_stream(parts: Make, count: int, seed: int) -> None:
     p = parts("n2")
     peer, random = p.open("n2"), Random(seed)
     names = sorted({f"x{random.randrange(10_000)}" for _ in range(count)})
@@ -151,29 +152,29 @@ def test_consecutive_digests_cover_every_stream(scribe: Any, parts: Make, count:
 # -- replies -----------------------------------------------------------------------------------------------------------
 
 
-def test_a_peer_receives_exactly_its_missing_edits(scribe: Any, parts: Make) -> None:
+def test_a_peer_receives_exactly_its_missing_edits(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    commit_edits(scribe, p, 4)
-    assert not answer(p, peer, full_digest(p, {scribe.actor("n1"): MEMBERS + 1}))
+    commit_edits(p, 4)
+    assert not answer(p, peer, full_digest(p, {Scribe.actor("n1"): MEMBERS + 1}))
     assert sent_edits(p) == [(("n2",), ["n1 1", "n1 2", "n1 3"])]
 
 
-def test_edits_that_the_peer_holds_back_are_not_sent_again(scribe: Any, parts: Make) -> None:
+def test_edits_that_the_peer_holds_back_are_not_sent_again(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    made = commit_edits(scribe, p, 3)
+    made = commit_edits(p, 3)
     answer(p, peer, full_digest(p, p.clock, held=((made[1].dot.actor, made[1].dot.counter),)))
     assert sent_edits(p) == [(("n2",), ["n1 0", "n1 2"])]
 
 
-def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: Any, parts: Make) -> None:
+def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    commit_edits(scribe, p, 2)
+    commit_edits(p, 2)
     answer(p, peer, full_digest(p, p.clock))
     assert len(sent_edits(p)) == 1
-    newest = full_digest(p, join_clocks(p.clock, {scribe.actor("n1"): 3}))
+    newest = full_digest(p, join_clocks(p.clock, {Scribe.actor("n1"): 3}))
     p.pull.unanswered[peer.key] = newest
     p.now += limit("answer_gap_ms") - 1
     assert not p.pull.answer(peer, p.now) and p.pull.needs_fast_tick and not p.sent(Delta)
@@ -182,16 +183,14 @@ def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: A
     assert sent_edits(p) == [(("n2",), ["n1 1"])] and not p.pull.needs_fast_tick
 
 
-def test_a_truncated_reply_continues_immediately_but_only_one_round_ahead(
-    scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_truncated_reply_continues_immediately_but_only_one_round_ahead(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    commit_edits(scribe, p, 3)
+    commit_edits(p, 3)
     monkeypatch.setitem(LIMITS, "delta_bytes", Limit(1, "bytes", "", ""))
     for later_ms, has, deltas in ((0, 2, 1), (0, 2, 0), (0, 3, 1), (limit("answer_gap_ms") - 1, 4, 0), (1, 4, 1)):
         p.now += later_ms
-        answer(p, peer, full_digest(p, join_clocks(p.clock, {scribe.actor("n1"): has})))
+        answer(p, peer, full_digest(p, join_clocks(p.clock, {Scribe.actor("n1"): has})))
         assert len(sent_edits(p)) == deltas
 
 
@@ -214,11 +213,11 @@ def test_a_reply_digest_is_not_answered(parts: Make) -> None:
     assert digest.answer, "so that it ends there"
 
 
-def test_no_edits_are_sent_to_a_peer_that_cannot_apply_them_or_while_this_node_is_silent(scribe: Any, parts: Make) -> None:
+def test_no_edits_are_sent_to_a_peer_that_cannot_apply_them_or_while_this_node_is_silent(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    commit_edits(scribe, p, 2)
-    answer(p, peer, full_digest(p, p.clock, floor={scribe.actor("n2"): 5}))
+    commit_edits(p, 2)
+    answer(p, peer, full_digest(p, p.clock, floor={Scribe.actor("n2"): 5}))
     assert not sent_edits(p), "this node is behind the peer's stable clock and must catch up first"
     p.now += limit("answer_gap_ms")
     p.pull.suspended = True
@@ -228,14 +227,14 @@ def test_no_edits_are_sent_to_a_peer_that_cannot_apply_them_or_while_this_node_i
 
 
 @given(seed=st.integers(0, 10_000), budget=st.integers(1, 1_500), count=st.integers(0, 14))
-def test_truncated_replies_deliver_all_edits_in_causal_order(scribe: Any, parts: Make, seed: int, budget: int, count: int) -> None:
+def test_truncated_replies_deliver_all_edits_in_causal_order(parts: Make, seed: int, budget: int, count: int) -> None:
     random = Random(seed)
     p = parts("n2", "n3")
     peer = p.open("n2")
     for number in range(count):
         author = random.choice(("n1", "n2", "n3"))
         clock = p.state.replica.registers.clock
-        p.commit(scribe.edit(author, overrides(str(number) + "x" * random.randrange(300)), dict(clock)))
+        p.commit(Scribe.edit(author, overrides(str(number) + "x" * random.randrange(300)), dict(clock)))
     theirs: dict[bytes, int] = dict(p.clock)
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(LIMITS, "delta_bytes", Limit(budget, "bytes", "", ""))
@@ -254,42 +253,42 @@ def test_truncated_replies_deliver_all_edits_in_causal_order(scribe: Any, parts:
 # -- missing edits -----------------------------------------------------------------------------------------------------
 
 
-def test_advertised_edits_are_missing_until_they_arrive(scribe: Any, parts: Make) -> None:
+def test_advertised_edits_are_missing_until_they_arrive(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
     assert p.pull.has_met_peer and not p.pull.peers_ahead and p.pull.registry_synced
-    signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.record_digest(peer, full_digest(p, {**p.clock, scribe.actor("n2"): 1}))
+    signed = Scribe.edit("n2", overrides("new"), p.clock)
+    p.pull.record_digest(peer, full_digest(p, {**p.clock, Scribe.actor("n2"): 1}))
     assert p.pull.peers_ahead.keys() == {peer.key} and not p.pull.registry_synced
     p.commit(signed)
     p.pull.on_committed()
     assert not p.pull.peers_ahead
 
 
-def test_an_unknown_peer_clock_covers_nothing_and_is_dropped_with_the_connection(scribe: Any, parts: Make) -> None:
+def test_an_unknown_peer_clock_covers_nothing_and_is_dropped_with_the_connection(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     p.pull.record_digest(peer, Digest(OTHER, OTHER))
     assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
-    commit_edits(scribe, p, 1)
+    commit_edits(p, 1)
     p.pull.on_committed()
     assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
     p.pull.forget(peer.key)
     assert not p.pull.peers_ahead
-    p.pull.record_digest(peer, full_digest(p, {scribe.actor("n2"): 9}))
+    p.pull.record_digest(peer, full_digest(p, {Scribe.actor("n2"): 9}))
     p.pull.forget(peer.key)
     assert p.pull.peers_ahead, "what it has for certain is lacking also while it is away"
 
 
-def test_missing_edits_are_requested_from_all_holders_a_limited_number_of_times(scribe: Any, parts: Make) -> None:
+def test_missing_edits_are_requested_from_all_holders_a_limited_number_of_times(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     peers = [p.open(name) for name in ("n2", "n3", "n4")]
     p.pull.tick(p.now)
     assert not p.pull.needs_fast_tick and not p.sent(Digest), "nothing is lacking"
-    signed = scribe.edit("n2", overrides("new"), p.clock)
+    signed = Scribe.edit("n2", overrides("new"), p.clock)
     for _ in range(2):
         for peer in peers[:2]:
-            p.pull.record_digest(peer, full_digest(p, {**p.state.clocks.own, scribe.actor("n2"): signed.dot.counter + 1}))
+            p.pull.record_digest(peer, full_digest(p, {**p.state.clocks.own, Scribe.actor("n2"): signed.dot.counter + 1}))
             p.pull.request(peer, p.now)
         p.sent(Digest)
         asked = []
@@ -302,10 +301,10 @@ def test_missing_edits_are_requested_from_all_holders_a_limited_number_of_times(
         p.pull.tick(p.now)
 
 
-def test_edits_that_are_being_committed_are_not_requested_again(scribe: Any, parts: Make) -> None:
+def test_edits_that_are_being_committed_are_not_requested_again(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    signed = scribe.edit("n2", overrides("new"), p.clock)
+    signed = Scribe.edit("n2", overrides("new"), p.clock)
     p.pull.record_digest(peer, full_digest(p, {**p.clock, signed.dot.actor: signed.dot.counter}))
     p.holdback.offer([signed.raw])
     p.holdback.next_batch()
@@ -314,10 +313,10 @@ def test_edits_that_are_being_committed_are_not_requested_again(scribe: Any, par
     assert p.holdback.in_flight and not p.sent(Digest) and not p.pull.needs_fast_tick
 
 
-def test_dependencies_of_a_held_back_edit_are_requested_again(scribe: Any, parts: Make) -> None:
+def test_dependencies_of_a_held_back_edit_are_requested_again(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n3")
-    p.holdback.offer([scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1}).raw])
+    p.holdback.offer([Scribe.edit("n2", overrides("waits"), {**p.clock, Scribe.actor("n3"): 1}).raw])
     p.now += 10_000
     p.pull.tick(p.now)
     assert [names for names, _ in p.sent(Digest)] == [("n3",)]
@@ -339,21 +338,21 @@ def test_an_empty_clock_proves_nothing(parts: Make) -> None:
     assert p.pull.has_met_peer
 
 
-def test_edits_advertised_by_a_retired_member_are_not_missing(scribe: Any, parts: Make) -> None:
+def test_edits_advertised_by_a_retired_member_are_not_missing(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    p.pull.record_digest(peer, full_digest(p, {scribe.actor("n2"): 9}))
+    p.pull.record_digest(peer, full_digest(p, {Scribe.actor("n2"): 9}))
     assert p.pull.peers_ahead
-    retired = scribe.member("n2", state=MemberState.RETIRED)
-    p.commit(scribe.registration("n1", retired, p.clock))
+    retired = Scribe.member("n2", state=MemberState.RETIRED)
+    p.commit(Scribe.registration("n1", retired, p.clock))
     p.pull.on_members_changed()
     assert not p.pull.peers_ahead
 
 
-def test_a_peer_that_has_lost_edits_is_notified_until_it_has_them_again(scribe: Any, parts: Make) -> None:
+def test_a_peer_that_has_lost_edits_is_notified_until_it_has_them_again(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    once = {**p.clock, scribe.actor("n2"): 4}
+    once = {**p.clock, Scribe.actor("n2"): 4}
     for clock in (once, p.clock):
         p.pull.record_digest(peer, full_digest(p, clock))
     p.pull.request(peer, p.now)
@@ -366,21 +365,21 @@ def test_a_peer_that_has_lost_edits_is_notified_until_it_has_them_again(scribe: 
 # -- pushes ------------------------------------------------------------------------------------------------------------
 
 
-def test_edits_are_pushed_to_peers_whose_stable_clock_is_known_and_covered(scribe: Any, parts: Make) -> None:
+def test_edits_are_pushed_to_peers_whose_stable_clock_is_known_and_covered(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     p.open("n2")
     p.open("n3", met=False)
-    p.pull.record_digest(p.open("n4"), full_digest(p, {**p.clock, scribe.actor("n4"): 3}, floor={scribe.actor("n4"): 3}))
-    signed = scribe.edit("n1", overrides("new"), p.clock)
+    p.pull.record_digest(p.open("n4"), full_digest(p, {**p.clock, Scribe.actor("n4"): 3}, floor={Scribe.actor("n4"): 3}))
+    signed = Scribe.edit("n1", overrides("new"), p.clock)
     p.pull.push([signed.raw], [peer.key for peer in p.mesh.open_peers])
     assert [names for names, delta in p.sent(Delta) if delta.push] == [("n2",)]
 
 
-def test_the_clock_after_a_push_is_announced_to_peers_that_may_be_behind(scribe: Any, parts: Make) -> None:
+def test_the_clock_after_a_push_is_announced_to_peers_that_may_be_behind(parts: Make) -> None:
     p = parts("n2", "n3")
     for name in ("n2", "n3"):
         p.open(name)
-    commit_edits(scribe, p, 1)
+    commit_edits(p, 1)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
     p.pull.announce(b"", p.now)
     reported = []
@@ -390,24 +389,24 @@ def test_the_clock_after_a_push_is_announced_to_peers_that_may_be_behind(scribe:
     assert reported == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.needs_fast_tick
 
 
-def test_edits_of_other_nodes_are_relayed_once_with_bounded_memory(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_edits_of_other_nodes_are_relayed_once_with_bounded_memory(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
-    first, second = (scribe.edit("n2", overrides(text), p.clock, life=text) for text in ("one", "two"))
+    first, second = (Scribe.edit("n2", overrides(text), p.clock, life=text) for text in ("one", "two"))
     p.pull.forward([first], keys, p.now)
     p.pull.forward([first, second], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["one"], ["two"]]
     monkeypatch.setattr(anti_entropy, "limit", lambda name: 1)
-    p.pull.forward([scribe.edit("n3", overrides("three"), p.clock)], keys, p.now)
+    p.pull.forward([Scribe.edit("n3", overrides("three"), p.clock)], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["three"]]
     p.pull.forward([first], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["one"]], "the oldest are forgotten"
 
 
-def test_a_neighbour_not_known_to_have_an_edit_is_sent_the_clock(scribe: Any, parts: Make) -> None:
+def test_a_neighbour_not_known_to_have_an_edit_is_sent_the_clock(parts: Make) -> None:
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
-    signed = scribe.edit("n2", overrides("new"), p.clock)
+    signed = Scribe.edit("n2", overrides("new"), p.clock)
     p.pull.forward([signed], keys, p.now)
     p.commit(signed)
     p.pull.lazy_push.record_echo(keys[0], (signed.raw,))
@@ -435,19 +434,19 @@ def test_health_is_sent_only_to_members_and_resumes_after_truncation(parts: Make
 # -- skipped requests --------------------------------------------------------------------------------------------------
 
 
-def with_health(scribe: Any, parts: Make) -> tuple[Any, Any]:
+def with_health(parts: Make) -> tuple[Any, Any]:
     """Return a node that has just received a health push from its only peer, and that peer."""
     p = parts("n2")
     peer = p.open("n2")
-    theirs = OwnStream("n2", scribe.actor("n2"), 1, lambda body: scribe.sign("n2", body), p.now)
+    theirs = OwnStream("n2", Scribe.actor("n2"), 1, lambda body: Scribe.sign("n2", body), p.now)
     p.health_push.on_delta(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
     p.effects()
     return p, peer
 
 
 @pytest.mark.parametrize(("age", "turn"), [(RECENT_HEALTH_MS - 1, False), (RECENT_HEALTH_MS, True)])
-def test_no_pull_is_made_while_pushes_deliver_all_health(scribe: Any, parts: Make, age: int, turn: bool) -> None:
-    p, peer = with_health(scribe, parts)
+def test_no_pull_is_made_while_pushes_deliver_all_health(parts: Make, age: int, turn: bool) -> None:
+    p, peer = with_health(parts)
     p.pull.pull(peer, p.now + age, immediately=False)
     assert bool(p.sent(Ping)) is turn
 
@@ -455,8 +454,8 @@ def test_no_pull_is_made_while_pushes_deliver_all_health(scribe: Any, parts: Mak
 @pytest.mark.parametrize(
     ("age", "same", "asked"), [(RECENT_HEARTBEAT_MS - 1, True, False), (RECENT_HEARTBEAT_MS, True, True), (0, False, True)]
 )
-def test_newer_heartbeats_are_requested_only_when_they_matter(scribe: Any, parts: Make, age: int, same: bool, asked: bool) -> None:
-    p, peer = with_health(scribe, parts)
+def test_newer_heartbeats_are_requested_only_when_they_matter(parts: Make, age: int, same: bool, asked: bool) -> None:
+    p, peer = with_health(parts)
     p.state.clocks.record_clock(peer.actor, p.state.clocks.own if same else {})
     p.now += age
     newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)
@@ -464,8 +463,8 @@ def test_newer_heartbeats_are_requested_only_when_they_matter(scribe: Any, parts
     assert bool(p.sent(Digest)) is asked
 
 
-def test_recent_heartbeats_are_requested_when_an_older_node_is_present(scribe: Any, parts: Make) -> None:
-    p, peer = with_health(scribe, parts)
+def test_recent_heartbeats_are_requested_when_an_older_node_is_present(parts: Make) -> None:
+    p, peer = with_health(parts)
     p.state.clocks.record_clock(peer.actor, p.state.clocks.own)
     peer.hello = msgspec.structs.replace(peer.hello, features=())
     newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)

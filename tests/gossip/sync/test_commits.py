@@ -11,6 +11,7 @@ from gossip.wire.messages import Delta
 from store.codes.finding import Finding
 from store.limits import limit
 from store.replica.auth.members import MemberState
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 
@@ -61,11 +62,11 @@ def test_only_the_first_of_several_failures_is_reported(parts: Make) -> None:
     assert len(effects_of(p, Finding)) == 1
 
 
-def test_a_refusal_is_known_before_the_edit_is_created(scribe: Any, parts: Make) -> None:
+def test_a_refusal_is_known_before_the_edit_is_created(parts: Make) -> None:
     p = parts("n2")
     wanted = [LocalEdit(0, {"defaults": {"a": "1"}}, 1.0)]
     assert p.commits.refusal(wanted, Continuity.UNPROVEN) is None
-    p.commit(scribe.registration("n1", scribe.member("n1", state=MemberState.LEFT), p.clock))
+    p.commit(Scribe.registration("n1", Scribe.member("n1", state=MemberState.LEFT), p.clock))
     code, _ = p.commits.refusal(wanted, Continuity.UNPROVEN)
     assert code == "left"
     assert not p.effects() and not p.commits.start_batch()

@@ -19,6 +19,7 @@ from store.health.cells import Cell
 from store.health.matrix import Freshness
 from store.health.streams import HealthDelta, OwnStream
 from store.limits import LIMITS, Limit, limit
+from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
 MAP = "multipath.map"
@@ -37,9 +38,9 @@ def pushed(parts: Any) -> list[tuple[tuple[str, ...], dict[str, str]]]:
     ]
 
 
-def stream_of(scribe: Any, name: str, now: int = 1_000_000) -> OwnStream:
+def stream_of(name: str, now: int = 1_000_000) -> OwnStream:
     """Return a new health stream of this member."""
-    return OwnStream(name, scribe.actor(name), 1, lambda body: scribe.sign(name, body), now)
+    return OwnStream(name, Scribe.actor(name), 1, lambda body: Scribe.sign(name, body), now)
 
 
 def report(own: OwnStream, now: int, **states: str) -> HealthDelta:
@@ -86,7 +87,7 @@ def test_an_unchanged_snapshot_is_not_pushed(parts: Make) -> None:
     assert not p.effects() and p.health_push.observed_ms == p.now, "but it was observed"
 
 
-def test_the_loser_of_a_contested_name_receives_no_push(scribe: Any, parts: Make) -> None:
+def test_the_loser_of_a_contested_name_receives_no_push(parts: Make) -> None:
     p = parts("n2")
     p.open("n2").contested = True
     snapshot(p, a="healthy")
@@ -176,35 +177,35 @@ def test_a_peer_cannot_drive_the_epoch_up(parts: Make) -> None:
 # -- other nodes' health -----------------------------------------------------------------------------------------------
 
 
-def test_a_delta_is_merged_and_counts_as_a_heartbeat(scribe: Any, parts: Make) -> None:
+def test_a_delta_is_merged_and_counts_as_a_heartbeat(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     assert p.heartbeats.freshness("n3", p.now) is Freshness.OFFLINE
-    receive(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
+    receive(p, report(stream_of("n3"), p.now, a="failed"))
     assert cell_states(p, "n3") == {"a": "failed"} and p.heartbeats.freshness("n3", p.now) is Freshness.FRESH
     published = [effect for effect in p.effects() if isinstance(effect, Publish)]
     assert any("n3" in effect.health for effect in published) and any("n3" in effect.freshness for effect in published)
 
 
-def test_queueing_time_is_added_to_the_age(scribe: Any, parts: Make) -> None:
+def test_queueing_time_is_added_to_the_age(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    receive(p, report(stream_of(scribe, "n2"), p.now, a="failed"), waited_ms=STALE_MS + 1)
+    receive(p, report(stream_of("n2"), p.now, a="failed"), waited_ms=STALE_MS + 1)
     assert cell_states(p, "n2") == {"a": "failed"} and p.heartbeats.freshness("n2", p.now) is Freshness.STALE
 
 
-def test_forged_health_is_blamed_on_its_sender(scribe: Any, parts: Make) -> None:
+def test_forged_health_is_blamed_on_its_sender(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    delta = report(stream_of(scribe, "n3"), p.now, a="failed")
+    delta = report(stream_of("n3"), p.now, a="failed")
     receive(p, msgspec.structs.replace(delta, signature=b"x" * 64))
     assert not cell_states(p, "n3") and peer.bad_messages == 1 and p.state.counters["health_bad"] == 1
 
 
-def test_a_gap_or_a_hash_mismatch_triggers_a_request(scribe: Any, parts: Make) -> None:
+def test_a_gap_or_a_hash_mismatch_triggers_a_request(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    own = stream_of(scribe, "n3")
+    own = stream_of("n3")
     report(own, p.now, a="healthy")
     base = own.stream.head.content
     report(own, p.now, a="failed")
@@ -219,21 +220,21 @@ def test_a_gap_or_a_hash_mismatch_triggers_a_request(scribe: Any, parts: Make) -
     assert cell_states(p, "n3") == {"a": "failed"} and not p.pull.full_streams_wanted
 
 
-def test_two_contents_for_one_position_are_reported_once(scribe: Any, parts: Make) -> None:
+def test_two_contents_for_one_position_are_reported_once(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    receive(p, report(stream_of(scribe, "n3"), p.now, a="healthy"))
+    receive(p, report(stream_of("n3"), p.now, a="healthy"))
     p.effects()
     for _ in range(3):
-        receive(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
+        receive(p, report(stream_of("n3"), p.now, a="failed"))
     assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["equivocation"]
     assert cell_states(p, "n3") == {"a": "healthy"}
 
 
-def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    delta = report(stream_of(scribe, "n3"), p.now, a="healthy")
+    delta = report(stream_of("n3"), p.now, a="healthy")
     old = LIMITS["stream_bytes"]
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(delta.size - 1, old.unit, old.reason, old.effect, old.counter))
     receive(p, delta)
@@ -243,15 +244,15 @@ def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, 
     assert [digest.refused for _, digest in p.sent(Digest)] == [{"n3": delta.head.content}]
 
 
-def test_a_stranger_has_no_health(scribe: Any, parts: Make) -> None:
+def test_a_stranger_has_no_health(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    receive(p, report(stream_of(scribe, "n9"), p.now, a="failed"))
-    receive(p, report(stream_of(scribe, "n1"), p.now, a="failed"))
+    receive(p, report(stream_of("n9"), p.now, a="failed"))
+    receive(p, report(stream_of("n1"), p.now, a="failed"))
     assert not cell_states(p, "n9") and not cell_states(p, "n1"), "and what others say of this node itself is nothing"
 
 
-def test_a_large_cluster_relays_a_push_to_some_peers_but_never_back(scribe: Any, parts: Make) -> None:
+def test_a_large_cluster_relays_a_push_to_some_peers_but_never_back(parts: Make) -> None:
     names = [f"n{n}" for n in range(2, limit("full_mesh") + 6)]
     p = parts(*names)
     assert not p.mesh.view.full_mesh
@@ -259,7 +260,7 @@ def test_a_large_cluster_relays_a_push_to_some_peers_but_never_back(scribe: Any,
     for name in connected:
         p.open(name)
     carrier = connected[0]
-    own = stream_of(scribe, "n3")
+    own = stream_of("n3")
     receive(p, report(own, p.now, a="failed"), carrier, push=True)
     sent = [names for names, delta in p.sent(Delta) if delta.push]
     assert len(sent) == 1 and len(set(sent[0])) == HEALTH_FANOUT and carrier not in sent[0]
@@ -270,11 +271,11 @@ def test_a_large_cluster_relays_a_push_to_some_peers_but_never_back(scribe: Any,
 
 
 @given(seed=st.integers(0, 100_000), steps=st.integers(1, 12))
-def test_only_reported_states_are_shown_in_any_delivery_order(scribe: Any, parts: Make, seed: int, steps: int) -> None:
+def test_only_reported_states_are_shown_in_any_delivery_order(parts: Make, seed: int, steps: int) -> None:
     """Deltas from any base are lost, duplicated and reordered. The stream never moves backwards and is complete in the end."""
     random, p = Random(seed), parts("n2", "n3")
     p.open("n2")
-    own = stream_of(scribe, "n2")
+    own = stream_of("n2")
     positions = [own.stream.head.content]
     truth: dict[tuple[int, int], dict[str, str]] = {}
     deltas = []

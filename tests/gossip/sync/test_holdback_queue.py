@@ -12,26 +12,26 @@ from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 
 class Bench:
     """A holdback queue over a replica with founder `n1` and editor `n2`, and a factory for edits by `n2`."""
 
-    def __init__(self, scribe: Any) -> None:
-        self.scribe = scribe
+    def __init__(self) -> None:
         self.counters: Counter[str] = Counter()
-        self.base = [scribe.founding("n1")]
-        self.base.append(scribe.registration("n1", scribe.member("n2", Role.EDITOR), {scribe.actor("n1"): 1}))
-        self.clock = {scribe.actor("n1"): 2}
-        self.replica: Replica = scribe.replica(*self.base)
+        self.base = [Scribe.founding("n1")]
+        self.base.append(Scribe.registration("n1", Scribe.member("n2", Role.EDITOR), {Scribe.actor("n1"): 1}))
+        self.clock = {Scribe.actor("n1"): 2}
+        self.replica: Replica = Scribe.replica(*self.base)
         self.holdback = HoldbackQueue(self.replica, self.counters)
 
     def chain(self, length: int, size: int = 1) -> list[SignedEdit]:
         clock = dict(self.clock)
         made = []
         for n in range(length):
-            made.append(self.scribe.edit("n2", {"overrides": {"text": "x" * size}}, clock))
-            clock[self.scribe.actor("n2")] = n + 1
+            made.append(Scribe.edit("n2", {"overrides": {"text": "x" * size}}, clock))
+            clock[Scribe.actor("n2")] = n + 1
         return made
 
     def offer(self, *edits: SignedEdit) -> int:
@@ -52,13 +52,13 @@ class Bench:
 
 
 @pytest.fixture
-def bench(scribe: Any) -> Bench:
-    return Bench(scribe)
+def bench() -> Bench:
+    return Bench()
 
 
 @given(st.randoms(use_true_random=False), st.integers(1, 12))
-def test_any_order_of_arrival_is_committed_in_causal_order(scribe: Any, random: Any, pieces: int) -> None:
-    bench = Bench(scribe)
+def test_any_order_of_arrival_is_committed_in_causal_order(random: Any, pieces: int) -> None:
+    bench = Bench()
     chain = bench.chain(12)
     arriving = list(chain) + random.sample(chain, 4)
     random.shuffle(arriving)
@@ -95,7 +95,7 @@ def test_a_committed_edit_is_not_queued_again(bench: Bench) -> None:
 
 def test_a_forged_edit_is_blamed_immediately_and_never_replaces_the_real_one(bench: Bench) -> None:
     chain = bench.chain(3)
-    forged = bench.scribe.edit("n2", {"defaults": {"evil": "1"}}, chain[1].edit.context, signer="n9")
+    forged = Scribe.edit("n2", {"defaults": {"evil": "1"}}, chain[1].edit.context, signer="n9")
     assert forged.dot == chain[1].dot
     assert bench.offer(forged) == 1
     assert bench.holdback.verified_dots == ()
@@ -105,11 +105,10 @@ def test_a_forged_edit_is_blamed_immediately_and_never_replaces_the_real_one(ben
 
 def test_a_forgery_for_an_unknown_actor_is_replaced_by_the_real_edit(bench: Bench) -> None:
     """The forgery cannot be verified yet, so it is not advertised as held back."""
-    scribe = bench.scribe
-    admission = scribe.registration("n1", scribe.member("n3", Role.EDITOR), bench.clock)
-    seen = bench.clock | {scribe.actor("n1"): 3}
-    real = scribe.edit("n3", {"defaults": {"x": "1"}}, seen)
-    forged = scribe.edit("n3", {"defaults": {"evil": "1"}}, seen | {bytes(16): 99}, signer="n9")
+    admission = Scribe.registration("n1", Scribe.member("n3", Role.EDITOR), bench.clock)
+    seen = bench.clock | {Scribe.actor("n1"): 3}
+    real = Scribe.edit("n3", {"defaults": {"x": "1"}}, seen)
+    forged = Scribe.edit("n3", {"defaults": {"evil": "1"}}, seen | {bytes(16): 99}, signer="n9")
     assert forged.dot == real.dot
     assert bench.offer(forged) == 0
     assert bench.holdback.verified_dots == ()
@@ -123,7 +122,7 @@ def test_every_edit_is_verified_once_and_not_before_there_is_room(bench: Bench) 
 
     def verify(key: bytes, body: bytes, signature: bytes) -> bool:
         asked.append(body)
-        return bool(bench.scribe.verify(key, body, signature))
+        return bool(Scribe.verify(key, body, signature))
 
     bench.replica.verify = verify
     chain = bench.chain(limit("hold_back_edits") + 10)
@@ -137,16 +136,15 @@ def test_every_edit_is_verified_once_and_not_before_there_is_room(bench: Bench) 
 
 def test_authorization_depends_on_committed_edits(bench: Bench) -> None:
     """Two admins concurrently admit an actor. The winning admission is still being committed when the actor's edit arrives."""
-    scribe = bench.scribe
-    n1, n2 = scribe.actor("n1"), scribe.actor("n2")
-    bench.replica.commit(scribe.registration("n1", scribe.member("n4", Role.ADMIN), bench.clock))
+    n1, n2 = Scribe.actor("n1"), Scribe.actor("n2")
+    bench.replica.commit(Scribe.registration("n1", Scribe.member("n4", Role.ADMIN), bench.clock))
     base = bench.clock | {n1: 3}
-    as_observer = scribe.registration("n1", scribe.member("n3", Role.OBSERVER), base)
-    bench.replica.commit(scribe.edit("n2", {"defaults": {"x": "1"}}, base))
-    as_editor = scribe.registration("n4", scribe.member("n3", Role.EDITOR), base | {n2: 1})
+    as_observer = Scribe.registration("n1", Scribe.member("n3", Role.OBSERVER), base)
+    bench.replica.commit(Scribe.edit("n2", {"defaults": {"x": "1"}}, base))
+    as_editor = Scribe.registration("n4", Scribe.member("n3", Role.EDITOR), base | {n2: 1})
     assert as_observer.edit.lamport < as_editor.edit.lamport
     bench.replica.commit(as_editor)
-    edit = scribe.edit("n3", {"defaults": {"x": "2"}}, base | {n1: 4, n2: 1, scribe.actor("n4"): 1})
+    edit = Scribe.edit("n3", {"defaults": {"x": "2"}}, base | {n1: 4, n2: 1, Scribe.actor("n4"): 1})
     bench.offer(as_observer, edit)
     assert bench.holdback.next_batch() == ((as_observer,), 0)
     bench.replica.commit(as_observer)
@@ -165,7 +163,7 @@ def test_edits_whose_dependencies_never_arrive_can_be_dropped(bench: Bench) -> N
 
 
 def test_own_edits_are_not_missing(bench: Bench) -> None:
-    own = bench.scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
+    own = Scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
     bench.holdback.add_own(own)
     assert not bench.holdback.has_remote_edits
     bench.holdback.next_batch()
@@ -178,7 +176,7 @@ def test_own_edits_are_not_missing(bench: Bench) -> None:
 
 
 def test_an_unknown_author_that_depends_on_nothing_missing_is_refused(bench: Bench) -> None:
-    stranger = bench.scribe.edit("n9", {"defaults": {}}, bench.clock)
+    stranger = Scribe.edit("n9", {"defaults": {}}, bench.clock)
     bench.offer(stranger)
     assert bench.holdback.next_batch() == ((), 1)
     assert not bench.holdback.waiting
@@ -200,8 +198,7 @@ def test_a_full_queue_accepts_the_missing_dependency(bench: Bench) -> None:
 
 
 def test_undeliverable_junk_does_not_block_other_edits(bench: Bench) -> None:
-    scribe = bench.scribe
-    junk = [scribe.edit(f"x{n}", {"defaults": {}}, {bytes(16): 10**6}) for n in range(limit("hold_back_edits"))]
+    junk = [Scribe.edit(f"x{n}", {"defaults": {}}, {bytes(16): 10**6}) for n in range(limit("hold_back_edits"))]
     bench.offer(*junk)
     assert len(bench.holdback._queue) == limit("hold_back_edits")
     chain = bench.chain(20)
@@ -231,8 +228,7 @@ def test_the_batch_size_is_bounded(bench: Bench) -> None:
 
 
 def test_own_edits_come_first_and_are_counted_until_committed(bench: Bench) -> None:
-    scribe = bench.scribe
-    own = scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
+    own = Scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
     (other,) = bench.chain(1)
     bench.offer(other)
     bench.holdback.add_own(own)
@@ -244,9 +240,8 @@ def test_own_edits_come_first_and_are_counted_until_committed(bench: Bench) -> N
 
 
 def test_a_failed_commit_drops_the_own_edits_queued_behind_it(bench: Bench) -> None:
-    scribe = bench.scribe
-    first = scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
-    second = scribe.edit("n1", {"defaults": {"x": "2"}}, bench.clock | {scribe.actor("n1"): 3})
+    first = Scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
+    second = Scribe.edit("n1", {"defaults": {"x": "2"}}, bench.clock | {Scribe.actor("n1"): 3})
     bench.holdback.add_own(first)
     assert bench.holdback.next_batch()[0] == (first,)
     bench.holdback.add_own(second)

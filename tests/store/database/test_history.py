@@ -6,7 +6,6 @@ Edits that leave the log move to the history in commit order, up to its size lim
 from collections.abc import Iterator
 from contextlib import contextmanager
 from random import Random
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -18,6 +17,7 @@ from store.database.history import history_query, move_to_history, next_position
 from store.database.schema import base, edits, history, metadata
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
+from tests.support.edits import Scribe
 
 
 @contextmanager
@@ -47,8 +47,8 @@ def positions(connection: Connection) -> list[int]:
     return [row.position for table in (edits, history) for row in connection.execute(select(table.c.position))]
 
 
-def chain(scribe: Any, count: int, *, author: str = "n1", text: str = "") -> list[SignedEdit]:
-    return [scribe.edit(author, {"wwid/1": {"alias": f"{text}{n}"}}, {scribe.actor(author): n} if n else {}) for n in range(count)]
+def chain(count: int, *, author: str = "n1", text: str = "") -> list[SignedEdit]:
+    return [Scribe.edit(author, {"wwid/1": {"alias": f"{text}{n}"}}, {Scribe.actor(author): n} if n else {}) for n in range(count)]
 
 
 def test_an_empty_log_starts_at_the_first_position() -> None:
@@ -56,15 +56,15 @@ def test_an_empty_log_starts_at_the_first_position() -> None:
         assert next_position(connection) == 1 and connection.execute(history_query(None, 10)).all() == []
 
 
-def test_a_checkpoint_replaces_the_previous_one(scribe: Any) -> None:
+def test_a_checkpoint_replaces_the_previous_one() -> None:
     with empty_database() as connection:
         for body in (b"one", b"two"):
             write_checkpoint(connection, body)
             assert [row.body for row in connection.execute(select(base.c.body))] == [body]
 
 
-def test_compacted_edits_move_to_the_history_and_unknown_dots_are_ignored(scribe: Any) -> None:
-    made = chain(scribe, 4)
+def test_compacted_edits_move_to_the_history_and_unknown_dots_are_ignored() -> None:
+    made = chain(4)
     with empty_database() as connection:
         append(connection, *made)
         move_to_history(connection, [made[2].dot, Dot(b"?" * 16, 1), made[0].dot, made[0].dot])
@@ -77,8 +77,8 @@ def test_compacted_edits_move_to_the_history_and_unknown_dots_are_ignored(scribe
         assert next_position(connection) == 5
 
 
-def test_a_position_is_not_reused_after_the_newest_edit_is_removed(scribe: Any) -> None:
-    made = chain(scribe, 3)
+def test_a_position_is_not_reused_after_the_newest_edit_is_removed() -> None:
+    made = chain(3)
     with empty_database() as connection:
         append(connection, *made[:2])
         move_to_history(connection, [made[1].dot])
@@ -86,8 +86,8 @@ def test_a_position_is_not_reused_after_the_newest_edit_is_removed(scribe: Any) 
         assert sorted(positions(connection)) == [1, 2, 3]
 
 
-def test_a_restored_edit_leaves_the_history_but_another_with_its_dot_stays(scribe: Any) -> None:
-    made, other = chain(scribe, 2), chain(scribe, 2, text="other ")
+def test_a_restored_edit_leaves_the_history_but_another_with_its_dot_stays() -> None:
+    made, other = chain(2), chain(2, text="other ")
     with empty_database() as connection:
         append(connection, *made)
         move_to_history(connection, [made[0].dot])
@@ -98,9 +98,9 @@ def test_a_restored_edit_leaves_the_history_but_another_with_its_dot_stays(scrib
 
 @pytest.mark.slow
 @given(seed=st.integers(0, 100_000), most=st.integers(1, 12))
-def test_installing_checkpoints_never_loses_duplicates_or_reorders_edits(scribe: Any, seed: int, most: int) -> None:
+def test_installing_checkpoints_never_loses_duplicates_or_reorders_edits(seed: int, most: int) -> None:
     random = Random(seed)
-    made = [*chain(scribe, 15), *chain(scribe, 15, author="n2")]
+    made = [*chain(15), *chain(15, author="n2")]
     random.shuffle(made)
     order: dict[bytes, int] = {}
     here: list[bytes] = []

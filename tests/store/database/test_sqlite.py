@@ -25,6 +25,7 @@ from store.errors import UnavailableError
 from store.failpoints import FAILPOINTS
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit, decode_edit
+from tests.support.edits import Scribe
 
 pytestmark = pytest.mark.anyio
 ROOT = Path(__file__).parents[3]
@@ -59,8 +60,8 @@ async def open_error(directory: Path, **options: Any) -> UnavailableError:
     return caught.value
 
 
-async def test_everything_is_there_after_reopening(tmp_path: Path, scribe: Any) -> None:
-    batch = [scribe.founding("n1"), scribe.edit("n1", {"defaults": {"x": "1"}}, {scribe.actor("n1"): 1})]
+async def test_everything_is_there_after_reopening(tmp_path: Path) -> None:
+    batch = [Scribe.founding("n1"), Scribe.edit("n1", {"defaults": {"x": "1"}}, {Scribe.actor("n1"): 1})]
     async with opened(tmp_path / "deep" / "state") as database:
         assert await database.load() == type(await database.load())({}, (), {})
         await database.commit_edits(batch[:1])
@@ -85,21 +86,21 @@ async def test_everything_is_there_after_reopening(tmp_path: Path, scribe: Any) 
         assert await DatabaseRecords(database).load("none") == {}
 
 
-async def test_commit_order_is_preserved(tmp_path: Path, scribe: Any) -> None:
+async def test_commit_order_is_preserved(tmp_path: Path) -> None:
     batch: list[SignedEdit] = []
     context: dict[bytes, int] = {}
     for n in range(30):
         name = f"n{n % 3}"
-        batch.append(scribe.edit(name, {"defaults": {"x": str(n)}}, context))
-        context[scribe.actor(name)] = batch[-1].edit.counter
+        batch.append(Scribe.edit(name, {"defaults": {"x": str(n)}}, context))
+        context[Scribe.actor(name)] = batch[-1].edit.counter
     async with opened(tmp_path) as database:
         for start in range(0, 30, 7):
             await database.commit_edits(batch[start : start + 7])
         assert (await database.load()).log == tuple(s.raw for s in batch)
 
 
-async def test_a_dot_is_stored_once_and_a_batch_is_all_or_nothing(tmp_path: Path, scribe: Any) -> None:
-    first, second = scribe.founding("n1"), scribe.edit("n2", {"defaults": {"x": "1"}})
+async def test_a_dot_is_stored_once_and_a_batch_is_all_or_nothing(tmp_path: Path) -> None:
+    first, second = Scribe.founding("n1"), Scribe.edit("n2", {"defaults": {"x": "1"}})
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
         with pytest.raises(UnavailableError) as caught:
@@ -139,9 +140,9 @@ async def test_a_garbage_file_is_reported_as_corrupt_and_not_changed(tmp_path: P
     assert path.read_bytes() == garbage
 
 
-async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path, scribe: Any) -> None:
+async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path) -> None:
     async with opened(tmp_path) as database:
-        await database.commit_edits([scribe.edit(f"n{n}", {"overrides": {"text": "x" * 3000}}) for n in range(40)])
+        await database.commit_edits([Scribe.edit(f"n{n}", {"overrides": {"text": "x" * 3000}}) for n in range(40)])
     path = tmp_path / DATABASE_FILE_NAME
     content = bytearray(path.read_bytes())
     content[4096 * 3 :] = os.urandom(len(content) - 4096 * 3)
@@ -150,18 +151,18 @@ async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path, scribe: 
     assert path.read_bytes() == bytes(content)
 
 
-async def test_a_table_in_the_wrong_place_is_found_when_the_file_is_opened(tmp_path: Path, scribe: Any) -> None:
+async def test_a_table_in_the_wrong_place_is_found_when_the_file_is_opened(tmp_path: Path) -> None:
     async with opened(tmp_path) as database:
-        await database.commit_edits([scribe.edit(f"n{n}", {}) for n in range(3)])
+        await database.commit_edits([Scribe.edit(f"n{n}", {}) for n in range(3)])
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("PRAGMA writable_schema = ON")
         raw.execute("UPDATE sqlite_master SET rootpage = (SELECT rootpage FROM sqlite_master WHERE name = 'meta') WHERE name = 'edits'")
     assert (await open_error(tmp_path)).code == "database-corrupt"
 
 
-async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path, scribe: Any) -> None:
+async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path) -> None:
     async with opened(tmp_path) as database:
-        await database.commit_edits([scribe.founding("n1")])
+        await database.commit_edits([Scribe.founding("n1")])
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '9999'")
     before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
@@ -173,9 +174,9 @@ async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path, 
     assert {p.name for p in tmp_path.iterdir()} <= {DATABASE_FILE_NAME, "lock", DATABASE_FILE_NAME + "-wal", DATABASE_FILE_NAME + "-shm"}
 
 
-async def test_a_schema_from_before_the_first_release_is_refused_and_nothing_is_changed(tmp_path: Path, scribe: Any) -> None:
+async def test_a_schema_from_before_the_first_release_is_refused_and_nothing_is_changed(tmp_path: Path) -> None:
     async with opened(tmp_path) as database:
-        await database.commit_edits([scribe.founding("n1")])
+        await database.commit_edits([Scribe.founding("n1")])
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '0001'")
     before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
@@ -185,9 +186,9 @@ async def test_a_schema_from_before_the_first_release_is_refused_and_nothing_is_
     assert (tmp_path / DATABASE_FILE_NAME).read_bytes() == before
 
 
-async def test_a_migration_preserves_all_data_and_backs_up_the_file(tmp_path: Path, scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_migration_preserves_all_data_and_backs_up_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with opened(tmp_path / "state") as database:
-        await database.commit_edits([scribe.founding("n1")])
+        await database.commit_edits([Scribe.founding("n1")])
         before = await database.load()
     scripts = shutil.copytree(upgrade.MIGRATIONS, tmp_path / "migrations")
     (scripts / "versions" / "9998_more.py").write_text(
@@ -236,7 +237,7 @@ def test_the_newest_migration_is_the_revision() -> None:
     assert ScriptDirectory.from_config(config).get_heads() == [REVISION]
 
 
-async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, scribe: Any) -> None:
+async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path) -> None:
     async with opened(tmp_path) as database:
         levels = set[tuple[str, int]]()
         for connection in (database._durable, database._unsynced):
@@ -247,12 +248,12 @@ async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, s
                 driver.execute(f"CREATE TEMP TRIGGER on_{table} BEFORE INSERT ON {table} BEGIN SELECT note('{table}'); END")
         for number in range(3):
             await database.save_streams({"n1": b"one"}, (), 1.5)
-            await database.commit_edits([scribe.founding(f"a{number}")])
+            await database.commit_edits([Scribe.founding(f"a{number}")])
             await database.append_events([(number, 1.5, b"{}")])
             await database.change_records("journal", {"a": b"1"})
             with pytest.raises(UnavailableError):
                 await database.append_events([(number, 1.5, b"{}")])
-            await database.commit_edits([scribe.founding(f"b{number}"), scribe.founding(f"c{number}")])
+            await database.commit_edits([Scribe.founding(f"b{number}"), Scribe.founding(f"c{number}")])
         assert levels == {("edits", 2), ("records", 2), ("health", 1), ("events", 1)}
 
 
@@ -279,8 +280,8 @@ async def test_a_transaction_takes_the_write_lock_when_it_begins(tmp_path: Path)
             assert await database._run(begin) == "SQLITE_BUSY"
 
 
-async def test_a_locked_database_is_a_clear_error_within_the_time_given(tmp_path: Path, scribe: Any) -> None:
-    edit = scribe.founding("n1")
+async def test_a_locked_database_is_a_clear_error_within_the_time_given(tmp_path: Path) -> None:
+    edit = Scribe.founding("n1")
     async with opened(tmp_path, busy_ms=50) as database:
         with connected(tmp_path / DATABASE_FILE_NAME) as other:
             other.execute("BEGIN IMMEDIATE")
@@ -358,8 +359,8 @@ async def test_a_state_directory_that_is_a_file_is_refused(tmp_path: Path) -> No
     assert (await open_error(tmp_path / "state")).code == "state-dir"
 
 
-async def test_a_full_disk_is_a_clear_error_and_reads_still_work(tmp_path: Path, scribe: Any) -> None:
-    first, large = scribe.founding("n1"), scribe.edit("n2", {"overrides": {"text": "x" * 500_000}})
+async def test_a_full_disk_is_a_clear_error_and_reads_still_work(tmp_path: Path) -> None:
+    first, large = Scribe.founding("n1"), Scribe.edit("n2", {"overrides": {"text": "x" * 500_000}})
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
         pages = await database._run(lambda: database._durable.exec_driver_sql("PRAGMA page_count").scalar())
@@ -369,21 +370,21 @@ async def test_a_full_disk_is_a_clear_error_and_reads_still_work(tmp_path: Path,
             await database.commit_edits([large])
         assert caught.value.code == "disk-full"
         assert (await database.load()).log == (first.raw,)
-        small = scribe.edit("n3", {"defaults": {}})
+        small = Scribe.edit("n3", {"defaults": {}})
         await database.commit_edits([small])
         assert (await database.load()).log == (first.raw, small.raw)
 
 
-async def test_a_backup_of_a_file_in_use_is_complete(tmp_path: Path, scribe: Any) -> None:
+async def test_a_backup_of_a_file_in_use_is_complete(tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     copy.mkdir()
     async with opened(tmp_path / "state") as database:
-        await database.commit_edits([scribe.founding("n1")])
+        await database.commit_edits([Scribe.founding("n1")])
         backup_file(database.path, copy / DATABASE_FILE_NAME)
-        await database.commit_edits([scribe.edit("n2", {"defaults": {}})])
+        await database.commit_edits([Scribe.edit("n2", {"defaults": {}})])
     assert (copy / DATABASE_FILE_NAME).stat().st_mode & 0o777 == 0o600
     async with opened(copy) as database:
-        assert (await database.load()).log == (scribe.founding("n1").raw,)
+        assert (await database.load()).log == (Scribe.founding("n1").raw,)
 
 
 CRASH = """
@@ -402,9 +403,9 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("store.commit.")])
-async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, scribe: Any, failpoint: str) -> None:
-    first = scribe.founding("n1")
-    batch = [scribe.edit(f"m{n}", {"overrides": {"text": "x" * 20_000}}) for n in range(3)]
+async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, failpoint: str) -> None:
+    first = Scribe.founding("n1")
+    batch = [Scribe.edit(f"m{n}", {"overrides": {"text": "x" * 20_000}}) for n in range(3)]
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
     run = subprocess.run(
@@ -423,12 +424,12 @@ async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, scribe: A
             await database.commit_edits(batch[:1])
 
 
-def chain(scribe: Any, count: int, size: int = 0) -> list[SignedEdit]:
+def chain(count: int, size: int = 0) -> list[SignedEdit]:
     """Return a chain of edits by two alternating authors."""
     made: list[SignedEdit] = []
     clock: dict[bytes, int] = {}
     for n in range(count):
-        edit = scribe.edit(f"n{n % 2}", {f"wwid/{n}": {"alias": "x" * size}}, clock)
+        edit = Scribe.edit(f"n{n % 2}", {f"wwid/{n}": {"alias": "x" * size}}, clock)
         made.append(edit)
         clock = clock | {edit.edit.actor: edit.edit.counter}
     return made
@@ -438,8 +439,8 @@ def raws(edits: list[SignedEdit]) -> tuple[bytes, ...]:
     return tuple(edit.raw for edit in edits)
 
 
-async def test_installing_a_checkpoint_moves_removed_edits_to_the_history(tmp_path: Path, scribe: Any) -> None:
-    edits = chain(scribe, 9)
+async def test_installing_a_checkpoint_moves_removed_edits_to_the_history(tmp_path: Path) -> None:
+    edits = chain(9)
     async with opened(tmp_path) as database:
         assert (await database.load()).checkpoint is None
         await database.commit_edits(edits)
@@ -457,7 +458,7 @@ async def test_installing_a_checkpoint_moves_removed_edits_to_the_history(tmp_pa
         assert (await database.load()).checkpoint == b"third"
     async with opened(tmp_path) as database:
         assert (await database.load()).log == raws([edits[n] for n in (3, 4, 6, 7)])
-        more = scribe.edit("n7", {})
+        more = Scribe.edit("n7", {})
         await database.commit_edits([more])
         await database.install_checkpoint(b"fourth", [more.dot])
         assert [raw for _, raw in await database.history(None, 100)] == [more.raw, *(raw for _, raw in past)], "no place is used twice"
@@ -465,9 +466,9 @@ async def test_installing_a_checkpoint_moves_removed_edits_to_the_history(tmp_pa
             await database.commit_edits([edits[3]])
 
 
-async def test_installing_a_checkpoint_with_a_log_replaces_the_log(tmp_path: Path, scribe: Any) -> None:
-    edits = chain(scribe, 8)
-    other = scribe.edit("n0", {"defaults": {"x": "another with the same number"}})
+async def test_installing_a_checkpoint_with_a_log_replaces_the_log(tmp_path: Path) -> None:
+    edits = chain(8)
+    other = Scribe.edit("n0", {"defaults": {"x": "another with the same number"}})
     async with opened(tmp_path) as database:
         await database.commit_edits(edits[:6])
         await database.install_checkpoint(b"first", [edits[1].dot])
@@ -476,7 +477,7 @@ async def test_installing_a_checkpoint_with_a_log_replaces_the_log(tmp_path: Pat
         loaded = await database.load()
         assert (loaded.checkpoint, loaded.log) == (b"second", raws(wanted))
         assert [raw for _, raw in await database.history(None, 100)] == list(raws([edits[5], edits[4], edits[2], edits[0]]))
-        more = scribe.edit("n7", {})
+        more = Scribe.edit("n7", {})
         await database.commit_edits([more])
         assert (await database.load()).log == raws([*wanted, more])
         await database.install_checkpoint(b"third", (), [])
@@ -488,10 +489,10 @@ async def test_installing_a_checkpoint_with_a_log_replaces_the_log(tmp_path: Pat
 
 
 @pytest.mark.parametrize(("most", "size"), [(3, 10**9), (10**9, 2500)])
-async def test_the_history_is_bounded(tmp_path: Path, scribe: Any, monkeypatch: pytest.MonkeyPatch, most: int, size: int) -> None:
+async def test_the_history_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, most: int, size: int) -> None:
     monkeypatch.setitem(limits.LIMITS, "history_edits", limits.Limit(most, "edits", "", ""))
     monkeypatch.setitem(limits.LIMITS, "history_bytes", limits.Limit(size, "bytes", "", ""))
-    edits = chain(scribe, 10, 500)
+    edits = chain(10, 500)
     fits = min(most, size // len(edits[-1].raw))
     assert 1 < fits < 6
     async with opened(tmp_path) as database:
@@ -502,8 +503,8 @@ async def test_the_history_is_bounded(tmp_path: Path, scribe: Any, monkeypatch: 
         assert [raw for _, raw in await database.history(None, 100)] == list(raws(edits[9 : 9 - fits : -1]))
 
 
-async def test_a_failed_checkpoint_changes_nothing(tmp_path: Path, scribe: Any) -> None:
-    edits = chain(scribe, 4)
+async def test_a_failed_checkpoint_changes_nothing(tmp_path: Path) -> None:
+    edits = chain(4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
         await database.install_checkpoint(b"first", [edits[0].dot])
@@ -517,7 +518,7 @@ async def test_a_failed_checkpoint_changes_nothing(tmp_path: Path, scribe: Any) 
             assert caught.value.code == "disk-full"
             assert await database.load() == before
         assert len(await database.history(None, 9)) == 1
-        await database.commit_edits([scribe.edit("n5", {})])
+        await database.commit_edits([Scribe.edit("n5", {})])
 
 
 REBASE = """
@@ -542,8 +543,8 @@ asyncio.run(main())
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["gone", "log"])
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("store.rebase.")])
-async def test_a_kill_leaves_checkpoint_and_log_consistent(tmp_path: Path, scribe: Any, failpoint: str, way: str) -> None:
-    edits = chain(scribe, 4)
+async def test_a_kill_leaves_checkpoint_and_log_consistent(tmp_path: Path, failpoint: str, way: str) -> None:
+    edits = chain(4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
         await database.install_checkpoint(b"before", [])
@@ -593,8 +594,8 @@ async def test_frequent_events_push_out_no_rare_ones(tmp_path: Path, monkeypatch
         assert [cursor for cursor, *_ in await database.load_events(0, 100)] == [27, 28, 29, 30, 31, 32, 33], "they have a bound too"
 
 
-async def test_a_large_compaction_is_written_quickly_enough(tmp_path: Path, scribe: Any) -> None:
-    edits = chain(scribe, 5000)
+async def test_a_large_compaction_is_written_quickly_enough(tmp_path: Path) -> None:
+    edits = chain(5000)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
         began = time.perf_counter()
@@ -603,7 +604,7 @@ async def test_a_large_compaction_is_written_quickly_enough(tmp_path: Path, scri
         assert (await database.load()).log == (edits[-1].raw,)
 
 
-async def test_a_damaged_file_is_quarantined_and_three_are_retained(tmp_path: Path, scribe: Any) -> None:
+async def test_a_damaged_file_is_quarantined_and_three_are_retained(tmp_path: Path) -> None:
     for number in range(1, 6):
         (tmp_path / DATABASE_FILE_NAME).write_bytes(b"garbage %d" % number)
         (tmp_path / f"{DATABASE_FILE_NAME}-wal").write_bytes(b"wal %d" % number)
@@ -622,7 +623,7 @@ async def test_a_damaged_file_is_quarantined_and_three_are_retained(tmp_path: Pa
     kept = {path.name for path in tmp_path.iterdir()}
     assert {name.removeprefix(f"{DATABASE_FILE_NAME}.damaged-")[0] for name in kept} == {"3", "4", "5"}
     async with opened(tmp_path) as database:
-        await database.commit_edits([scribe.founding("n1")])
+        await database.commit_edits([Scribe.founding("n1")])
     assert Database.quarantine(tmp_path, "why not").name == f"{DATABASE_FILE_NAME}.damaged-6"
 
 

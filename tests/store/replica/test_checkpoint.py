@@ -1,7 +1,5 @@
 """Checkpoints and their encoding. test_replica.py and test_compaction.py test how a replica uses them."""
 
-from typing import Any
-
 import msgspec
 import pytest
 from hypothesis import example, given
@@ -11,14 +9,15 @@ from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MemberState, Role
 from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
+from tests.support.edits import Scribe
 
 
-def test_a_checkpoint_round_trips(scribe: Any) -> None:
-    replica = scribe.replica(scribe.founding("n1"))
-    for member in (scribe.member("n2", Role.EDITOR), scribe.member("n3", state=MemberState.RETIRED)):
-        replica.commit(scribe.registration("n1", member, replica.registers.clock))
-    replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock))
-    replica.commit(scribe.edit("n2", {"defaults": {"x": "1"}, "wwid/1": None}, replica.registers.clock, life="one"))
+def test_a_checkpoint_round_trips() -> None:
+    replica = Scribe.replica(Scribe.founding("n1"))
+    for member in (Scribe.member("n2", Role.EDITOR), Scribe.member("n3", state=MemberState.RETIRED)):
+        replica.commit(Scribe.registration("n1", member, replica.registers.clock))
+    replica.commit(Scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock))
+    replica.commit(Scribe.edit("n2", {"defaults": {"x": "1"}, "wwid/1": None}, replica.registers.clock, life="one"))
     base = replica.current_checkpoint()
     assert base.beyond and base.endings and base.voids and base.siblings and base.authors
     assert decode_checkpoint(encode_checkpoint(base)) == base

@@ -2,9 +2,7 @@
 
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
-import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
@@ -16,6 +14,7 @@ from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot, Vector, covers, dominates, join_clocks, meet_clocks
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
 from store.replica.replica import Admission, Replica
+from tests.support.edits import Scribe
 
 KEYS = ("defaults", "storage/san", "wwid/1", "wwid/2")
 VALUES: st.SearchStrategy[Options | None] = st.none() | st.sampled_from(["1", "2"]).map(lambda v: {"x": v})
@@ -79,8 +78,6 @@ class Node:
 class CompactionMachine(RuleBasedStateMachine):
     """Nodes that write, exchange edits and clocks, join, leave, compact and restart, in any order."""
 
-    scribe: Any
-
     def __init__(self) -> None:
         super().__init__()
         self.oracle = Oracle()
@@ -89,8 +86,8 @@ class CompactionMachine(RuleBasedStateMachine):
 
     @initialize()
     def found_cluster(self) -> None:
-        founding = self.scribe.founding("n0")
-        self.nodes.append(Node("n0", Role.ADMIN, self.scribe.replica(founding), self.scribe.replica(founding), {founding.dot}))
+        founding = Scribe.founding("n0")
+        self.nodes.append(Node("n0", Role.ADMIN, Scribe.replica(founding), Scribe.replica(founding), {founding.dot}))
         self.oracle.made[founding.dot] = OracleEdit(founding, frozenset(), {}, False)
         for role in (Role.ADMIN, Role.EDITOR):
             self.admit_member(self.nodes[0], role)
@@ -103,7 +100,7 @@ class CompactionMachine(RuleBasedStateMachine):
 
     def admit_member(self, sponsor: Node, role: Role) -> None:
         name = f"n{len(self.nodes)}"
-        self.write(sponsor, {MEMBER_PREFIX + name: member_value(self.scribe.member(name, role))})
+        self.write(sponsor, {MEMBER_PREFIX + name: member_value(Scribe.member(name, role))})
         self.nodes.append(Node(name, role, sponsor.compacted.copy(), sponsor.uncompacted.copy(), set(sponsor.known)))
 
     def write(
@@ -116,7 +113,7 @@ class CompactionMachine(RuleBasedStateMachine):
         life: str = "",
     ) -> Dot:
         named = {key: frozenset(dots) for key, dots in (covers or {}).items()}
-        signed = self.scribe.edit(
+        signed = Scribe.edit(
             node.name, changes, node.uncompacted.registers.clock, lamport=node.uncompacted.registers.lamport + 1, kind=kind,
             covers={key: sorted(dots) for key, dots in named.items()}, life=life,
         )  # fmt: skip
@@ -194,13 +191,13 @@ class CompactionMachine(RuleBasedStateMachine):
         if known is None or not known.active or not self.active(by) or (retired and by is node) or node is self.nodes[0]:
             return
         state = MemberState.RETIRED if retired else MemberState.LEFT
-        self.write(by, {MEMBER_PREFIX + node.name: member_value(self.scribe.member(node.name, node.role, state))})
+        self.write(by, {MEMBER_PREFIX + node.name: member_value(Scribe.member(node.name, node.role, state))})
 
     @rule(data=st.data(), port=st.integers(1, 3))
     def move(self, data: st.DataObject, port: int) -> None:
         node = data.draw(st.sampled_from(self.nodes))
         if self.active(node):
-            value = member_value(self.scribe.member(node.name, node.role)) | {"endpoint": f"tcp://elsewhere:{port}"}
+            value = member_value(Scribe.member(node.name, node.role)) | {"endpoint": f"tcp://elsewhere:{port}"}
             self.write(node, {MEMBER_PREFIX + node.name: value})
 
     # -- replication ---------------------------------------------------------------------------------------------------
@@ -292,7 +289,7 @@ class CompactionMachine(RuleBasedStateMachine):
         node = data.draw(st.sampled_from(self.nodes))
         old = node.compacted
         base = decode_checkpoint(encode_checkpoint(old.checkpoint)) if old.checkpoint is not None else None
-        new = self.scribe.replica(*map(decode_edit, [s.raw for s in old.edits()]), base=base)
+        new = Scribe.replica(*map(decode_edit, [s.raw for s in old.edits()]), base=base)
         assert_equivalent(new, old)
         node.compacted = new
         self.check(node)
@@ -301,7 +298,7 @@ class CompactionMachine(RuleBasedStateMachine):
     def rebuild_from_current_checkpoint(self, data: st.DataObject) -> None:
         """Check that a checkpoint at the current clock and the log also restore the whole state."""
         node = data.draw(st.sampled_from(self.nodes))
-        assert_equivalent(self.scribe.replica(*node.compacted.edits(), base=node.compacted.current_checkpoint()), node.compacted)
+        assert_equivalent(Scribe.replica(*node.compacted.edits(), base=node.compacted.current_checkpoint()), node.compacted)
 
     # -- invariants ----------------------------------------------------------------------------------------------------
 
@@ -376,11 +373,6 @@ def assert_equivalent(new: Replica, old: Replica) -> None:
     for vector in (old.stable_clock, old.registers.clock, {}):
         assert new.needs_snapshot(vector) is old.needs_snapshot(vector)
         assert new.edits_since(vector, 900) == old.edits_since(vector, 900)
-
-
-@pytest.fixture(autouse=True)
-def _scribe(scribe: Any) -> None:
-    CompactionMachine.scribe = scribe
 
 
 CompactionMachine.TestCase.settings = settings(

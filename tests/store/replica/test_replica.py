@@ -18,6 +18,7 @@ from store.replica.feature_level import FIRST_LEVEL, LEVEL_KEY, MAX_LEVEL, VALUE
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
 from store.replica.snapshot_merge import merge_snapshot
+from tests.support.edits import Scribe
 
 
 def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
@@ -30,18 +31,18 @@ def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
         left.remove(ready[0])
 
 
-def cluster(scribe: Any) -> tuple[list[SignedEdit], dict[bytes, int]]:
+def cluster() -> tuple[list[SignedEdit], dict[bytes, int]]:
     """Return the log and clock of a cluster in which founder n1 admitted editor n2, observer n3 and admin n4."""
-    log, clock = [scribe.founding("n1")], {scribe.actor("n1"): 1}
+    log, clock = [Scribe.founding("n1")], {Scribe.actor("n1"): 1}
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN)):
-        log.append(scribe.registration("n1", scribe.member(name, role), clock))
-        clock = {scribe.actor("n1"): len(log)}
+        log.append(Scribe.registration("n1", Scribe.member(name, role), clock))
+        clock = {Scribe.actor("n1"): len(log)}
     return log, clock
 
 
-def test_the_founder_introduces_itself(scribe: Any) -> None:
-    replica = scribe.replica()
-    founding = scribe.founding("n1")
+def test_the_founder_introduces_itself() -> None:
+    replica = Scribe.replica()
+    founding = Scribe.founding("n1")
     assert replica.admit(founding) is Admission.READY
     assert set(replica.commit(founding)) == {CLUSTER_KEY, "member/n1"}
     assert replica.registry.by_name["n1"].role is Role.ADMIN
@@ -50,82 +51,82 @@ def test_the_founder_introduces_itself(scribe: Any) -> None:
     assert replica.log_bytes == len(founding.raw)
 
 
-def test_a_removed_member_stays_removed_however_the_state_is_built(scribe: Any) -> None:
-    log, _ = cluster(scribe)
-    replica = scribe.replica(*log)
-    replica.note_proven_removal(scribe.actor("n2"), RemovalRecord(MemberState.RETIRED, Dot(scribe.actor("n1"), 9)))
+def test_a_removed_member_stays_removed_however_the_state_is_built() -> None:
+    log, _ = cluster()
+    replica = Scribe.replica(*log)
+    replica.note_proven_removal(Scribe.actor("n2"), RemovalRecord(MemberState.RETIRED, Dot(Scribe.actor("n1"), 9)))
     assert replica.registry.by_name["n2"].state is MemberState.RETIRED
     snapshot = read_snapshot(make_snapshot(replica), replica.cluster_id, replica.verify, {})
     for other in (replica.copy(), replica.rebuild(replica.edits(), replica.checkpoint), merge_snapshot(replica, snapshot).replica):
         assert other.registry.by_name["n2"].state is MemberState.RETIRED
         assert other.registers.state_hash == replica.registers.state_hash, "it is no edit"
-    assert scribe.replica(*log).registry.by_name["n2"].active
+    assert Scribe.replica(*log).registry.by_name["n2"].active
 
 
-def test_only_the_first_edit_of_the_right_cluster_founds(scribe: Any) -> None:
-    own = {MEMBER_PREFIX + "n1": member_value(scribe.member("n1"))}
-    other = {MEMBER_PREFIX + "n1": member_value(scribe.member("n2"))}
+def test_only_the_first_edit_of_the_right_cluster_founds() -> None:
+    own = {MEMBER_PREFIX + "n1": member_value(Scribe.member("n1"))}
+    other = {MEMBER_PREFIX + "n1": member_value(Scribe.member("n2"))}
     right = {CLUSTER_KEY: {"id": "c1"}}
     for changes in ({CLUSTER_KEY: {"id": "another"}, **own}, {CLUSTER_KEY: None, **own}, own, right, {**right, **other}):
-        assert scribe.replica().admit(scribe.edit("n1", changes)) is Admission.REFUSED
-    replica = scribe.replica(scribe.founding("n1"))
-    assert replica.admit(scribe.founding("n2")) is Admission.REFUSED
+        assert Scribe.replica().admit(Scribe.edit("n1", changes)) is Admission.REFUSED
+    replica = Scribe.replica(Scribe.founding("n1"))
+    assert replica.admit(Scribe.founding("n2")) is Admission.REFUSED
 
 
-def test_a_founding_edit_needs_its_own_signature(scribe: Any) -> None:
-    changes = {CLUSTER_KEY: {"id": "c1"}, MEMBER_PREFIX + "n1": member_value(scribe.member("n1"))}
-    assert scribe.replica().admit(scribe.edit("n1", changes, signer="n2")) is Admission.REFUSED
+def test_a_founding_edit_needs_its_own_signature() -> None:
+    changes = {CLUSTER_KEY: {"id": "c1"}, MEMBER_PREFIX + "n1": member_value(Scribe.member("n1"))}
+    assert Scribe.replica().admit(Scribe.edit("n1", changes, signer="n2")) is Admission.REFUSED
 
 
-def test_an_edit_waits_only_for_its_causal_context(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    first = scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
-    second = scribe.edit("n2", {"defaults": {"x": "2"}}, clock | {scribe.actor("n2"): 1})
-    replica = scribe.replica(*log)
+def test_an_edit_waits_only_for_its_causal_context() -> None:
+    log, clock = cluster()
+    first = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
+    second = Scribe.edit("n2", {"defaults": {"x": "2"}}, clock | {Scribe.actor("n2"): 1})
+    replica = Scribe.replica(*log)
     assert replica.admit(second) is Admission.WAIT
-    assert replica.admit(second, clock | {scribe.actor("n2"): 1}) is Admission.READY  # its cause is on the way to the disk
+    assert replica.admit(second, clock | {Scribe.actor("n2"): 1}) is Admission.READY  # its cause is on the way to the disk
     replica.commit(first)
     assert replica.admit(second) is Admission.READY
 
 
-def test_an_author_whose_admission_is_on_its_way_waits(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    edit = scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
-    replica = scribe.replica(log[0])
+def test_an_author_whose_admission_is_on_its_way_waits() -> None:
+    log, clock = cluster()
+    edit = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
+    replica = Scribe.replica(log[0])
     assert replica.admit(edit) is Admission.WAIT
     assert replica.admit(edit, clock) is Admission.WAIT
     feed(replica, log[1:])
     assert replica.admit(edit) is Admission.READY
 
 
-def test_forged_and_unknown_authors_are_refused(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
-    forged = scribe.edit("n2", {"defaults": {"x": "1"}}, clock, signer="n3")
+def test_forged_and_unknown_authors_are_refused() -> None:
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
+    forged = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock, signer="n3")
     assert replica.admit(forged) is Admission.REFUSED
     assert replica.signer(forged) is None
     assert replica.was_admitted(forged.dot.actor)
-    stranger = scribe.edit("n9", {"defaults": {"x": "1"}}, clock)
+    stranger = Scribe.edit("n9", {"defaults": {"x": "1"}}, clock)
     assert replica.admit(stranger) is Admission.REFUSED
     assert not replica.was_admitted(stranger.dot.actor)
-    assert replica.signer(scribe.edit("n2", {"defaults": {"x": "1"}}, clock)) == scribe.signing_key("n2")
+    assert replica.signer(Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)) == Scribe.signing_key("n2")
 
 
-def test_a_changed_body_breaks_the_signature(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    good = scribe.edit("n2", {"defaults": {"x": "value"}}, clock)
+def test_a_changed_body_breaks_the_signature() -> None:
+    log, clock = cluster()
+    good = Scribe.edit("n2", {"defaults": {"x": "value"}}, clock)
     bad = decode_edit(good.raw.replace(b"value", b"other"))
-    assert scribe.replica(*log).admit(bad) is Admission.REFUSED
+    assert Scribe.replica(*log).admit(bad) is Admission.REFUSED
 
 
-def test_void_edits_only_advance_the_clock(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
+def test_void_edits_only_advance_the_clock() -> None:
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
     before = replica.registers.state_hash
     edits = [
-        scribe.registration("n2", scribe.member("n9"), clock),
-        scribe.edit("n4", {"defaults": {"x": "1"}}, clock, kind="later"),
-        scribe.edit("n2", {"defaults": {"x": "1"}, CLUSTER_KEY: None}, clock | {scribe.actor("n2"): 1}),
+        Scribe.registration("n2", Scribe.member("n9"), clock),
+        Scribe.edit("n4", {"defaults": {"x": "1"}}, clock, kind="later"),
+        Scribe.edit("n2", {"defaults": {"x": "1"}, CLUSTER_KEY: None}, clock | {Scribe.actor("n2"): 1}),
     ]
     for edit in edits:
         assert replica.admit(edit) is Admission.READY
@@ -133,106 +134,106 @@ def test_void_edits_only_advance_the_clock(scribe: Any) -> None:
     assert replica.void_count == len(edits)
     assert replica.registers.state_hash == before
     assert "n9" not in replica.registry.by_name
-    assert scribe.actor("n9") not in replica.authors
+    assert Scribe.actor("n9") not in replica.authors
     assert all(replica.has(edit.dot) and replica.raw(edit.dot) == edit.raw for edit in edits)
 
 
-def test_an_observers_edits_are_refused(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
+def test_an_observers_edits_are_refused() -> None:
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
     for kind in (CHANGE, "later"):
-        assert replica.admit(scribe.edit("n3", {"defaults": {"x": "1"}}, clock, kind=kind)) is Admission.REFUSED
-    early = scribe.replica(*log[:2])
+        assert replica.admit(Scribe.edit("n3", {"defaults": {"x": "1"}}, clock, kind=kind)) is Admission.REFUSED
+    early = Scribe.replica(*log[:2])
     assert (
-        early.admit(scribe.edit("n3", {"defaults": {"x": "1"}}, clock), clock) is Admission.WAIT
+        early.admit(Scribe.edit("n3", {"defaults": {"x": "1"}}, clock), clock) is Admission.WAIT
     )  # it may have been let in as something else
 
 
-def test_an_author_that_keeps_exceeding_its_role_is_cut_off(scribe: Any) -> None:
-    log, _ = cluster(scribe)
-    replica = scribe.replica(*log)
-    n2 = scribe.actor("n2")
+def test_an_author_that_keeps_exceeding_its_role_is_cut_off() -> None:
+    log, _ = cluster()
+    replica = Scribe.replica(*log)
+    n2 = Scribe.actor("n2")
 
     def forbidden() -> SignedEdit:
-        return scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, kind=CHANGE if replica.void_count % 2 else "later")
+        return Scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, kind=CHANGE if replica.void_count % 2 else "later")
 
     for n in range(limit("void_edits")):
         beyond = forbidden()
         ahead = dict(replica.registers.clock)
-        within = scribe.edit("n2", {"defaults": {"x": str(n)}}, ahead | {n2: beyond.dot.counter})
+        within = Scribe.edit("n2", {"defaults": {"x": str(n)}}, ahead | {n2: beyond.dot.counter})
         assert replica.admit(beyond) is Admission.READY
-        another = scribe.edit("n2", {CLUSTER_KEY: None}, ahead | {n2: beyond.dot.counter})
+        another = Scribe.edit("n2", {CLUSTER_KEY: None}, ahead | {n2: beyond.dot.counter})
         assert replica.admit(another, ahead | {n2: beyond.dot.counter}) is Admission.WAIT, "how many were before it is not known yet"
         replica.commit(beyond)
         assert replica.admit(within) is Admission.READY
         replica.commit(within)
     assert replica.admit(forbidden()) is Admission.REFUSED
-    assert scribe.replica(*(decode_edit(raw) for raw in replica.edits_since({}, 10**9)[0])).admit(forbidden()) is Admission.REFUSED
-    assert replica.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, replica.registers.clock)) is Admission.READY, "what is within is taken"
+    assert Scribe.replica(*(decode_edit(raw) for raw in replica.edits_since({}, 10**9)[0])).admit(forbidden()) is Admission.REFUSED
+    assert replica.admit(Scribe.edit("n2", {"defaults": {"x": "1"}}, replica.registers.clock)) is Admission.READY, "what is within is taken"
     for _ in range(2 * limit("void_edits")):
-        later = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later")
+        later = Scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later")
         assert replica.admit(later) is Admission.READY, "a later version may know it"
         replica.commit(later)
 
 
-def test_a_known_signer_is_not_asked_for_again(scribe: Any) -> None:
-    log, clock = cluster(scribe)
+def test_a_known_signer_is_not_asked_for_again() -> None:
+    log, clock = cluster()
     asked = []
 
     def verify(key: bytes, body: bytes, signature: bytes) -> bool:
         asked.append(key)
-        return bool(scribe.verify(key, body, signature))
+        return bool(Scribe.verify(key, body, signature))
 
     replica = Replica("c1", verify, log)
-    edit = scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
-    assert replica.admit(edit, None, scribe.signing_key("n2")) is Admission.READY
+    edit = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
+    assert replica.admit(edit, None, Scribe.signing_key("n2")) is Admission.READY
     assert asked == []
-    forged = scribe.edit("n2", {"defaults": {"x": "1"}}, clock, signer="n4")
-    assert replica.admit(forged, None, scribe.signing_key("n4")) is Admission.REFUSED
+    forged = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock, signer="n4")
+    assert replica.admit(forged, None, Scribe.signing_key("n4")) is Admission.REFUSED
 
 
-def test_a_batch_reads_only_the_names_that_it_touches_and_once(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_batch_reads_only_the_names_that_it_touches_and_once(monkeypatch: pytest.MonkeyPatch) -> None:
     from store.replica.auth import members as module
 
     reads: list[str] = []
     original = module.resolve_member
     monkeypatch.setattr(module, "resolve_member", lambda name, *rest: reads.append(name) or original(name, *rest))
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
-    n1 = scribe.actor("n1")
-    batch = [scribe.registration("n1", scribe.member(f"x{n}"), clock | {n1: len(log) + n}) for n in range(20)]
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
+    n1 = Scribe.actor("n1")
+    batch = [Scribe.registration("n1", Scribe.member(f"x{n}"), clock | {n1: len(log) + n}) for n in range(20)]
     reads.clear()
     assert replica.commit(*batch) == {f"member/x{n}" for n in range(20)}
     assert sorted(reads) == sorted(f"x{n}" for n in range(20))
     assert len(replica.registry.by_name) == len(log) + 20
     reads.clear()
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     assert reads == []
 
 
 @given(st.randoms(use_true_random=False), st.booleans())
-def test_every_order_voids_the_same_edits(scribe: Any, random: Any, swap: bool) -> None:
+def test_every_order_voids_the_same_edits(random: Any, swap: bool) -> None:
     """Two admins concurrently admit one actor with different roles, and a third is demoted. All nodes must still agree."""
-    log, clock = cluster(scribe)
-    n1, n2, n4, x = (scribe.actor(name) for name in ("n1", "n2", "n4", "x"))
+    log, clock = cluster()
+    n1, n2, n4, x = (Scribe.actor(name) for name in ("n1", "n2", "n4", "x"))
     roles = (Role.ADMIN, Role.EDITOR) if swap else (Role.EDITOR, Role.ADMIN)
-    by_n1 = scribe.registration("n1", scribe.member("x", roles[0]), clock)
-    by_n4 = scribe.registration("n4", scribe.member("x", roles[1]), clock)
+    by_n1 = Scribe.registration("n1", Scribe.member("x", roles[0]), clock)
+    by_n4 = Scribe.registration("n4", Scribe.member("x", roles[1]), clock)
     saw_n1, saw_n4 = clock | {n1: 5}, clock | {n4: 1}
     edits = [
         by_n1,
         by_n4,
-        scribe.edit("x", {CLUSTER_KEY: {"id": "c1", "from": "x"}}, saw_n4),
-        scribe.edit("x", {CLUSTER_KEY: {"id": "c1", "from": "x, later"}, "defaults": {"x": "1"}}, saw_n1 | {n4: 1, x: 1}),
-        scribe.registration("n1", scribe.member("n2", Role.ADMIN), saw_n1),
-        scribe.edit("n2", {"defaults": {"x": "2"}}, saw_n1 | {n1: 6}),
-        scribe.registration("n2", scribe.member("n8"), saw_n1 | {n1: 6, n2: 1}),
+        Scribe.edit("x", {CLUSTER_KEY: {"id": "c1", "from": "x"}}, saw_n4),
+        Scribe.edit("x", {CLUSTER_KEY: {"id": "c1", "from": "x, later"}, "defaults": {"x": "1"}}, saw_n1 | {n4: 1, x: 1}),
+        Scribe.registration("n1", Scribe.member("n2", Role.ADMIN), saw_n1),
+        Scribe.edit("n2", {"defaults": {"x": "2"}}, saw_n1 | {n1: 6}),
+        Scribe.registration("n2", Scribe.member("n8"), saw_n1 | {n1: 6, n2: 1}),
     ]
-    expected = scribe.replica(*log)
+    expected = Scribe.replica(*log)
     feed(expected, edits)
     shuffled = list(edits)
     random.shuffle(shuffled)
-    replica = scribe.replica(*log)
+    replica = Scribe.replica(*log)
     feed(replica, shuffled)
     assert replica.registers.clock == expected.registers.clock
     assert replica.registers.state_hash == expected.registers.state_hash
@@ -241,56 +242,56 @@ def test_every_order_voids_the_same_edits(scribe: Any, random: Any, swap: bool) 
     assert "n8" not in replica.registry.by_name  # a role counts as it was when its actor was let in
 
 
-def test_retired_is_final_even_for_a_later_edit(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    n1 = scribe.actor("n1")
-    replica = scribe.replica(*log)
-    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
-    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR), clock | {n1: 5}))
+def test_retired_is_final_even_for_a_later_edit() -> None:
+    log, clock = cluster()
+    n1 = Scribe.actor("n1")
+    replica = Scribe.replica(*log)
+    replica.commit(Scribe.registration("n1", Scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
+    replica.commit(Scribe.registration("n1", Scribe.member("n2", Role.EDITOR), clock | {n1: 5}))
     assert replica.registry.by_name["n2"].state is MemberState.RETIRED
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 again"), clock | {n1: 6}))
+    replica.commit(Scribe.registration("n1", Scribe.member("n2", actor="n2 again"), clock | {n1: 6}))
     assert replica.registry.by_name["n2"].active
 
 
-def test_relayed_edits_of_a_retired_author_are_accepted(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
-    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
-    late = scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
+def test_relayed_edits_of_a_retired_author_are_accepted() -> None:
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
+    replica.commit(Scribe.registration("n1", Scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
+    late = Scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
     assert replica.admit(late) is Admission.READY
     assert replica.commit(late) == {"defaults"}
 
 
-def test_a_name_that_two_sponsors_assigned_is_contested_on_every_node(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    n1 = scribe.actor("n1")
-    one = scribe.registration("n1", scribe.member("n7", actor="one"), clock)
-    two = scribe.registration("n4", scribe.member("n7", actor="two"), clock)
-    moved = scribe.registration("n1", scribe.member("n7", Role.OBSERVER, actor="one"), clock | {n1: 5})
+def test_a_name_that_two_sponsors_assigned_is_contested_on_every_node() -> None:
+    log, clock = cluster()
+    n1 = Scribe.actor("n1")
+    one = Scribe.registration("n1", Scribe.member("n7", actor="one"), clock)
+    two = Scribe.registration("n4", Scribe.member("n7", actor="two"), clock)
+    moved = Scribe.registration("n1", Scribe.member("n7", Role.OBSERVER, actor="one"), clock | {n1: 5})
     pictures = []
     for order in ([one, two, moved], [two, one, moved], [one, moved, two]):
-        replica = scribe.replica(*log)
+        replica = Scribe.replica(*log)
         feed(replica, order)
         pictures.append((replica.registry.by_name["n7"].actor, tuple(m.actor for m in replica.registry.contested)))
         assert replica.registers.conflicts == ["member/n7"]
     assert len(set(pictures)) == 1
     holder, losers = pictures[0]
-    assert {holder, *losers} == {scribe.actor("one"), scribe.actor("two")}
+    assert {holder, *losers} == {Scribe.actor("one"), Scribe.actor("two")}
 
 
-def history(scribe: Any, edits: int) -> tuple[Replica, list[SignedEdit]]:
-    log, clock = cluster(scribe)
+def history(edits: int) -> tuple[Replica, list[SignedEdit]]:
+    log, clock = cluster()
     for n in range(edits):
         author = ("n1", "n2", "n4")[n % 3]
-        log.append(scribe.edit(author, {f"wwid/{n}": {"alias": "x" * (n % 50)}}, clock))
-        clock = clock | {scribe.actor(author): log[-1].edit.counter}
-    return scribe.replica(*log), log
+        log.append(Scribe.edit(author, {f"wwid/{n}": {"alias": "x" * (n % 50)}}, clock))
+        clock = clock | {Scribe.actor(author): log[-1].edit.counter}
+    return Scribe.replica(*log), log
 
 
 @pytest.mark.parametrize("budget", [0, 1, 300, 600, 5_000, 10**9])
-def test_since_makes_progress_under_every_budget(scribe: Any, budget: int) -> None:
-    source, log = history(scribe, 40)
-    replica = scribe.replica()
+def test_since_makes_progress_under_every_budget(budget: int) -> None:
+    source, log = history(40)
+    replica = Scribe.replica()
     rounds = 0
     more = True
     while more:
@@ -307,25 +308,25 @@ def test_since_makes_progress_under_every_budget(scribe: Any, budget: int) -> No
     assert source.edits_since(replica.registers.clock, budget) == ([], False)
 
 
-def test_since_omits_edits_that_the_peer_already_has(scribe: Any) -> None:
-    source, log = history(scribe, 9)
+def test_since_omits_edits_that_the_peer_already_has() -> None:
+    source, log = history(9)
     held = [log[5].dot, log[9].dot]
     raws, more = source.edits_since({}, 10**9, exclude=held)
     assert not more
     assert [decode_edit(raw).dot for raw in raws] == [s.dot for s in log if s.dot not in held]
 
 
-def test_since_of_a_vector_that_is_ahead_is_empty(scribe: Any) -> None:
-    source, _ = history(scribe, 5)
+def test_since_of_a_vector_that_is_ahead_is_empty() -> None:
+    source, _ = history(5)
     ahead = dict.fromkeys(source.registers.clock, 2**53) | {bytes(16): 7}
     assert source.edits_since(ahead, 1000) == ([], False)
 
 
-def test_since_at_every_budget(scribe: Any) -> None:
+def test_since_at_every_budget() -> None:
     """The result is the longest prefix within the budget, or one oversized edit, and it reports whether more edits remain."""
-    source, log = history(scribe, 12)
+    source, log = history(12)
     for start in (0, 5, len(log) - 1):
-        vector = scribe.replica(*log[:start]).registers.clock
+        vector = Scribe.replica(*log[:start]).registers.clock
         sizes = [len(signed.raw) for signed in log[start:]]
         for budget in range(1, sum(sizes) + 2):
             raws, more = source.edits_since(vector, budget)
@@ -336,9 +337,9 @@ def test_since_at_every_budget(scribe: Any) -> None:
             assert not more or taken + sizes[len(raws)] > budget
 
 
-def test_the_cost_of_since_is_proportional_to_its_result(scribe: Any) -> None:
+def test_the_cost_of_since_is_proportional_to_its_result() -> None:
     """An up-to-date peer costs one lookup per actor, regardless of the length of the log."""
-    source, _ = history(scribe, 3000)
+    source, _ = history(3000)
     clock = dict(source.registers.clock)
     began = time.process_time()
     for _ in range(1000):
@@ -346,32 +347,32 @@ def test_the_cost_of_since_is_proportional_to_its_result(scribe: Any) -> None:
     assert time.process_time() - began < 0.5
 
 
-def test_the_log_gives_the_bytes_back(scribe: Any) -> None:
-    source, log = history(scribe, 5)
+def test_the_log_gives_the_bytes_back() -> None:
+    source, log = history(5)
     for signed in log:
         assert source.has(signed.dot)
         assert source.raw(signed.dot) == signed.raw
         assert source.signed(signed.dot) == signed
     assert list(source.edits()) == log
     assert list(source.raw_edits()) == [signed.raw for signed in log]
-    missing = Dot(scribe.actor("n1"), 999)
+    missing = Dot(Scribe.actor("n1"), 999)
     assert not source.has(missing)
     assert source.raw(missing) is None
     assert source.raw(Dot(bytes(16), 1)) is None
     assert source.signed(missing) is None
 
 
-def test_a_log_with_a_gap_is_refused(scribe: Any) -> None:
-    _, log = history(scribe, 5)
+def test_a_log_with_a_gap_is_refused() -> None:
+    _, log = history(5)
     with pytest.raises(ValueError, match="before its dependencies"):
-        scribe.replica(*log[:3], *log[4:])
+        Scribe.replica(*log[:3], *log[4:])
 
 
-def test_known_kinds_are_the_ones_that_are_applied(scribe: Any) -> None:
-    log, clock = cluster(scribe)
-    replica = scribe.replica(*log)
+def test_known_kinds_are_the_ones_that_are_applied() -> None:
+    log, clock = cluster()
+    replica = Scribe.replica(*log)
     for kind, void in ((CHANGE, False), (RESOLVE, False), (LATE, False), ("later", True)):
-        assert replica.is_void(scribe.edit("n1", {"defaults": {"x": "1"}}, clock, kind=kind)) is void
+        assert replica.is_void(Scribe.edit("n1", {"defaults": {"x": "1"}}, clock, kind=kind)) is void
 
 
 # -- checkpoints -------------------------------------------------------------------------------------------------------
@@ -384,18 +385,18 @@ def compacted(replica: Replica) -> Replica:
     return replica
 
 
-def replica_with_deletion(scribe: Any) -> tuple[Replica, SignedEdit]:
+def replica_with_deletion() -> tuple[Replica, SignedEdit]:
     """Return a replica in which a section was created and deleted, and the deletion."""
-    replica, _ = history(scribe, 3)
+    replica, _ = history(3)
     for value in ({"alias": "a"}, {"alias": "b"}, None):
-        replica.commit(scribe.edit("n1", {"wwid/x": value}, replica.registers.clock, lamport=replica.registers.lamport + 1))
+        replica.commit(Scribe.edit("n1", {"wwid/x": value}, replica.registers.clock, lamport=replica.registers.lamport + 1))
     deletion = replica.signed(replica.registers.siblings("wwid/x")[0].dot)
     assert deletion is not None
     return replica, deletion
 
 
-def test_a_stable_deletion_is_compacted(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
+def test_a_stable_deletion_is_compacted() -> None:
+    replica, deletion = replica_with_deletion()
     before, size = replica.registers.state_hash, replica.log_bytes
     compaction = replica.plan_compaction(replica.registers.clock)
     assert compaction is not None
@@ -409,9 +410,9 @@ def test_a_stable_deletion_is_compacted(scribe: Any) -> None:
     assert replica.plan_compaction(replica.registers.clock) is None
 
 
-def test_unstable_edits_are_not_compacted(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
-    n1 = scribe.actor("n1")
+def test_unstable_edits_are_not_compacted() -> None:
+    replica, deletion = replica_with_deletion()
+    n1 = Scribe.actor("n1")
     stable = replica.registers.clock | {n1: deletion.dot.counter - 1}
     compaction = replica.plan_compaction(stable)
     assert compaction is not None
@@ -423,42 +424,42 @@ def test_unstable_edits_are_not_compacted(scribe: Any) -> None:
     assert replica.edits_since({}, 10**9) == ([], False)
 
 
-def test_a_stable_clock_beyond_the_own_clock_is_capped(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
+def test_a_stable_clock_beyond_the_own_clock_is_capped() -> None:
+    replica, _ = replica_with_deletion()
     compaction = replica.plan_compaction({actor: counter + 100 for actor, counter in replica.registers.clock.items()} | {bytes(16): 5})
     assert compaction is not None
     assert compaction.checkpoint.floor == compaction.checkpoint.clock == replica.registers.clock
 
 
-def test_nothing_is_compacted_while_an_edit_has_an_unknown_kind(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later"))
+def test_nothing_is_compacted_while_an_edit_has_an_unknown_kind() -> None:
+    replica, _ = replica_with_deletion()
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later"))
     assert replica.unknown_kinds == 1
     assert replica.plan_compaction(replica.registers.clock) is None
     with pytest.raises(ValueError, match="unknown kind"):
         replica.with_restored_deletions({})
 
 
-def unknown_kind_edits(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list[SignedEdit]]:
+def unknown_kind_edits() -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list[SignedEdit]]:
     """Return a membership log, an edit of an unknown kind, another that has seen everything, and two level raises.
 
     The level raises are concurrent with the first unknown edit.
     """
-    log, clock = cluster(scribe)
-    impossible = scribe.edit("n2", {"defaults": {"x": "?"}}, clock, kind="later")
+    log, clock = cluster()
+    impossible = Scribe.edit("n2", {"defaults": {"x": "?"}}, clock, kind="later")
     raises = []
     for level in (MAX_LEVEL + 1, MAX_LEVEL + 2):
-        raises.append(scribe.edit("n1", {LEVEL_KEY: level_value(level)}, clock))
-        clock = clock | {scribe.actor("n1"): raises[-1].edit.counter}
-    later = scribe.edit("n2", {"defaults": {"x": "!"}}, clock | {scribe.actor("n2"): 1}, kind="later")
+        raises.append(Scribe.edit("n1", {LEVEL_KEY: level_value(level)}, clock))
+        clock = clock | {Scribe.actor("n1"): raises[-1].edit.counter}
+    later = Scribe.edit("n2", {"defaults": {"x": "!"}}, clock | {Scribe.actor("n2"): 1}, kind="later")
     return log, impossible, later, raises
 
 
 @pytest.mark.parametrize("first", [True, False])
-def test_an_unknown_kind_is_classified_by_the_level_in_its_causal_past(scribe: Any, first: bool) -> None:
-    log, impossible, later, raises = unknown_kind_edits(scribe)
-    replica = scribe.replica(*log)
+def test_an_unknown_kind_is_classified_by_the_level_in_its_causal_past(first: bool) -> None:
+    log, impossible, later, raises = unknown_kind_edits()
+    replica = Scribe.replica(*log)
     feed(replica, [impossible, *raises] if first else [*raises, impossible])
     assert replica.kind_support(impossible) is KindSupport.IMPOSSIBLE and replica.is_void(impossible)
     assert (replica.unknown_kinds, replica.void_count, replica.registers.value("defaults")) == (0, 1, None)
@@ -468,90 +469,90 @@ def test_an_unknown_kind_is_classified_by_the_level_in_its_causal_past(scribe: A
     assert replica.copy().kind_support(later) is KindSupport.LATER
 
 
-def test_the_level_history_survives_compaction_and_a_snapshot(scribe: Any) -> None:
-    log, impossible, later, raises = unknown_kind_edits(scribe)
-    replica = scribe.replica(*log, *raises, impossible)
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 3)}, replica.registers.clock))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(FIRST_LEVEL)}, replica.registers.clock))
+def test_the_level_history_survives_compaction_and_a_snapshot() -> None:
+    log, impossible, later, raises = unknown_kind_edits()
+    replica = Scribe.replica(*log, *raises, impossible)
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 3)}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(FIRST_LEVEL)}, replica.registers.clock))
     compacted(replica)
     assert replica.raw(impossible.dot) is None and replica.void_count == 0
-    snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
+    snapshot = read_snapshot(make_snapshot(replica), "c1", Scribe.verify, {})
     for again in (
         replica,
-        scribe.replica(*replica.edits(), base=replica.checkpoint),
-        Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint),
+        Scribe.replica(*replica.edits(), base=replica.checkpoint),
+        Replica("c1", Scribe.verify, snapshot.log, snapshot.checkpoint),
     ):
         assert all(again.raw(raised.dot) for raised in raises)
-        again.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, again.registers.clock, kind="later"))
+        again.commit(Scribe.edit("n2", {"defaults": {"x": "?"}}, again.registers.clock, kind="later"))
         assert again.unknown_kinds == 1
         assert again.kind_support(later) is KindSupport.LATER and again.kind_support(impossible) is KindSupport.IMPOSSIBLE
 
 
-def test_raising_the_level_reports_the_keys_whose_winner_changes(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
+def test_raising_the_level_reports_the_keys_whose_winner_changes() -> None:
+    replica, deletion = replica_with_deletion()
     past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
-    replica.commit(scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past, lamport=1))
+    replica.commit(Scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past, lamport=1))
     assert replica.registers.in_conflict("wwid/x") and replica.registers.value("wwid/x") is None
-    restarted = Replica("c1", scribe.verify, replica.edits(), replica.current_checkpoint())
-    raised = scribe.edit("n1", {LEVEL_KEY: level_value(VALUE_BEATS_DELETION_LEVEL)}, replica.registers.clock)
+    restarted = Replica("c1", Scribe.verify, replica.edits(), replica.current_checkpoint())
+    raised = Scribe.edit("n1", {LEVEL_KEY: level_value(VALUE_BEATS_DELETION_LEVEL)}, replica.registers.clock)
     for one in (replica, restarted):
         assert one.commit(raised) == {LEVEL_KEY, "wwid/x"}
         assert one.registers.value("wwid/x") == {"alias": "c"}
         assert one.level_at(past) == FIRST_LEVEL and one.level_at(one.registers.clock) == one.registers.level == VALUE_BEATS_DELETION_LEVEL
 
 
-def test_only_an_authorized_member_can_raise_the_level(scribe: Any) -> None:
-    log, _ = cluster(scribe)
-    replica = scribe.replica(*log)
+def test_only_an_authorized_member_can_raise_the_level() -> None:
+    log, _ = cluster()
+    replica = Scribe.replica(*log)
     for kind in (CHANGE, "later"):
-        replica.commit(scribe.edit("n2", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind=kind))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind="later"))
-    replica.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+        replica.commit(Scribe.edit("n2", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind=kind))
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind="later"))
+    replica.commit(Scribe.edit("n2", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
     assert (replica.unknown_kinds, replica.void_count) == (0, 4)
 
 
-def test_impossible_edits_in_a_snapshot_are_void(scribe: Any) -> None:
-    log, impossible, _, _ = unknown_kind_edits(scribe)
-    replica = scribe.replica(*log, impossible)
-    snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
+def test_impossible_edits_in_a_snapshot_are_void() -> None:
+    log, impossible, _, _ = unknown_kind_edits()
+    replica = Scribe.replica(*log, impossible)
+    snapshot = read_snapshot(make_snapshot(replica), "c1", Scribe.verify, {})
     assert snapshot.checkpoint == replica.current_checkpoint() and snapshot.checkpoint.voids == (impossible.dot,)
-    again = Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint)
+    again = Replica("c1", Scribe.verify, snapshot.log, snapshot.checkpoint)
     assert (again.void_count, again.unknown_kinds, again.registers.value("defaults")) == (1, 0, None)
 
 
-def test_a_plan_for_another_state_is_not_carried_out(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
+def test_a_plan_for_another_state_is_not_carried_out() -> None:
+    replica, _ = replica_with_deletion()
     compaction = replica.plan_compaction(replica.registers.clock)
     assert compaction is not None
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     with pytest.raises(ValueError, match="another state"):
         replica.apply_compaction(compaction)
 
 
-def test_a_checkpoint_authorizes_an_author_as_its_admission_does(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
-    forbidden = scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock)
+def test_a_checkpoint_authorizes_an_author_as_its_admission_does() -> None:
+    replica, _ = replica_with_deletion()
+    forbidden = Scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock)
     replica.commit(forbidden)
     compacted(replica)
     assert replica.raw(forbidden.dot) is None
-    again = Replica("c1", scribe.verify, replica.edits(), replica.checkpoint)
+    again = Replica("c1", Scribe.verify, replica.edits(), replica.checkpoint)
     for one in (replica, again):
-        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.READY
-        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock, signer="n4")) is Admission.REFUSED
-        assert one.admit(scribe.edit("n3", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.REFUSED
-        assert one._authors.unauthorized == {scribe.actor("n2"): (forbidden.dot,)}
+        assert one.admit(Scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.READY
+        assert one.admit(Scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock, signer="n4")) is Admission.REFUSED
+        assert one.admit(Scribe.edit("n3", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.REFUSED
+        assert one._authors.unauthorized == {Scribe.actor("n2"): (forbidden.dot,)}
 
 
-def test_a_mismatched_checkpoint_and_log_are_refused(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
+def test_a_mismatched_checkpoint_and_log_are_refused() -> None:
+    replica, _ = replica_with_deletion()
     stable = dict(replica.registers.clock)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     compaction = replica.plan_compaction(stable)
     assert compaction is not None
     replica.apply_compaction(compaction)
     log, base = list(replica.edits()), replica.checkpoint
     assert base is not None
-    assert Replica("c1", scribe.verify, log, base).registers.state_hash == replica.registers.state_hash
+    assert Replica("c1", Scribe.verify, log, base).registers.state_hash == replica.registers.state_hash
     live = replica.registers.siblings("wwid/0")[0].dot
     for wrong, what in (
         (log[:-1], "above the stable clock"),
@@ -561,18 +562,18 @@ def test_a_mismatched_checkpoint_and_log_are_refused(scribe: Any) -> None:
         ([], "above the stable clock"),
     ):
         with pytest.raises(ValueError, match=what):
-            Replica("c1", scribe.verify, wrong, base)
+            Replica("c1", Scribe.verify, wrong, base)
     with pytest.raises(ValueError, match="before its dependencies"):
-        Replica("c1", scribe.verify, log)
-    assert len(Replica("c1", scribe.verify, (), Checkpoint())) == 0
+        Replica("c1", Scribe.verify, log)
+    assert len(Replica("c1", Scribe.verify, (), Checkpoint())) == 0
 
 
-def test_a_compacted_deletion_can_be_restored(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
+def test_a_compacted_deletion_can_be_restored() -> None:
+    replica, deletion = replica_with_deletion()
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     never = replica.copy()
     past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
-    unseen = scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past)
+    unseen = Scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past)
     compacted(replica)
     for one in (replica, never):
         one.commit(unseen)
@@ -585,7 +586,7 @@ def test_a_compacted_deletion_can_be_restored(scribe: Any) -> None:
     assert back.registers.clock == replica.registers.clock and back.stable_clock == replica.stable_clock
     assert back.raw(deletion.dot) == deletion.raw
     assert (len(replica), len(back)) == (size, size + 1)
-    assert Replica("c1", scribe.verify, back.edits(), back.checkpoint).registers.state_hash == back.registers.state_hash
+    assert Replica("c1", Scribe.verify, back.edits(), back.checkpoint).registers.state_hash == back.registers.state_hash
     assert back.with_restored_deletions({"wwid/x": deletion}).registers.state_hash == back.registers.state_hash
     order = [signed.dot for signed in back.edits()]
     later = [signed.dot for signed in back.edits() if covers(signed.edit.context, deletion.dot)]
@@ -593,53 +594,53 @@ def test_a_compacted_deletion_can_be_restored(scribe: Any) -> None:
     assert back.plan_compaction(back.registers.clock) is None, "it does not stand alone"
 
 
-def test_a_deletion_that_was_replaced_is_not_restored(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
+def test_a_deletion_that_was_replaced_is_not_restored() -> None:
+    replica, deletion = replica_with_deletion()
     compacted(replica)
-    replica.commit(scribe.edit("n1", {"wwid/x": {"alias": "anew"}}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"wwid/x": {"alias": "anew"}}, replica.registers.clock))
     assert replica.with_restored_deletions({"wwid/x": deletion}).registers.state_hash == replica.registers.state_hash
 
 
-def test_only_a_known_deletion_is_restored(scribe: Any) -> None:
-    replica, deletion = replica_with_deletion(scribe)
-    past = scribe.replica(*list(replica.edits())[:-1]).registers.clock
+def test_only_a_known_deletion_is_restored() -> None:
+    replica, deletion = replica_with_deletion()
+    past = Scribe.replica(*list(replica.edits())[:-1]).registers.clock
     compacted(replica)
-    ahead = scribe.edit("n1", {"wwid/x": None}, replica.registers.clock)
-    forged = scribe.edit("n1", {"wwid/y": None}, past, signer="n2")
-    void = scribe.edit("n2", {CLUSTER_KEY: None}, past)
+    ahead = Scribe.edit("n1", {"wwid/x": None}, replica.registers.clock)
+    forged = Scribe.edit("n1", {"wwid/y": None}, past, signer="n2")
+    void = Scribe.edit("n2", {CLUSTER_KEY: None}, past)
     for key, wrong in (("wwid/y", deletion), ("wwid/x", ahead), ("wwid/y", forged), (CLUSTER_KEY, void)):
         with pytest.raises(ValueError, match="change"):
             replica.with_restored_deletions({key: wrong})
 
 
-def test_a_copy_is_independent(scribe: Any) -> None:
-    replica, _ = replica_with_deletion(scribe)
+def test_a_copy_is_independent() -> None:
+    replica, _ = replica_with_deletion()
     copy = replica.copy()
     before = list(replica.raw_edits())
     compacted(copy)
-    copy.commit(scribe.registration("n1", scribe.member("n9"), copy.registers.clock))
+    copy.commit(Scribe.registration("n1", Scribe.member("n9"), copy.registers.clock))
     assert list(replica.raw_edits()) == before
-    assert "n9" not in replica.registry.by_name and not replica.was_admitted(scribe.actor("n9"))
+    assert "n9" not in replica.registry.by_name and not replica.was_admitted(Scribe.actor("n9"))
     assert (replica.checkpoint, dict(replica.stable_clock)) == (None, {})
     assert replica.registers.siblings("wwid/x") != ()
 
 
-def large(scribe: Any, edits: int, keys: int, members: int = 1) -> list[SignedEdit]:
+def large(edits: int, keys: int, members: int = 1) -> list[SignedEdit]:
     """Return a long history by one author."""
-    log = [scribe.founding("n1")]
-    n1 = scribe.actor("n1")
+    log = [Scribe.founding("n1")]
+    n1 = Scribe.actor("n1")
     for n in range(1, members):
-        log.append(scribe.registration("n1", scribe.member(f"m{n}"), {n1: len(log)}))
+        log.append(Scribe.registration("n1", Scribe.member(f"m{n}"), {n1: len(log)}))
     for n in range(edits):
-        log.append(scribe.edit("n1", {f"wwid/{n % keys}": {"alias": str(n)}}, {n1: len(log)}))
+        log.append(Scribe.edit("n1", {f"wwid/{n % keys}": {"alias": str(n)}}, {n1: len(log)}))
     return log
 
 
 @pytest.mark.slow
-def test_the_replica_is_fast_at_its_limits(scribe: Any) -> None:
+def test_the_replica_is_fast_at_its_limits() -> None:
     """The bounds are loose on purpose: they only catch quadratic behaviour."""
-    log = large(scribe, 100_000, 4_096)
-    replica = scribe.replica(*log)
+    log = large(100_000, 4_096)
+    replica = Scribe.replica(*log)
     began = time.process_time()
     compaction = replica.plan_compaction(replica.registers.clock)
     planned = time.process_time() - began
@@ -652,12 +653,12 @@ def test_the_replica_is_fast_at_its_limits(scribe: Any) -> None:
     assert len(replica) == 4_097
 
 
-def test_one_of_many_members_is_changed_quickly(scribe: Any) -> None:
-    log = large(scribe, 0, 1, limit("members"))
-    replica = scribe.replica(*log)
+def test_one_of_many_members_is_changed_quickly() -> None:
+    log = large(0, 1, limit("members"))
+    replica = Scribe.replica(*log)
     began = time.process_time()
     for n in range(20):
-        member = scribe.member(f"m{n + 1}", state=MemberState.LEFT)
-        replica.commit(scribe.registration("n1", member, replica.registers.clock))
+        member = Scribe.member(f"m{n + 1}", state=MemberState.LEFT)
+        replica.commit(Scribe.registration("n1", member, replica.registers.clock))
     assert (time.process_time() - began) / 20 < 0.02
     assert len(replica.registry.active) == limit("members") - 20

@@ -16,30 +16,31 @@ from store.replica.edits import LATE, SignedEdit, decode_edit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
 from store.replica.snapshot import ReplicaSnapshot, SnapshotError, make_snapshot, read_snapshot
+from tests.support.edits import Scribe
 
 Tamper = Callable[[dict[str, Any]], None]
 
 
-def sample_replica(scribe: Any) -> Replica:
+def sample_replica() -> Replica:
     """Return a partly compacted replica with active and removed members, a conflict, a deletion and void edits."""
-    replica: Replica = scribe.replica(scribe.founding("n1"))
+    replica: Replica = Scribe.replica(Scribe.founding("n1"))
 
     def write(author: str, changes: dict[str, Any], **more: Any) -> SignedEdit:
-        edit: SignedEdit = scribe.edit(author, changes, replica.registers.clock, lamport=replica.registers.lamport + 1, **more)
+        edit: SignedEdit = Scribe.edit(author, changes, replica.registers.clock, lamport=replica.registers.lamport + 1, **more)
         replica.commit(edit)
         return edit
 
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN), ("n5", Role.ADMIN)):
-        write("n1", {MEMBER_PREFIX + name: member_value(scribe.member(name, role))})
+        write("n1", {MEMBER_PREFIX + name: member_value(Scribe.member(name, role))})
     for n in range(6):
         write(("n1", "n2", "n5")[n % 3], {"defaults": {"x": str(n)}, f"wwid/{n % 4}": {"alias": str(n)}})
-    write("n3", {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", Role.OBSERVER, MemberState.LEFT))})
-    write("n4", {MEMBER_PREFIX + "n5": member_value(scribe.member("n5", state=MemberState.RETIRED))})
+    write("n3", {MEMBER_PREFIX + "n3": member_value(Scribe.member("n3", Role.OBSERVER, MemberState.LEFT))})
+    write("n4", {MEMBER_PREFIX + "n5": member_value(Scribe.member("n5", state=MemberState.RETIRED))})
     write("n2", {CLUSTER_KEY: None})
     write("n1", {"wwid/0": None})
     stable = dict(replica.registers.clock)
-    one = scribe.edit("n1", {"overrides": {"text": "one"}}, stable, lamport=replica.registers.lamport + 1)
-    two = scribe.edit("n2", {"overrides": {"text": "two"}}, stable, lamport=replica.registers.lamport + 1, life="a")
+    one = Scribe.edit("n1", {"overrides": {"text": "one"}}, stable, lamport=replica.registers.lamport + 1)
+    two = Scribe.edit("n2", {"overrides": {"text": "two"}}, stable, lamport=replica.registers.lamport + 1, life="a")
     replica.commit(one, two)
     write("n2", {"wwid/9": {"alias": "late"}}, kind=LATE, covers={"wwid/9": []}, life="a")
     compaction = replica.plan_compaction(stable)
@@ -54,12 +55,12 @@ def trusted_keys(replica: Replica) -> dict[bytes, bytes]:
     return {actor: found[0].signing_key for actor, found in replica.authors.items()}
 
 
-def read(scribe: Any, data: bytes, trusted: dict[bytes, bytes] | None = None) -> ReplicaSnapshot:
-    return read_snapshot(data, "c1", scribe.verify, trusted or {})
+def read(data: bytes, trusted: dict[bytes, bytes] | None = None) -> ReplicaSnapshot:
+    return read_snapshot(data, "c1", Scribe.verify, trusted or {})
 
 
-def rebuilt(scribe: Any, snapshot: ReplicaSnapshot) -> Replica:
-    return Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint)
+def rebuilt(snapshot: ReplicaSnapshot) -> Replica:
+    return Replica("c1", Scribe.verify, snapshot.log, snapshot.checkpoint)
 
 
 def same_state(left: Replica, right: Replica) -> bool:
@@ -76,31 +77,31 @@ def same_state(left: Replica, right: Replica) -> bool:
     return bool(observable_state(left) == observable_state(right))
 
 
-def test_a_snapshot_round_trips(scribe: Any) -> None:
-    replica = sample_replica(scribe)
-    snapshot = read(scribe, make_snapshot(replica), trusted_keys(replica))
-    assert same_state(rebuilt(scribe, snapshot), replica)
+def test_a_snapshot_round_trips() -> None:
+    replica = sample_replica()
+    snapshot = read(make_snapshot(replica), trusted_keys(replica))
+    assert same_state(rebuilt(snapshot), replica)
     assert snapshot.checkpoint.clock == replica.registers.clock
-    assert make_snapshot(rebuilt(scribe, snapshot)) == make_snapshot(replica)
+    assert make_snapshot(rebuilt(snapshot)) == make_snapshot(replica)
 
 
-def test_a_snapshot_of_an_uncompacted_replica_round_trips(scribe: Any) -> None:
-    replica = scribe.replica(scribe.founding("n1"))
-    assert same_state(rebuilt(scribe, read(scribe, make_snapshot(replica))), replica)
+def test_a_snapshot_of_an_uncompacted_replica_round_trips() -> None:
+    replica = Scribe.replica(Scribe.founding("n1"))
+    assert same_state(rebuilt(read(make_snapshot(replica))), replica)
 
 
 @pytest.mark.parametrize("collected", [True, False])
-def test_edits_of_an_unknown_kind_are_not_applied_to_the_checkpoint(scribe: Any, collected: bool) -> None:
+def test_edits_of_an_unknown_kind_are_not_applied_to_the_checkpoint(collected: bool) -> None:
     """A receiver that runs a later version must apply them itself."""
-    replica = sample_replica(scribe) if collected else scribe.replica(scribe.founding("n1"))
+    replica = sample_replica() if collected else Scribe.replica(Scribe.founding("n1"))
     base = replica.checkpoint
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
-    replica.commit(scribe.edit("n1", {"wwid/1": {"x": "!"}}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+    replica.commit(Scribe.edit("n1", {"wwid/1": {"x": "!"}}, replica.registers.clock))
     assert replica.unknown_kinds == 1
-    snapshot = read(scribe, make_snapshot(replica), trusted_keys(replica))
+    snapshot = read(make_snapshot(replica), trusted_keys(replica))
     assert snapshot.checkpoint == (base or Checkpoint())
-    assert same_state(rebuilt(scribe, snapshot), replica)
+    assert same_state(rebuilt(snapshot), replica)
 
 
 # -- tampering ----------------------------------------------------------------------------------------------------------------
@@ -117,18 +118,18 @@ def packed(whole: dict[str, Any]) -> bytes:
     return data
 
 
-def refused(scribe: Any, replica: Replica, tamper: Tamper, trusted: dict[bytes, bytes] | None = None) -> str:
+def refused(replica: Replica, tamper: Tamper, trusted: dict[bytes, bytes] | None = None) -> str:
     whole = unpacked(make_snapshot(replica))
     assert packed(whole) == make_snapshot(replica)
     tamper(whole)
     with pytest.raises(SnapshotError) as caught:
-        read(scribe, packed(whole), trusted_keys(replica) if trusted is None else trusted)
+        read(packed(whole), trusted_keys(replica) if trusted is None else trusted)
     assert "\n" not in str(caught.value)
     return str(caught.value)
 
 
-def at(whole: dict[str, Any], scribe: Any, author: str, counter: int) -> int:
-    return next(n for n, raw in enumerate(whole["log"]) if decode_edit(raw).dot == (scribe.actor(author), counter))
+def at(whole: dict[str, Any], author: str, counter: int) -> int:
+    return next(n for n, raw in enumerate(whole["log"]) if decode_edit(raw).dot == (Scribe.actor(author), counter))
 
 
 def forge(
@@ -146,88 +147,88 @@ def live_edit_index(whole: dict[str, Any], key: str) -> int:
     return next(n for n, raw in enumerate(whole["log"]) if decode_edit(raw).dot == dot)
 
 
-def test_a_forged_value_is_refused(scribe: Any) -> None:
+def test_a_forged_value_is_refused() -> None:
     def tamper(whole: dict[str, Any]) -> None:
         forge(whole, live_edit_index(whole, "defaults"), lambda e: e["changes"]["defaults"].update(x="forged"))
 
-    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
+    assert "signature" in refused(sample_replica(), tamper)
 
 
-def test_an_edit_signed_by_another_is_refused(scribe: Any) -> None:
+def test_an_edit_signed_by_another_is_refused() -> None:
     def tamper(whole: dict[str, Any]) -> None:
-        forge(whole, live_edit_index(whole, "defaults"), lambda e: None, lambda body: bytes(scribe.sign("n2", body)))
+        forge(whole, live_edit_index(whole, "defaults"), lambda e: None, lambda body: bytes(Scribe.sign("n2", body)))
 
-    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
+    assert "signature" in refused(sample_replica(), tamper)
 
 
-def test_a_changed_author_is_refused(scribe: Any) -> None:
+def test_a_changed_author_is_refused() -> None:
     def tamper(whole: dict[str, Any]) -> None:
         place = live_edit_index(whole, "overrides")
         forge(whole, place, lambda e: e.update(author="n4"))
 
-    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
+    assert "signature" in refused(sample_replica(), tamper)
 
 
-def test_an_invented_admin_is_refused(scribe: Any) -> None:
+def test_an_invented_admin_is_refused() -> None:
     """No authorized member signed its admission."""
-    replica = sample_replica(scribe)
-    registration = scribe.registration("n2", scribe.member("mallory"), replica.registers.clock)
+    replica = sample_replica()
+    registration = Scribe.registration("n2", Scribe.member("mallory"), replica.registers.clock)
 
     def tamper(whole: dict[str, Any]) -> None:
-        base, actor = whole["base"], scribe.actor("mallory")
+        base, actor = whole["base"], Scribe.actor("mallory")
         whole["log"].append(registration.raw)
-        base["clock"][scribe.actor("n2")] += 1
-        author = ["mallory", scribe.signing_key("mallory"), "admin", registration.edit.lamport, list(registration.dot), "x" * 40]
+        base["clock"][Scribe.actor("n2")] += 1
+        author = ["mallory", Scribe.signing_key("mallory"), "admin", registration.edit.lamport, list(registration.dot), "x" * 40]
         base["authors"][actor] = [author]
         base["siblings"][MEMBER_PREFIX + "mallory"] = [list(registration.dot)]
         base["lamport"] = registration.edit.lamport
 
-    assert "authors" in refused(scribe, replica, tamper)
+    assert "authors" in refused(replica, tamper)
 
 
-def test_a_raised_role_is_refused(scribe: Any) -> None:
+def test_a_raised_role_is_refused() -> None:
     def tamper(whole: dict[str, Any]) -> None:
-        whole["base"]["authors"][scribe.actor("n2")][0][2] = "admin"
+        whole["base"]["authors"][Scribe.actor("n2")][0][2] = "admin"
 
-    assert "authors" in refused(scribe, sample_replica(scribe), tamper)
+    assert "authors" in refused(sample_replica(), tamper)
 
 
 @pytest.mark.parametrize("name", ["n1", "n2", "n5"])
-def test_an_author_without_admission_is_refused(scribe: Any, name: str) -> None:
-    replica = sample_replica(scribe)
+def test_an_author_without_admission_is_refused(name: str) -> None:
+    replica = sample_replica()
 
     def tamper(whole: dict[str, Any]) -> None:
-        by = tuple(whole["base"]["authors"][scribe.actor(name)][0][4])
+        by = tuple(whole["base"]["authors"][Scribe.actor(name)][0][4])
         whole["log"] = [raw for raw in whole["log"] if decode_edit(raw).dot != by]
-        del whole["base"]["authors"][scribe.actor(name)]
+        del whole["base"]["authors"][Scribe.actor(name)]
 
-    refused(scribe, replica, tamper)
+    refused(replica, tamper)
 
 
 @pytest.mark.parametrize("what", ["come back", "made gone"])
-def test_removals_must_be_proven(scribe: Any, what: str) -> None:
+def test_removals_must_be_proven(what: str) -> None:
     def tamper(whole: dict[str, Any]) -> None:
         endings = whole["base"]["endings"]
         if what == "come back":
-            del endings[scribe.actor("n5")]
+            del endings[Scribe.actor("n5")]
         else:
-            endings[scribe.actor("n4")] = ["retired", endings[scribe.actor("n5")][1]]
+            endings[Scribe.actor("n4")] = ["retired", endings[Scribe.actor("n5")][1]]
 
-    assert "removed nodes" in refused(scribe, sample_replica(scribe), tamper)
+    assert "removed nodes" in refused(sample_replica(), tamper)
 
 
-def test_a_forged_history_is_refused_by_a_node_that_knows_a_member(scribe: Any) -> None:
+def test_a_forged_history_is_refused_by_a_node_that_knows_a_member() -> None:
     """The cluster, the names and the actors are the same, but the keys differ."""
-    other = scribe.replica(scribe.founding("n1"))
+    other = Scribe.replica(Scribe.founding("n1"))
     data = make_snapshot(other)
-    assert read(scribe, data)
-    trusted = {scribe.actor("n1"): b"another key" * 3}
+    assert read(data)
+    trusted = {Scribe.actor("n1"): b"another key" * 3}
     with pytest.raises(SnapshotError, match="a different key"):
-        read(scribe, data, trusted)
+        read(data, trusted)
     with pytest.raises(SnapshotError, match="contains none"):
-        read(scribe, data, {scribe.actor("n7"): scribe.signing_key("n7")})
+        read(data, {Scribe.actor("n7"): Scribe.signing_key("n7")})
     with pytest.raises(SnapshotError, match="another cluster"):
-        read_snapshot(data, "c2", scribe.verify, {})
+        read_snapshot(data, "c2", Scribe.verify, {})
 
 
 def change_dot(whole: dict[str, Any], key: str, dot: Any) -> None:
@@ -265,65 +266,65 @@ def change_dot(whole: dict[str, Any], key: str, dot: Any) -> None:
         lambda w: w.pop("log"),
     ],
 )  # fmt: skip
-def test_an_inconsistent_snapshot_is_refused(scribe: Any, tamper: Tamper) -> None:
-    refused(scribe, sample_replica(scribe), tamper)
+def test_an_inconsistent_snapshot_is_refused(tamper: Tamper) -> None:
+    refused(sample_replica(), tamper)
 
 
-def test_a_value_that_was_replaced_is_not_made_live_again(scribe: Any) -> None:
-    replica = scribe.replica(scribe.founding("n1"))
+def test_a_value_that_was_replaced_is_not_made_live_again() -> None:
+    replica = Scribe.replica(Scribe.founding("n1"))
     for value in "12":
-        replica.commit(scribe.edit("n1", {"defaults": {"x": value}}, replica.registers.clock))
+        replica.commit(Scribe.edit("n1", {"defaults": {"x": value}}, replica.registers.clock))
 
     def tamper(whole: dict[str, Any]) -> None:
-        whole["base"]["siblings"]["defaults"] = [[scribe.actor("n1"), 2]]
+        whole["base"]["siblings"]["defaults"] = [[Scribe.actor("n1"), 2]]
 
-    assert "is not current" in refused(scribe, replica, tamper)
+    assert "is not current" in refused(replica, tamper)
 
 
-def test_an_inadmissible_edit_above_the_checkpoint_is_refused(scribe: Any) -> None:
-    replica = sample_replica(scribe)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
-    observed = scribe.edit("n3", {"defaults": {"x": "1"}}, replica.registers.clock)
-    forged = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, signer="n2")
+def test_an_inadmissible_edit_above_the_checkpoint_is_refused() -> None:
+    replica = sample_replica()
+    replica.commit(Scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+    observed = Scribe.edit("n3", {"defaults": {"x": "1"}}, replica.registers.clock)
+    forged = Scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, signer="n2")
     for bad in (observed, forged):
 
         def tamper(whole: dict[str, Any], bad: SignedEdit = bad) -> None:
             whole["log"].append(bad.raw)
 
-        assert "no node would accept" in refused(scribe, replica, tamper)
+        assert "no node would accept" in refused(replica, tamper)
 
 
-def test_an_already_applied_edit_of_a_later_kind_is_refused(scribe: Any) -> None:
-    replica = scribe.replica(scribe.founding("n1"))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
-    later = scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later")
+def test_an_already_applied_edit_of_a_later_kind_is_refused() -> None:
+    replica = Scribe.replica(Scribe.founding("n1"))
+    replica.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    later = Scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later")
 
     def tamper(whole: dict[str, Any]) -> None:
         whole["log"].append(later.raw)
-        whole["base"]["clock"][scribe.actor("n1")] = 3
+        whole["base"]["clock"][Scribe.actor("n1")] = 3
         whole["base"]["lamport"] = 3
 
-    assert "kind" in refused(scribe, replica, tamper)
+    assert "kind" in refused(replica, tamper)
 
 
-def test_a_multiline_name_is_reported_on_one_line(scribe: Any) -> None:
-    data = make_snapshot(sample_replica(scribe)).replace(b"pathmesh-snapshot", b"pathmesh\nsnapsho\x1b")
+def test_a_multiline_name_is_reported_on_one_line() -> None:
+    data = make_snapshot(sample_replica()).replace(b"pathmesh-snapshot", b"pathmesh\nsnapsho\x1b")
     with pytest.raises(SnapshotError) as caught:
-        read(scribe, data)
+        read(data)
     assert str(caught.value).isprintable()
 
 
-def test_the_size_is_bounded(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    data = make_snapshot(sample_replica(scribe))
+def test_the_size_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    data = make_snapshot(sample_replica())
     monkeypatch.setitem(limits.LIMITS, "snapshot_bytes", limits.Limit(len(data) - 1, "bytes", "", ""))
     with pytest.raises(SnapshotError, match="but the limit is"):
-        read(scribe, data)
+        read(data)
 
 
-def assert_refused_or_harmless(scribe: Any, replica: Replica, data: bytes) -> None:
+def assert_refused_or_harmless(replica: Replica, data: bytes) -> None:
     """Assert that the snapshot is refused, or contains only edits of the original replica."""
     try:
-        snapshot = read(scribe, data, trusted_keys(replica))
+        snapshot = read(data, trusted_keys(replica))
     except SnapshotError as error:
         assert "\n" not in str(error)
         return
@@ -333,25 +334,25 @@ def assert_refused_or_harmless(scribe: Any, replica: Replica, data: bytes) -> No
 
 @settings(max_examples=3 * settings().max_examples)
 @given(st.lists(st.tuples(st.integers(0, 2**20), st.integers(0, 255)), min_size=1, max_size=4))
-def test_damaged_bytes_are_refused_or_harmless(scribe: Any, damage: list[tuple[int, int]]) -> None:
-    replica = _cached_sample_replica(scribe)
+def test_damaged_bytes_are_refused_or_harmless(damage: list[tuple[int, int]]) -> None:
+    replica = _cached_sample_replica()
     data = bytearray(make_snapshot(replica))
     for position, value in damage:
         data[position % len(data)] = value
-    assert_refused_or_harmless(scribe, replica, bytes(data))
+    assert_refused_or_harmless(replica, bytes(data))
 
 
 @given(st.integers(0, 2**20), st.binary(max_size=20))
-def test_truncated_and_extended_bytes_are_refused(scribe: Any, cut: int, tail: bytes) -> None:
-    replica = _cached_sample_replica(scribe)
+def test_truncated_and_extended_bytes_are_refused(cut: int, tail: bytes) -> None:
+    replica = _cached_sample_replica()
     data = make_snapshot(replica)
     changed = data[: cut % len(data)] + tail
     if changed != data:
         with pytest.raises(SnapshotError):
-            read(scribe, changed)
+            read(changed)
     if tail:
         with pytest.raises(SnapshotError):
-            read(scribe, data + tail)
+            read(data + tail)
 
 
 @given(st.binary(max_size=200))
@@ -361,9 +362,9 @@ def test_truncated_and_extended_bytes_are_refused(scribe: Any, cut: int, tail: b
 @example(b"\x84\xa6format\xb1pathmesh-snapshot\xa3log\xdd\xff\xff\xff\xff")
 @example(b"\x84\xa6format\xb1pathmesh-snapshot\xa4base\xc6\xff\xff\xff\xff")
 @example(b"\x91" * 100_000)
-def test_any_bytes_are_refused(scribe: Any, data: bytes) -> None:
+def test_any_bytes_are_refused(data: bytes) -> None:
     with pytest.raises(SnapshotError):
-        read(scribe, data)
+        read(data)
 
 
 JSON_LIKE = st.recursive(
@@ -377,17 +378,17 @@ JSON_LIKE = st.recursive(
 
 @settings(max_examples=2 * settings().max_examples)
 @given(st.sampled_from([*Checkpoint.__struct_fields__]), JSON_LIKE)
-def test_a_checkpoint_with_any_field_replaced_is_refused_or_harmless(scribe: Any, name: str, value: Any) -> None:
-    replica = _cached_sample_replica(scribe)
+def test_a_checkpoint_with_any_field_replaced_is_refused_or_harmless(name: str, value: Any) -> None:
+    replica = _cached_sample_replica()
     whole = unpacked(make_snapshot(replica))
     whole["base"][name] = value
-    assert_refused_or_harmless(scribe, replica, packed(whole))
+    assert_refused_or_harmless(replica, packed(whole))
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(st.data())
-def test_a_checkpoint_with_one_dot_replaced_is_refused(scribe: Any, data: st.DataObject) -> None:
-    replica = _cached_sample_replica(scribe)
+def test_a_checkpoint_with_one_dot_replaced_is_refused(data: st.DataObject) -> None:
+    replica = _cached_sample_replica()
     whole = unpacked(make_snapshot(replica))
     siblings = whole["base"]["siblings"]
     key = data.draw(st.sampled_from(sorted(siblings)))
@@ -397,13 +398,13 @@ def test_a_checkpoint_with_one_dot_replaced_is_refused(scribe: Any, data: st.Dat
     if dot != siblings[key][place]:
         siblings[key][place] = dot
         with pytest.raises(SnapshotError):
-            read(scribe, packed(whole))
+            read(packed(whole))
 
 
 _cache: list[Replica] = []
 
 
-def _cached_sample_replica(scribe: Any) -> Replica:
+def _cached_sample_replica() -> Replica:
     if not _cache:
-        _cache.append(sample_replica(scribe))
+        _cache.append(sample_replica())
     return _cache[0]

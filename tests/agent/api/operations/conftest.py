@@ -7,6 +7,7 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 LUNS = f"""
@@ -27,11 +28,11 @@ target_wwpn = "0x50014380242b0201"
 
 
 @pytest.fixture(scope="module")
-def hosted(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
+def hosted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Run a node whose simulated host sees one LUN through two paths. The LUN is allow-listed and applied."""
-    settings = settings_in(tmp_path_factory.mktemp("hosted"))
+    settings = make_settings(tmp_path_factory.mktemp("hosted"))
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=LUNS) as node:
+    with LiveNode(settings, luns=LUNS) as node:
         changes = [
             {"key": "defaults", "set": {"learn-window": "0"}},
             {"key": f"wwid/{A}", "set": {"alias": "vmpool-a"}},

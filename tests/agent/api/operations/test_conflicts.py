@@ -11,6 +11,7 @@ from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 from store.database.pending_calls import PendingCalls
 from store.errors import UnavailableError
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -18,17 +19,17 @@ KEY = f"wwid/{A}"
 
 
 @pytest.fixture
-def conflicted(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Callable[..., Any]]:
+def conflicted(tmp_path: Path) -> Iterator[Callable[..., Any]]:
     """Run a node whose database contains concurrent edits of three nodes."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(
+    plant(
         settings,
         {"n1": {KEY: {"alias": "start"}, f"wwid/{B}": {"alias": "other"}}},
         {"n1": {KEY: {"alias": "one"}}, "n2": {KEY: {"alias": "two"}}, "n3": {KEY: None}},
         {"n1": {"overrides": {"text": "# one\n"}}, "n2": {"overrides": {"text": "# two\n"}}},
     )
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         yield node
 
 
@@ -186,10 +187,10 @@ def test_a_refused_merge_changes_nothing(conflicted: Any) -> None:
     assert conflicted.get("/v1/conflicts") == before
 
 
-def test_a_merge_is_one_validated_edit(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_a_merge_is_one_validated_edit(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(
+    plant(
         settings,
         {"n1": {KEY: {"alias": "defaults", "comment": "old"}}},
         {
@@ -198,7 +199,7 @@ def test_a_merge_is_one_validated_edit(tmp_path: Path, settings_in: Any, plant_e
             "n3": {KEY: {"alias": "defaults", "comment": "old", "no-path-retry": "47"}},
         },
     )
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         assert conflict(node)["alias"] is None, "a command with this alias would resolve the other conflict"
         for key, status in (("defaults", 422), (KEY, 200)):
             assert conflict(node, key)["merge"]["refusal"] is None

@@ -17,6 +17,7 @@ from agent.web.static_files import load_files
 from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for
 from store.limits import limit
+from tests.support.nodes import LiveNode, make_settings
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -146,11 +147,11 @@ def test_the_number_of_streams_is_limited(lone: Any) -> None:
 
 
 @pytest.fixture
-def private_node(tmp_path: Path, live_node: Any, settings_in: Any) -> Iterator[Any]:
+def private_node(tmp_path: Path) -> Iterator[Any]:
     """Run a node that is not shared with other tests."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         yield node
 
 
@@ -180,10 +181,10 @@ def test_a_stalled_client_is_dropped_and_can_resume(private_node: Any, monkeypat
     assert private_node.get("/v1/status")["node"] == "n1"
 
 
-def test_streams_end_when_the_agent_stops_and_resume_after_a_restart(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_streams_end_when_the_agent_stops_and_resume_after_a_restart(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         reader = Reader(node, "?since=0")
         reader.until("agent-started")
         begun = time.monotonic()
@@ -192,7 +193,7 @@ def test_streams_end_when_the_agent_stops_and_resume_after_a_restart(tmp_path: P
         reader.end()
     assert reader.text.endswith("0\r\n\r\n"), "the stream ended cleanly"
     last = reader.events()[-1]["cursor"]
-    with live_node(settings) as node, Reader(node, Last_Event_ID=str(last)) as reader:
+    with LiveNode(settings) as node, Reader(node, Last_Event_ID=str(last)) as reader:
         reader.until("agent-started")
         assert [e["kind"] for e in reader.events()] == ["agent-stopped", "agent-started"]
         assert [e["cursor"] for e in reader.events()] == [last + 1, last + 2]

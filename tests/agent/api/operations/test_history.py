@@ -10,6 +10,7 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.apply_outcome import APPLIED_CLOCK
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -28,12 +29,12 @@ target_wwpn = "0x50014380242b0101"
 
 
 @pytest.fixture
-def conflicted(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
+def conflicted(tmp_path: Path) -> Iterator[Any]:
     """Run a node whose database contains three edits, the last two of them concurrent."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(settings, {"n1": {KEY: {"alias": "start"}}}, {"n1": {KEY: {"alias": "one"}}, "n2": {KEY: {"alias": "two"}}})
-    with live_node(settings) as node:
+    plant(settings, {"n1": {KEY: {"alias": "start"}}}, {"n1": {KEY: {"alias": "one"}}, "n2": {KEY: {"alias": "two"}}})
+    with LiveNode(settings) as node:
         yield node
 
 
@@ -133,11 +134,11 @@ def test_an_impossible_revert_is_refused(conflicted: Any) -> None:
 
 
 @pytest.fixture
-def hosted(tmp_path: Path, live_node: Any, settings_in: Any) -> Iterator[Callable[[], Any]]:
+def hosted(tmp_path: Path) -> Iterator[Callable[[], Any]]:
     """Run a node with a simulated host."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=LUNS) as node:
+    with LiveNode(settings, luns=LUNS) as node:
         yield node
 
 
@@ -171,11 +172,11 @@ def test_edits_that_affect_no_host_do_not_advance_the_applied_clock(hosted: Any)
     assert clock() == before, "a redundant cell update would cost every peer a message"
 
 
-def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=LUNS) as node:
+    with LiveNode(settings, luns=LUNS) as node:
         edit = node.write("POST", "/v1/config/wwids", {"wwid": A}).json["edit"]
         wait_for("it is applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])
-    with live_node(settings, luns=LUNS) as node:
+    with LiveNode(settings, luns=LUNS) as node:
         wait_for("the edit is still applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])

@@ -7,6 +7,7 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell
+from tests.support.nodes import LiveNode, make_settings
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
 PATHS = {"usable": 2, "active": 2, "standby": 0, "marginal": 0, "failed": 0, "visible": 2, "expected": 2, "expected_source": "learned"}
@@ -39,11 +40,11 @@ REPORTED = (
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Run a node that has storages of several types and has reported cells for them."""
-    settings = settings_in(tmp_path_factory.mktemp("storages"))
+    settings = make_settings(tmp_path_factory.mktemp("storages"))
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as found:
+    with LiveNode(settings) as found:
         sections = {
             f"wwid/{A}": {"alias": "pool"},
             f"wwid/{B}": {},

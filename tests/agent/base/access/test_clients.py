@@ -21,6 +21,7 @@ from agent.base.access.clients import Client, may_write, peer_credentials
 from agent.base.access.name_service import LOOKUP_CACHE_SECONDS, NameService
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.ports import free_ports
+from tests.support.nodes import LiveNode, make_settings
 
 NOBODY = 65534
 ADMINS = grp.getgrgid(1).gr_name
@@ -52,15 +53,15 @@ print(json.dumps(answers))
 
 
 @pytest.fixture(scope="module")
-def open_node(live_node: Any, settings_in: Any) -> Iterator[Any]:
+def open_node() -> Iterator[Any]:
     """Run a node whose socket and directory are accessible to all users."""
     directory = Path(tempfile.mkdtemp(prefix="pathmesh-access-"))
     directory.chmod(0o755)
     api = {"mode": 0o666, "group": ADMINS, "admin_group": ADMINS}
-    settings = settings_in(directory, api=api, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
+    settings = make_settings(directory, api=api, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
     try:
-        with live_node(settings) as node:
+        with LiveNode(settings) as node:
             yield node
     finally:
         shutil.rmtree(directory)

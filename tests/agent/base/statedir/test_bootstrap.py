@@ -27,6 +27,7 @@ from store.failpoints import FAILPOINTS
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.edits import decode_edit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
+from tests.support.nodes import LiveNode, make_settings
 
 
 def load_database(settings: Any) -> Any:
@@ -60,8 +61,8 @@ def refusal(settings: Any, token: str, name: str = "n2") -> PathmeshError:
 # -- init -------------------------------------------------------------------------------------------------------------
 
 
-def test_the_first_node_is_the_admin_of_a_new_cluster(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_the_first_node_is_the_admin_of_a_new_cluster(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     found = load_database(settings)
     birth = decode_node_identity(found.meta["node"], settings)
@@ -76,17 +77,17 @@ def test_the_first_node_is_the_admin_of_a_new_cluster(tmp_path: Path, settings_i
     assert (settings.node.state_dir / "pathmesh.db").stat().st_mode & 0o777 == 0o600
 
 
-def test_two_clusters_are_never_the_same(tmp_path: Path, settings_in: Any) -> None:
+def test_two_clusters_are_never_the_same(tmp_path: Path) -> None:
     births = []
     for name in ("a", "b"):
-        settings = settings_in(tmp_path / name)
+        settings = make_settings(tmp_path / name)
         init_cluster(settings, "n1", "san")
         births.append(decode_node_identity(load_database(settings).meta["node"], settings))
     assert births[0].cluster_id != births[1].cluster_id and births[0].actor != births[1].actor
 
 
-def test_a_node_cannot_be_created_twice(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_a_node_cannot_be_created_twice(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     before = files(tmp_path)
     for attempt in (lambda: init_cluster(settings, "n1", "san"), lambda: join_cluster(settings, foreign_token(), "n1")):
@@ -96,15 +97,15 @@ def test_a_node_cannot_be_created_twice(tmp_path: Path, settings_in: Any) -> Non
     assert files(tmp_path) == before
 
 
-def test_a_node_created_after_the_first_check_is_preserved(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    settings = settings_in(tmp_path)
+def test_a_node_created_after_the_first_check_is_preserved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     monkeypatch.setattr("agent.base.statedir.bootstrap.check_not_set_up", lambda *_: None)
     assert refusal(settings, foreign_token()).code == "already-member"
 
 
-def test_an_agent_started_too_early_does_not_block_setup(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_an_agent_started_too_early_does_not_block_setup(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
 
     async def start() -> None:
         async with open_agent(settings):
@@ -120,8 +121,8 @@ def test_an_agent_started_too_early_does_not_block_setup(tmp_path: Path, setting
     assert decode_node_identity(load_database(settings).meta["node"], settings).name == "n1"
 
 
-def test_keys_alone_are_enough_to_refuse(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_keys_alone_are_enough_to_refuse(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     NodeKeys.generate().save(settings.node.keys_dir)
     with pytest.raises(UsageError, match=r"mesh\.key"):
         init_cluster(settings, "n1", "san")
@@ -129,8 +130,8 @@ def test_keys_alone_are_enough_to_refuse(tmp_path: Path, settings_in: Any) -> No
 
 
 @pytest.mark.parametrize("name", ["", "-x", "x-", "a b", "n1.example", "x" * 64, "ü"])
-def test_an_invalid_node_name_is_refused(tmp_path: Path, settings_in: Any, name: str) -> None:
-    settings = settings_in(tmp_path)
+def test_an_invalid_node_name_is_refused(tmp_path: Path, name: str) -> None:
+    settings = make_settings(tmp_path)
     with pytest.raises(UsageError) as caught:
         init_cluster(settings, name, "san")
     assert caught.value.code == "bad-name" and not files(tmp_path)
@@ -142,9 +143,9 @@ def test_an_invalid_cluster_name_is_refused(cluster: str) -> None:
         check_names("n1", cluster)
 
 
-def test_a_write_failure_leaves_nothing_behind(tmp_path: Path, settings_in: Any) -> None:
+def test_a_write_failure_leaves_nothing_behind(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("a file where the directory should be")
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     with pytest.raises(UnavailableError) as caught:
         init_cluster(settings, "n1", "san")
     assert caught.value.code == "state-dir" and str(settings.node.state_dir) in caught.value.message
@@ -153,7 +154,7 @@ def test_a_write_failure_leaves_nothing_behind(tmp_path: Path, settings_in: Any)
     init_cluster(settings, "n1", "san")
 
 
-def test_a_directory_locked_by_another_process_is_unchanged(tmp_path: Path, settings_in: Any) -> None:
+def test_a_directory_locked_by_another_process_is_unchanged(tmp_path: Path) -> None:
     async def while_locked() -> None:
         database = await Database.open(settings.node.state_dir)
         (settings.node.state_dir / "pathmesh.db").rename(tmp_path / "aside")  # as if the process had not created it yet
@@ -165,7 +166,7 @@ def test_a_directory_locked_by_another_process_is_unchanged(tmp_path: Path, sett
         finally:
             await database.close()
 
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     asyncio.run(while_locked())
 
 
@@ -179,10 +180,10 @@ def foreign_token() -> str:
 
 
 @pytest.fixture(scope="module")
-def sponsor(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    settings = settings_in(tmp_path_factory.mktemp("sponsor"))
+def sponsor(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    settings = make_settings(tmp_path_factory.mktemp("sponsor"))
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         yield node
 
 
@@ -192,8 +193,8 @@ def create_token(sponsor: Any, **body: Any) -> str:
     return str(answer.json["token"])
 
 
-def test_a_node_joins_and_stores_the_sponsors_reply(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
-    settings = settings_in(tmp_path / "first")
+def test_a_node_joins_and_stores_the_sponsors_reply(tmp_path: Path, sponsor: Any) -> None:
+    settings = make_settings(tmp_path / "first")
     token = create_token(sponsor, uses=2, role="observer")
     join_cluster(settings, f" {token[:30]}\n  {token[30:]}\n", "n2")
     found = load_database(settings)
@@ -206,14 +207,14 @@ def test_a_node_joins_and_stores_the_sponsors_reply(tmp_path: Path, settings_in:
     again, elsewhere = refusal(settings, token, "n2"), refusal(settings, foreign_token(), "n2")
     assert again.code == elsewhere.code == "already-member"
     assert "in cluster 'san';" in again.message and "'san', and the token is for another cluster;" in elsewhere.message
-    other = settings_in(tmp_path / "other")
+    other = make_settings(tmp_path / "other")
     assert refusal(other, token, "n2").code == "name-taken"
     join_cluster(other, token, "n3")
-    assert refusal(settings_in(tmp_path / "third"), token, "n4").code == "token-used"
+    assert refusal(make_settings(tmp_path / "third"), token, "n4").code == "token-used"
 
 
-def test_invalid_tokens_are_refused(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_invalid_tokens_are_refused(tmp_path: Path, sponsor: Any) -> None:
+    settings = make_settings(tmp_path)
     revoked = create_token(sponsor)
     sponsor.ask("DELETE", f"/v1/members/tokens/{JoinToken.parse(revoked).id}")
     assert refusal(settings, revoked).code == "token-revoked"
@@ -228,9 +229,9 @@ def test_invalid_tokens_are_refused(tmp_path: Path, settings_in: Any, sponsor: A
     join_cluster(settings, real.text(), "n9")
 
 
-def test_a_lost_reply_is_requested_again(tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lost_reply_is_requested_again(tmp_path: Path, sponsor: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The sponsor admitted the node, but its reply was lost. Repeating the command continues with the same node identity."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     token = create_token(sponsor)
 
     async def lost(*arguments: Any) -> Any:
@@ -252,18 +253,16 @@ def test_a_lost_reply_is_requested_again(tmp_path: Path, settings_in: Any, spons
     assert member["actor"] == birth.actor.hex()
 
 
-def test_a_reinstalled_host_gets_a_hint_on_how_to_rejoin(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
-    join_cluster(settings_in(tmp_path / "old"), create_token(sponsor), "anew")
-    settings, token = settings_in(tmp_path / "new"), create_token(sponsor)
+def test_a_reinstalled_host_gets_a_hint_on_how_to_rejoin(tmp_path: Path, sponsor: Any) -> None:
+    join_cluster(make_settings(tmp_path / "old"), create_token(sponsor), "anew")
+    settings, token = make_settings(tmp_path / "new"), create_token(sponsor)
     assert "pathmesh node retire anew" in refusal(settings, token, "anew").hint
     sponsor.run(sponsor.node.removals.remove("anew", evict=False))
     assert join_cluster(settings, token, "anew").cluster_name == "san"
 
 
-def test_a_node_retired_before_the_reply_arrived_starts_over(
-    tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    settings, token = settings_in(tmp_path), create_token(sponsor)
+def test_a_node_retired_before_the_reply_arrived_starts_over(tmp_path: Path, sponsor: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings, token = make_settings(tmp_path), create_token(sponsor)
 
     async def lost(*arguments: Any) -> Any:
         await request_join(*arguments)
@@ -282,8 +281,8 @@ def test_a_node_retired_before_the_reply_arrived_starts_over(
 
 
 @pytest.mark.slow
-def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
-    command = [sys.executable, "-m", "agent.cli", "--config", str(settings_in(tmp_path).source), "join", "-", "--name", "piped"]
+def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, sponsor: Any) -> None:
+    command = [sys.executable, "-m", "agent.cli", "--config", str(make_settings(tmp_path).source), "join", "-", "--name", "piped"]
     done = subprocess.run(
         command, input=create_token(sponsor, role="observer") + "\n", capture_output=True, text=True, timeout=120, check=False
     )
@@ -305,24 +304,24 @@ def assert_registered(settings: Any, sponsor: Any, name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("setup.")])
-def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, settings_in: Any, sponsor: Any, failpoint: str) -> None:
-    settings, token, name = settings_in(tmp_path), create_token(sponsor), failpoint.replace(".", "-")
+def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, sponsor: Any, failpoint: str) -> None:
+    settings, token, name = make_settings(tmp_path), create_token(sponsor), failpoint.replace(".", "-")
     run_until_killed(settings, failpoint, "join", token, "--name", name)
     join_cluster(settings, token, name)
     assert_registered(settings, sponsor, name)
 
 
 @pytest.mark.slow
-def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     run_until_killed(settings, "setup.keys", "init", "--name", "n1")
     (settings.node.keys_dir / "signing.key").rename(settings.node.keys_dir / "signing.key.tmp")
     init_cluster(settings, "n1", "san")
     assert read_watermark(settings.node.state_dir).members[0].signing_key == NodeKeys.load(settings.node.keys_dir).signing_public
 
 
-def test_the_released_marker_of_an_interrupted_setup_is_read(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_the_released_marker_of_an_interrupted_setup_is_read(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
 
     async def interrupted_setup() -> None:
         database = await Database.open(settings.node.state_dir)
@@ -336,9 +335,9 @@ def test_the_released_marker_of_an_interrupted_setup_is_read(tmp_path: Path, set
 
 
 def test_a_failed_repetition_keeps_the_keys_that_the_sponsor_registered(
-    tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, sponsor: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    settings, token = settings_in(tmp_path), create_token(sponsor)
+    settings, token = make_settings(tmp_path), create_token(sponsor)
 
     async def interrupted(*arguments: Any) -> Any:
         await request_join(*arguments)

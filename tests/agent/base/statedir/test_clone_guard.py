@@ -15,20 +15,21 @@ from agent.main import open_agent
 from gossip.wire.keys import NodeKeys
 from gossip.wire.zeromq import ZeroMQTransport
 from store.database.sqlite import DATABASE_FILE_NAME
+from tests.support.nodes import make_settings, plant
 
 pytestmark = pytest.mark.anyio
 
 
 @pytest.fixture
-def original(tmp_path, settings_in):
-    settings = settings_in(tmp_path / "a")
+def original(tmp_path):
+    settings = make_settings(tmp_path / "a")
     init_cluster(settings, "n1", "san")
     return settings
 
 
 @pytest.fixture
-def elsewhere(tmp_path, settings_in):
-    return settings_in(tmp_path / "b")
+def elsewhere(tmp_path):
+    return make_settings(tmp_path / "b")
 
 
 def clone(source, target):
@@ -60,8 +61,8 @@ async def test_a_clone_stays_withdrawn_and_never_locks_out_its_original(original
         assert not await starts_as_copy(replace(original, gossip=elsewhere.gossip)), "the two hosts have swapped their addresses"
 
 
-async def test_a_clone_without_its_database_is_detected(original, elsewhere, plant_edits):
-    await asyncio.to_thread(plant_edits, original, {"n2": {"ack/x": {"n": "1"}}})
+async def test_a_clone_without_its_database_is_detected(original, elsewhere):
+    await asyncio.to_thread(plant, original, {"n2": {"ack/x": {"n": "1"}}})
     assert not await starts_as_copy(original)
     clone(original, elsewhere)
     (elsewhere.node.state_dir / DATABASE_FILE_NAME).unlink()

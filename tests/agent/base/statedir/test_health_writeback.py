@@ -16,6 +16,7 @@ from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
 from store.health.streams import OwnStream
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -42,12 +43,12 @@ def short_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health_writeback, "MIN_WRITE_INTERVAL_SECONDS", 0.02)
 
 
-async def start_writeback(memory_cluster: Any, eventually: Any) -> tuple[Any, FakeDatabase, HealthWriteback, "asyncio.Task[None]"]:
+async def start_writeback(memory_cluster: Any) -> tuple[Any, FakeDatabase, HealthWriteback, "asyncio.Task[None]"]:
     cluster = memory_cluster("n1", "n2")
     disk = FakeDatabase()
     writeback = HealthWriteback(disk, cluster["n1"].engine)  # type: ignore[arg-type]
     cluster["n2"].runner.observe([Cell(MULTIPATH_MAP, A, "healthy")])
-    await eventually("n2's health has arrived", lambda: cluster["n1"].view.cells_of("n2", MULTIPATH_MAP))
+    await until("n2's health has arrived", lambda: cluster["n1"].view.cells_of("n2", MULTIPATH_MAP))
     return cluster, disk, writeback, asyncio.ensure_future(writeback.run())
 
 
@@ -57,12 +58,12 @@ async def cancel_task(task: "asyncio.Task[None]") -> None:
         await task
 
 
-async def test_only_peer_streams_are_written_and_can_be_read_back(memory_cluster: Any, eventually: Any, short_interval: None) -> None:
-    _, disk, writeback, task = await start_writeback(memory_cluster, eventually)
+async def test_only_peer_streams_are_written_and_can_be_read_back(memory_cluster: Any, short_interval: None) -> None:
+    _, disk, writeback, task = await start_writeback(memory_cluster)
     writeback.on_change(Publish(health=frozenset({"n1"})))
     writeback.on_change(Publish(keys=frozenset({"defaults"})))
     writeback.on_change(Publish(health=frozenset({"n1", "n2"})))
-    await eventually("n2 is written", lambda: disk.writes)
+    await until("n2 is written", lambda: disk.writes)
     [(rows, gone)] = disk.writes
     assert set(rows) == {"n2"} and not gone
     stream = decode_stream(rows["n2"], 0)
@@ -70,41 +71,41 @@ async def test_only_peer_streams_are_written_and_can_be_read_back(memory_cluster
     await cancel_task(task)
 
 
-async def test_many_changes_are_one_write(memory_cluster: Any, eventually: Any, short_interval: None) -> None:
-    _, disk, writeback, task = await start_writeback(memory_cluster, eventually)
+async def test_many_changes_are_one_write(memory_cluster: Any, short_interval: None) -> None:
+    _, disk, writeback, task = await start_writeback(memory_cluster)
     for _ in range(50):
         writeback.on_change(Publish(health=frozenset({"n2"})))
-    await eventually("n2 is written", lambda: disk.writes)
+    await until("n2 is written", lambda: disk.writes)
     await asyncio.sleep(0.06)
     assert len(disk.writes) == 1
     await cancel_task(task)
 
 
-async def test_a_node_without_a_stream_loses_its_row(memory_cluster: Any, eventually: Any, short_interval: None) -> None:
-    _, disk, writeback, task = await start_writeback(memory_cluster, eventually)
+async def test_a_node_without_a_stream_loses_its_row(memory_cluster: Any, short_interval: None) -> None:
+    _, disk, writeback, task = await start_writeback(memory_cluster)
     writeback.on_change(Publish(health=frozenset({"n9"})))
-    await eventually("n9 is dropped", lambda: disk.writes)
+    await until("n9 is dropped", lambda: disk.writes)
     assert disk.writes == [({}, {"n9"})]
     await cancel_task(task)
 
 
-async def test_a_failed_write_is_retried_with_the_next_change(memory_cluster: Any, eventually: Any, short_interval: None) -> None:
-    _, disk, writeback, task = await start_writeback(memory_cluster, eventually)
+async def test_a_failed_write_is_retried_with_the_next_change(memory_cluster: Any, short_interval: None) -> None:
+    _, disk, writeback, task = await start_writeback(memory_cluster)
     disk.broken = True
     writeback.on_change(Publish(health=frozenset({"n2", "n9"})))
     await asyncio.sleep(0.06)
     disk.broken = False
     writeback.on_change(Publish(health=frozenset({"n8"})))
-    await eventually("it is written after all", lambda: disk.writes)
+    await until("it is written after all", lambda: disk.writes)
     rows, gone = disk.writes[0]
     assert set(rows) == {"n2"} and gone == {"n8", "n9"}
     await cancel_task(task)
 
 
-async def test_a_clean_stop_writes_the_latest_state(memory_cluster: Any, eventually: Any) -> None:
-    _, disk, writeback, task = await start_writeback(memory_cluster, eventually)
+async def test_a_clean_stop_writes_the_latest_state(memory_cluster: Any) -> None:
+    _, disk, writeback, task = await start_writeback(memory_cluster)
     writeback.on_change(Publish(health=frozenset({"n2"})))
-    await eventually("the first is written", lambda: disk.writes)
+    await until("the first is written", lambda: disk.writes)
     writeback.on_change(Publish(health=frozenset({"n2", "n9"})))
     await cancel_task(task)
     assert [(set(rows), gone) for rows, gone in disk.writes] == [({"n2"}, set()), ({"n2"}, {"n9"})]

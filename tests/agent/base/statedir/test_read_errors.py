@@ -20,17 +20,18 @@ from store.database.files import database_exists, require_readable
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError
 from tests.agent.base.statedir.failing_reads import Fault, failing_reads
+from tests.support.nodes import make_settings, plant
 
 pytestmark = pytest.mark.anyio
 once_or_lasting = pytest.mark.parametrize("count", [1, math.inf])
 
 
 @pytest.fixture
-async def settings(tmp_path, settings_in, plant_edits):
+async def settings(tmp_path):
     """Return the settings of a node that would replace a damaged database, because it has a peer."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
-    await run_sync(plant_edits, settings, {"n2": {"ack/y": {"n": "2"}}})
+    await run_sync(plant, settings, {"n2": {"ack/y": {"n": "2"}}})
     await start(settings)
     return settings
 

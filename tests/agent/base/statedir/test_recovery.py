@@ -17,17 +17,18 @@ from agent.base.statedir.recovery import OpenedState, open_state
 from agent.base.statedir.watermark import Watermark, read_watermark, write_watermark
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
+from tests.support.nodes import make_settings, plant
 
 pytestmark = pytest.mark.anyio
 Open = Callable[..., Any]
 
 
 @pytest.fixture
-async def settings(tmp_path: Path, settings_in: Any, plant_edits: Any) -> Any:
+async def settings(tmp_path: Path) -> Any:
     """Return the settings of a previously started node in a two-node cluster."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
-    await run_sync(plant_edits, settings, {"n1": {"ack/x": {"n": "1"}}, "n2": {"ack/y": {"n": "2"}}})
+    await run_sync(plant, settings, {"n1": {"ack/x": {"n": "1"}}, "n2": {"ack/y": {"n": "2"}}})
     async with opened(settings):
         pass
     return settings
@@ -244,8 +245,8 @@ async def test_a_start_interrupted_at_any_point_is_completed_by_the_next(setting
         assert state.restored and state.identity.bootstrap == before.members and state.epoch == before.epoch + 2
 
 
-async def test_a_node_that_is_alone_does_not_start_without_its_database(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+async def test_a_node_that_is_alone_does_not_start_without_its_database(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
     kept = path(settings).read_bytes()
     path(settings).write_bytes(b"this is no database at all" * 400)
@@ -257,8 +258,8 @@ async def test_a_node_that_is_alone_does_not_start_without_its_database(tmp_path
     path(settings).write_bytes(kept)
 
 
-async def test_a_lone_node_with_an_older_database_reports_it_and_continues(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+async def test_a_lone_node_with_an_older_database_reports_it_and_continues(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
     copy(settings, tmp_path / "backup")
     async with opened(settings):
@@ -279,16 +280,16 @@ async def test_a_lone_node_with_an_older_database_reports_it_and_continues(tmp_p
         assert not state.restored
 
 
-async def test_the_watermark_of_another_node_is_refused(settings: Any, tmp_path: Path, settings_in: Any) -> None:
-    other = settings_in(tmp_path / "other")
+async def test_the_watermark_of_another_node_is_refused(settings: Any, tmp_path: Path) -> None:
+    other = make_settings(tmp_path / "other")
     await run_sync(init_cluster, other, "n9", "elsewhere")
     shutil.copy(other.node.state_dir / "guard", settings.node.state_dir / "guard")
     fault = await refused(settings)
     assert fault.code == "guard-mismatch" and "n9" in fault.message and "n1" in fault.message and "copied" in fault.hint
 
 
-async def test_a_lost_database_is_not_recreated_with_the_keys_of_another_node(settings: Any, tmp_path: Path, settings_in: Any) -> None:
-    other = settings_in(tmp_path / "other")
+async def test_a_lost_database_is_not_recreated_with_the_keys_of_another_node(settings: Any, tmp_path: Path) -> None:
+    other = make_settings(tmp_path / "other")
     await run_sync(init_cluster, other, "n9", "elsewhere")
     shutil.rmtree(settings.node.keys_dir)
     shutil.copytree(other.node.keys_dir, settings.node.keys_dir)

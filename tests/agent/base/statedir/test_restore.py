@@ -32,13 +32,14 @@ from gossip.join import tokens
 from store.database.export import open_snapshot
 from store.errors import PathmeshError
 from store.failpoints import FAILPOINTS
+from tests.support.nodes import make_settings
 
 GOLDEN = Path(__file__).parents[3] / "data" / "golden"
 
 
 @pytest.fixture
-def node(tmp_path: Path, settings_in: Any) -> Settings:
-    settings = settings_in(tmp_path)
+def node(tmp_path: Path) -> Settings:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     return settings
 
@@ -226,9 +227,9 @@ INSTALLED = {"keys/mesh.key", "keys/join.key", "keys/signing.key"}
     [("restore.prepared", set()), ("restore.decided", {"state/restoring/keys.backup"}), ("restore.half", INSTALLED)],
 )
 def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
-    node: Settings, file: Path, tmp_path: Path, settings_in: Any, failpoint: str, left: set[str]
+    node: Settings, file: Path, tmp_path: Path, failpoint: str, left: set[str]
 ) -> None:
-    spare = settings_in(tmp_path / "spare")
+    spare = make_settings(tmp_path / "spare")
     command = [sys.executable, "-m", "agent.cli", "--config", spare.source, "restore", file]
     assert subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, check=False).returncode == -signal.SIGKILL
     assert files_with_keys(spare, node) == left
@@ -245,12 +246,12 @@ def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
 @pytest.mark.parametrize("fault", [KeyboardInterrupt(), OSError(errno.ENOSPC, "No space left on device")], ids=["ctrl-c", "error"])
 @pytest.mark.parametrize("occupied", [False, True], ids=["new-host", "same-host"])
 def test_a_restore_that_fails_at_any_sync_is_complete_or_undone(
-    node: Settings, file: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch, fault: BaseException, occupied: bool
+    node: Settings, file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: BaseException, occupied: bool
 ) -> None:
     sql(node.node.state_dir, "INSERT INTO meta VALUES ('later', x'00')")
     outcomes = set()
     for failing in itertools.count():
-        host, calls = settings_in(tmp_path / f"host{failing}"), itertools.count()
+        host, calls = make_settings(tmp_path / f"host{failing}"), itertools.count()
         if occupied:
             shutil.copytree(node.node.state_dir, host.node.state_dir)
             shutil.copytree(node.node.keys_dir, host.node.keys_dir)
@@ -279,10 +280,8 @@ def test_a_restore_that_fails_at_any_sync_is_complete_or_undone(
 
 
 @pytest.mark.parametrize("folder", ["restoring", "restoring.tmp"])
-def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
-    node: Settings, file: Path, tmp_path: Path, settings_in: Any, folder: str
-) -> None:
-    spare = settings_in(tmp_path / "spare")
+def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(node: Settings, file: Path, tmp_path: Path, folder: str) -> None:
+    spare = make_settings(tmp_path / "spare")
     write_key_files(shutil.copytree(node.node.state_dir, spare.node.state_dir / folder) / "keys", read_key_files(node.node.keys_dir))
     if folder == "restoring":
         assert start_once(spare).identity.name == "n1"
@@ -298,9 +297,9 @@ async def finds_no_original(*_: object) -> bool:
 
 
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
-def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_released_backup_is_read(golden: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     label, kept = restore_node(settings, golden)
     state = start_once(settings)
     assert (label.node, label.cluster, kept) == ("n1", "golden", None)
@@ -309,9 +308,9 @@ def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in
     assert sql(settings.node.state_dir, "SELECT cursor, at, body FROM events") == [(1, 1_700_000_000.5, b"{}")]
 
 
-def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_released_files_of_a_restore_are_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
-    source, spare = settings_in(tmp_path / "source"), settings_in(tmp_path / "spare")
+    source, spare = make_settings(tmp_path / "source"), make_settings(tmp_path / "spare")
     restore_node(source, GOLDEN / "backups-1/0002.backup")
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
     shutil.copy(GOLDEN / "restores-1/keys.backup", committed)

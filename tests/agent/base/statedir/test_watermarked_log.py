@@ -15,6 +15,7 @@ from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from store.replica.checkpoint import Checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
+from tests.support.edits import Scribe
 
 pytestmark = pytest.mark.anyio
 
@@ -60,13 +61,13 @@ class Bench:
 
 
 @pytest.fixture
-def bench(tmp_path: Path, scribe: Any) -> Bench:
-    return Bench(tmp_path, scribe.actor("n1"))
+def bench(tmp_path: Path) -> Bench:
+    return Bench(tmp_path, Scribe.actor("n1"))
 
 
-async def test_counters_are_reserved_before_local_edits_are_written(bench: Bench, scribe: Any) -> None:
-    founding, actor = scribe.founding("n1"), scribe.actor("n1")
-    second = scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})
+async def test_counters_are_reserved_before_local_edits_are_written(bench: Bench) -> None:
+    founding, actor = Scribe.founding("n1"), Scribe.actor("n1")
+    second = Scribe.registration("n1", Scribe.member("n2"), {Scribe.actor("n1"): 1})
     assert await bench.log.commit_edits([founding]) == 5
     assert bench.disk.watermarks[-1] == bench.watermark_file.watermark and bench.watermark_file.watermark.ceiling == 1, (
         "the counter was already reserved"
@@ -78,23 +79,23 @@ async def test_counters_are_reserved_before_local_edits_are_written(bench: Bench
     )
 
 
-async def test_edits_of_peers_and_sessions_cause_no_watermark_write(bench: Bench, scribe: Any) -> None:
-    await bench.log.commit_edits([scribe.founding("n9")])
+async def test_edits_of_peers_and_sessions_cause_no_watermark_write(bench: Bench) -> None:
+    await bench.log.commit_edits([Scribe.founding("n9")])
     assert bench.disk.watermarks == [bench.watermark_file.watermark] and bench.watermark_file.watermark.ceiling == 1
 
 
-async def test_a_replaced_log_may_restore_local_edits(bench: Bench, scribe: Any) -> None:
-    actor = scribe.actor("n1")
+async def test_a_replaced_log_may_restore_local_edits(bench: Bench) -> None:
+    actor = Scribe.actor("n1")
     base = encode_checkpoint(Checkpoint(clock={actor: 500}))
     await bench.log.install_checkpoint(base, ())
     assert bench.watermark_file.watermark.ceiling == 1, "a compaction moves no clock"
-    await bench.log.install_checkpoint(base, (), (scribe.founding("n1").raw,))
+    await bench.log.install_checkpoint(base, (), (Scribe.founding("n1").raw,))
     during = bench.disk.watermarks[-1]
     assert during is not None and during.is_consistent_with(1, {actor: 1}) and during.is_consistent_with(1, {actor: 500})
 
 
-async def test_edits_missing_from_a_replaced_log_are_not_awaited(bench: Bench, scribe: Any) -> None:
-    mine, theirs = scribe.actor("n1"), scribe.actor("n2")
+async def test_edits_missing_from_a_replaced_log_are_not_awaited(bench: Bench) -> None:
+    mine, theirs = Scribe.actor("n1"), Scribe.actor("n2")
     applied = bench.applied
     await applied.advance({mine: 7, theirs: 3}, lambda: {mine: 7, theirs: 3})
     await bench.log.install_checkpoint(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), ())
@@ -117,8 +118,8 @@ async def test_an_epoch_is_written_to_the_database_first(bench: Bench) -> None:
     assert read_watermark(bench.disk.directory) == after, "a watermark that is ahead would mean an older database"
 
 
-async def test_counters_are_reserved_before_an_edit_has_to_wait(bench: Bench, scribe: Any) -> None:
-    await bench.log.commit_edits([scribe.founding("n1")])
+async def test_counters_are_reserved_before_an_edit_has_to_wait(bench: Bench) -> None:
+    await bench.log.commit_edits([Scribe.founding("n1")])
     async with asyncio.timeout(20):
         while bench.watermark_file.watermark.ceiling == 1:
             await asyncio.sleep(0.005)

@@ -22,6 +22,7 @@ from hypothesis import strategies as st
 from agent.base.access.quotas import SlotHolder, SlotQuota, UserTier
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.commands.events import ServerSentEvent, parse_event_stream
+from tests.support.nodes import LiveNode, make_settings
 
 Run = Callable[..., Result]
 
@@ -164,10 +165,10 @@ def wait_for_streams(node: Any, count: int = 1) -> None:
         time.sleep(0.01)
 
 
-def test_following_continues_across_an_agent_restart_without_a_gap(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_following_continues_across_an_agent_restart_without_a_gap(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         append_event(node, "before")
         follower = Follower(settings.api.socket, "-o", "tsv")
         assert follower.next() == "cursor\tat\tkind\tnode\tmessage"
@@ -176,7 +177,7 @@ def test_following_continues_across_an_agent_restart_without_a_gap(tmp_path: Pat
         assert follower.next().endswith("alarm\t\tone"), "earlier events are not shown"
     try:
         assert "trying again" in follower.next_message()
-        with live_node(settings) as node:
+        with LiveNode(settings) as node:
             assert follower.next().endswith("the agent on n1 stopped")
             assert follower.next().endswith("the agent on n1 started")
             append_event(node, "two")

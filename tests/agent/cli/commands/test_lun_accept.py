@@ -9,6 +9,7 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 GIB = 2**30
@@ -47,14 +48,14 @@ class Agent:
 
 
 @pytest.fixture
-def started(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> Callable[[str], contextlib.AbstractContextManager[Agent]]:
+def started(tmp_path: Path, run: Any) -> Callable[[str], contextlib.AbstractContextManager[Agent]]:
     """Return a function that starts the same node, each time on a host with the given LUN file."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
 
     @contextlib.contextmanager
     def start(lun_file: str) -> Iterator[Agent]:
-        with live_node(settings, luns=lun_file) as node:
+        with LiveNode(settings, luns=lun_file) as node:
             agent = Agent(node, lambda *words: run("--socket", str(settings.api.socket), *words))
             if not node.get("/v1/config/wwids")["wwids"]:
                 agent.run("defaults set learn-window=0")

@@ -11,6 +11,7 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 HOST, PORT = "fc:2100000e1e000101", "fc:524a937000bb0211"
@@ -28,8 +29,8 @@ def host_file(*endings: str, link: str = "up") -> str:
 
 
 @pytest.fixture
-def settings(tmp_path: Path, settings_in: Any) -> Any:
-    settings = settings_in(tmp_path)
+def settings(tmp_path: Path) -> Any:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     (settings.multipath.etc_dir / "conf.d").mkdir(parents=True, exist_ok=True)
     (settings.multipath.etc_dir / "wwids").write_text(f"/{B}/\n")  # B has a map although it is not configured
@@ -59,14 +60,14 @@ def parts(node: Any) -> dict[str, Any]:
     return {part["id"]: part for part in node.get("/v1/san")["parts"]}
 
 
-def test_a_lost_port_keeps_its_facts_until_it_is_forgotten(settings: Any, live_node: Any, pathmesh: Any) -> None:
-    with live_node(settings, luns=host_file("00", "10", "11")) as node:
+def test_a_lost_port_keeps_its_facts_until_it_is_forgotten(settings: Any, pathmesh: Any) -> None:
+    with LiveNode(settings, luns=host_file("00", "10", "11")) as node:
         pathmesh("defaults set learn-window=0")
         pathmesh(f"lun add {A} --alias one")
         wait_for_paths(node, 3, 3)
         assert f"n1 still has a working path to {PORT}" in pathmesh(f"san forget {PORT}", 1)
         assert "is not an array port" in pathmesh(f"san forget {HOST}", 1)
-    with live_node(settings, luns=host_file("00", "10", link="down")) as node:
+    with LiveNode(settings, luns=host_file("00", "10", link="down")) as node:
         wait_for_paths(node, 2, 3)
         facts = node.call(lambda: node.node.view.port_facts("n1"))
         assert [(port.adapter, port.link, port.fabric_name) for port in facts.host_ports] == [("0000:3b:00", "down", "100000051e000001")]
@@ -83,8 +84,8 @@ def test_a_lost_port_keeps_its_facts_until_it_is_forgotten(settings: Any, live_n
         assert PORT not in parts(node)
 
 
-def test_labels_have_a_history_and_survive_a_new_configuration(settings: Any, live_node: Any, pathmesh: Any, tmp_path: Path) -> None:
-    with live_node(settings, luns=host_file("00", "11")) as node:
+def test_labels_have_a_history_and_survive_a_new_configuration(settings: Any, pathmesh: Any, tmp_path: Path) -> None:
+    with LiveNode(settings, luns=host_file("00", "11")) as node:
         pathmesh("defaults set learn-window=0")
         pathmesh(f"lun add {A} --alias one")
         wait_for_paths(node, 2, 2)
@@ -110,7 +111,7 @@ def test_labels_have_a_history_and_survive_a_new_configuration(settings: Any, li
         pathmesh(f"config apply {tmp_path / 'config'}")
         assert pathmesh("san label --export") == f"pathmesh san label {PORT} --name 'right 1' --controller right\n"
         assert node.get("/v1/dump")["san_keys"] == {f"san/label/{PORT}": {"name": "right 1", "controller": "right"}}
-    with live_node(settings, luns=host_file("00")) as node:
+    with LiveNode(settings, luns=host_file("00")) as node:
         wait_for_paths(node, 1, 2)
         pathmesh(f"lun accept {A}")
         pathmesh(f"lun accept {B}")

@@ -11,6 +11,7 @@ from apply.cells.tasks import TASK_PROGRESS, FoundLun, LunInspection, TaskProgre
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica import feature_level
 from tests.support.command_line import completions
+from tests.support.nodes import LiveNode, make_settings, plant
 
 A, NEW = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"]}
@@ -47,13 +48,13 @@ class Agent:
 
 
 @pytest.fixture
-def agent(tmp_path: Any, settings_in: Any, live_node: Any, plant_edits: Any, run: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Agent]:
-    settings = settings_in(tmp_path / "n1")
+def agent(tmp_path: Any, run: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Agent]:
+    settings = make_settings(tmp_path / "n1")
     init_cluster(settings, "n1", "san")
-    plant_edits(settings, {"n2": {f"wwid/{A}": {"alias": "pool"}}})
+    plant(settings, {"n2": {f"wwid/{A}": {"alias": "pool"}}})
     monkeypatch.setattr("agent.api.startup_gate.MAX_CATCH_UP_SECONDS", 0)
     monkeypatch.setattr("agent.cli.commands.tasks.follow.GRACE_SECONDS", 0.01)
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         node.observe()
         yield Agent(node, run, monkeypatch)
 

@@ -16,6 +16,7 @@ from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from scripts.cluster.nodes import wait_for
+from tests.support.nodes import LiveNode, make_settings
 
 NQN = "nqn.2001-05.com.example:shelf"
 FIRST, SECOND = "eui.00000000000000a3", "eui.00000000000000a8"
@@ -75,12 +76,12 @@ class Shelf:
 
 
 @pytest.fixture
-def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, settings_in: Any, live_node: Any, run: Any) -> Iterator[Shelf]:
+def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Any) -> Iterator[Shelf]:
     shelf = Shelf(tmp_path / "sys", run)
     monkeypatch.setattr("agent.host.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:
+    with LiveNode(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:
         shelf.pathmesh("defaults set learn-window=0")
         shelf.wait_for_namespaces("healthy", "healthy")
         wait_for("the controllers are learned", lambda: shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["paths"]["expected"] == 2, 30)

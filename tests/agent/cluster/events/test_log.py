@@ -13,6 +13,7 @@ from agent.cluster.events.kinds import AGENT_STOPPED
 from agent.cluster.events.log import EventLog, EventPage, LoggedEvent, has_gap_between
 from store.errors import UnavailableError
 from store.limits import limit
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -91,13 +92,13 @@ async def test_cursors_continue_after_an_orderly_stop_and_skip_ahead_after_a_cra
     assert page.events == () and page.next == after.newest and not page.gap
 
 
-async def test_writes_are_batched_and_rate_limited(eventually: Any) -> None:
+async def test_writes_are_batched_and_rate_limited() -> None:
     journal = Journal()
     events = await open_log(journal)
     writer = asyncio.create_task(events.run())
     for n in range(50):
         events.append("edit", str(n))
-    await eventually("all are written", lambda: len(journal.rows) == 50)
+    await until("all are written", lambda: len(journal.rows) == 50)
     assert journal.writes == 1
     for n in range(50):
         events.append("edit", str(n))
@@ -131,7 +132,7 @@ async def test_the_events_of_a_write_that_hung_do_not_count_as_dropped(monkeypat
     assert (len(journal.rows), events.unsaved) == (11, 15)
 
 
-async def test_a_failing_database_loses_only_the_oldest_events_beyond_the_limit(monkeypatch: pytest.MonkeyPatch, eventually: Any) -> None:
+async def test_a_failing_database_loses_only_the_oldest_events_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     set_limits(monkeypatch, events_in_memory=10)
     monkeypatch.setattr("agent.cluster.events.log.EVENT_RETRY_SECONDS", 0.01)
     journal = Journal()
@@ -144,7 +145,7 @@ async def test_a_failing_database_loses_only_the_oldest_events_beyond_the_limit(
     assert events.unsaved == 15 and journal.rows == []
     assert cursors(await events.read(None, 100)) == list(range(16, 26)), "readers are served from memory"
     journal.broken = ""
-    await eventually("what is left is written", lambda: [row[0] for row in journal.rows] == list(range(16, 26)))
+    await until("what is left is written", lambda: [row[0] for row in journal.rows] == list(range(16, 26)))
     writer.cancel()
     await asyncio.wait([writer])
     journal.broken = "again"
@@ -198,7 +199,7 @@ async def test_a_failing_database_fails_only_reads_of_events_that_are_not_in_mem
 # -- following --------------------------------------------------------------------------------------------------------
 
 
-async def test_a_follower_gets_past_and_new_events(eventually: Any) -> None:
+async def test_a_follower_gets_past_and_new_events() -> None:
     events = await open_log(Journal())
     events.append("edit", "1")
     got: list[int] = []
@@ -208,12 +209,12 @@ async def test_a_follower_gets_past_and_new_events(eventually: Any) -> None:
             got.extend(cursors(page))
 
     tasks = [asyncio.create_task(follow(since)) for since in (0, None)]
-    await eventually("the first is there", lambda: got == [1])
+    await until("the first is there", lambda: got == [1])
     events.append("edit", "2")
     events.append("edit", "3")
-    await eventually("both have both", lambda: sorted(got) == [1, 2, 2, 3, 3])
+    await until("both have both", lambda: sorted(got) == [1, 2, 2, 3, 3])
     events.append("edit", "4")
-    await eventually("and the next", lambda: sorted(got) == [1, 2, 2, 3, 3, 4, 4])
+    await until("and the next", lambda: sorted(got) == [1, 2, 2, 3, 3, 4, 4])
     events.end_streams()
     await asyncio.wait_for(asyncio.gather(*tasks), 5)
     assert [page async for page in events.follow(0)] == [], "a follower of a closed log gets nothing"
@@ -250,7 +251,7 @@ async def test_a_follower_waits_at_the_end_after_a_cursor_jump() -> None:
     assert cursors(await asyncio.wait_for(follower, 5)) == [1 + limit("events") + 1]
 
 
-async def test_followers_can_be_woken_without_an_event(eventually: Any) -> None:
+async def test_followers_can_be_woken_without_an_event() -> None:
     events = await open_log(Journal())
     pages: list[list[EventPage]] = [[], []]
 
@@ -262,10 +263,10 @@ async def test_followers_can_be_woken_without_an_event(eventually: Any) -> None:
     await asyncio.sleep(0)
     for count in (1, 2):
         events.wake_followers()
-        await eventually("both look up", lambda count=count: [len(found) for found in pages] == [count, count])
+        await until("both look up", lambda count=count: [len(found) for found in pages] == [count, count])
     events.wake_followers()
     events.append("edit", "x")
-    await eventually("both have the event", lambda: all(cursors(found[-1]) == [1] for found in pages))
+    await until("both have the event", lambda: all(cursors(found[-1]) == [1] for found in pages))
     assert [len(found) for found in pages] == [3, 3], "the wakeup and the event share one page"
     events.end_streams()
     await asyncio.wait_for(asyncio.gather(*tasks), 5)

@@ -2,17 +2,17 @@
 
 import asyncio
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from agent.main import open_agent
+from tests.support.nodes import make_settings
 
 
 @pytest.mark.anyio
-async def test_a_pending_edit_does_not_make_an_orderly_stop_look_like_a_crash(settings_in: Any, tmp_path: Path) -> None:
-    settings = settings_in(tmp_path)
+async def test_a_pending_edit_does_not_make_an_orderly_stop_look_like_a_crash(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     await asyncio.to_thread(init_cluster, settings, "n1", "san")
     async with open_agent(settings) as agent:
         writing = asyncio.create_task(agent.node.runner.submit({"defaults": {"polling-interval": "7"}}))

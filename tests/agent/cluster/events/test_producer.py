@@ -34,6 +34,8 @@ from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, VALUE_BEATS_DELETION_LEVEL, level_value
 from tests.agent.cluster.events.recorder import A, EventRecorder, Journal
+from tests.support.edits import Scribe
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -48,16 +50,16 @@ async def write(node: Any, changes: Any, reason: str = "") -> str:
     return str((await node.writer.change(changes, ExpectedDigests(), reason=reason)).edit)
 
 
-async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
+async def wait_until_fresh(cluster: Any) -> None:
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
 
-    await eventually("all nodes are reachable", fresh)
+    await until("all nodes are reachable", fresh)
 
 
-async def wait_for_cell(cluster: Any, eventually: Any, reasons: tuple[str, ...]) -> None:
+async def wait_for_cell(cluster: Any, reasons: tuple[str, ...]) -> None:
     """Wait until n1 has the cell of n2 with these reasons."""
 
     def here() -> bool:
@@ -66,7 +68,7 @@ async def wait_for_cell(cluster: Any, eventually: Any, reasons: tuple[str, ...])
         found = cluster["n1"].view.cell("n2", MULTIPATH_MAP, A)
         return found is not None and found.reasons == reasons
 
-    await eventually("the cell is there", here)
+    await until("the cell is there", here)
 
 
 async def test_start_and_stop_are_logged_but_the_initial_state_is_not(memory_cluster: Any) -> None:
@@ -185,12 +187,12 @@ async def test_a_member_that_left_has_no_online_or_offline_events(memory_cluster
         assert recorder.of("node-flapping") == []
 
 
-async def test_membership_changes_are_logged(memory_cluster: Any, scribe: Any) -> None:
+async def test_membership_changes_are_logged(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     await cluster.converged()
     node = cluster["n1"]
     recorder = EventRecorder(node)
-    await node.writer.record({MEMBER_PREFIX + "n4": member_value(scribe.member("n4"))})
+    await node.writer.record({MEMBER_PREFIX + "n4": member_value(Scribe.member("n4"))})
     assert [(e["kind"], e["node"]) for e in recorder.new_events() if e["kind"].startswith("member")] == [("member-joined", "n4")]
     for name, state in (("n2", MemberState.RETIRED), ("n3", MemberState.LEFT)):
         member = node.engine.replica.registry.by_name[name]
@@ -200,12 +202,12 @@ async def test_membership_changes_are_logged(memory_cluster: Any, scribe: Any) -
 
 
 @pytest.mark.slow
-async def test_a_lost_node_is_logged_with_one_event_for_all_its_cells(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_lost_node_is_logged_with_one_event_for_all_its_cells(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     luns = [f"3{n:032x}" for n in range(100)]
     for node in cluster.nodes.values():
         node.runner.observe([cell(wwid=wwid) for wwid in luns])
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     await write(cluster["n1"], {WWID_PREFIX + wwid: {} for wwid in luns})
     await cluster.converged()
     recorder = EventRecorder(cluster["n1"])
@@ -217,7 +219,7 @@ async def test_a_lost_node_is_logged_with_one_event_for_all_its_cells(memory_clu
         logged.extend(recorder.new_events())
         return cluster["n1"].view.freshness_by_node()["n2"] is Freshness.OFFLINE
 
-    await eventually("n2 is lost", gone, 20)
+    await until("n2 is lost", gone, 20)
     logged += recorder.new_events()
     moves = [(e["before"], e["after"]) for e in logged if e["kind"] == "node"]
     assert moves[0][0] == "online" and moves[-1][1] == "offline" and all(e["node"] == "n2" for e in logged if e["kind"] == "node")
@@ -226,24 +228,24 @@ async def test_a_lost_node_is_logged_with_one_event_for_all_its_cells(memory_clu
     assert swept and all((e["node"], e["states"]) == ("n2", {"unknown": 100}) for e in swept)
     assert swept[-1]["reasons"] == ["reporter-offline"]
     cluster.network.heal_all()
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     back = recorder.new_events()
     assert [e["after"] for e in back if e["kind"] == "node"][-1] == "online"
     [swept_back] = [e for e in back if e["kind"] == "cells"]
     assert (swept_back["states"], swept_back["reasons"]) == ({"healthy": 100}, [])
 
 
-async def test_a_changed_cell_is_logged_with_its_lun(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_changed_cell_is_logged_with_its_lun(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await write(cluster["n1"], {KEY: {"alias": "vmpool"}, "storage/san": {"type": "multipath"}})
     await cluster.converged()
     for node in cluster.nodes.values():
         node.runner.observe([cell()])
-    await wait_until_fresh(cluster, eventually)
-    await wait_for_cell(cluster, eventually, ())
+    await wait_until_fresh(cluster)
+    await wait_for_cell(cluster, ())
     recorder = EventRecorder(cluster["n1"])
     cluster["n2"].runner.observe([cell("degraded", A, "path-lost")])
-    await wait_for_cell(cluster, eventually, ("path-lost",))
+    await wait_for_cell(cluster, ("path-lost",))
     logged = recorder.new_events()
     [change] = [e for e in logged if e["kind"] == "cell"]
     assert {k: change[k] for k in ("node", "resource_kind", "id", "before", "after", "reasons")} == {
@@ -257,7 +259,7 @@ async def test_a_changed_cell_is_logged_with_its_lun(memory_cluster: Any, eventu
     [lun] = [e for e in logged if e["kind"] == "lun"]
     assert (lun["wwid"], lun["before"], lun["after"]) == (A, "healthy", "degraded") and "vmpool" in lun["message"]
     cluster["n2"].runner.observe([cell("degraded", A, "path-lost", "path-failed")])
-    await wait_for_cell(cluster, eventually, ("path-lost", "path-failed"))
+    await wait_for_cell(cluster, ("path-lost", "path-failed"))
     logged = recorder.new_events()
     assert [(e["kind"], e["reasons"]) for e in logged] == [("cell", ["path-lost", "path-failed"])]
     assert recorder.new_events() == []
@@ -428,9 +430,7 @@ async def test_a_compaction_and_a_snapshot_are_logged(memory_cluster: Any) -> No
     assert recorder.new_events() == []
 
 
-async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
-    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
     recorder = EventRecorder(node)
@@ -449,7 +449,7 @@ async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
     for state in ("degraded", "healthy", "failed"):
         node.runner.observe([cell(state, A, "x")])
         recorder.new_events(scan=False)
-    await eventually("it looked", lambda: any(e.kind == "cell" for e in recorder.events._recent))
+    await until("it looked", lambda: any(e.kind == "cell" for e in recorder.events._recent))
     await asyncio.sleep(0.2)
     assert looks <= 2, "many news cost one look, and none costs none"
     running.cancel()
@@ -458,7 +458,7 @@ async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
 
 @pytest.mark.parametrize("kind", [MULTIPATH_MAP, NVME_SUBSYSTEM])
 async def test_a_burst_of_changes_delays_comparisons_except_for_the_loss_of_a_last_path(
-    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, kind: str
+    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(kind, A, "healthy", (), {})])
@@ -477,14 +477,14 @@ async def test_a_burst_of_changes_delays_comparisons_except_for_the_loss_of_a_la
 
     running = asyncio.create_task(recorder.producer.run())
     await report("degraded")
-    await eventually("the first change is compared", lambda: compared)
+    await until("the first change is compared", lambda: compared)
     await report("healthy")
     await report("degraded")
     assert compared == ["degraded"]
     await report("failed")
-    await eventually("the failure is compared", lambda: compared[-1] == "failed")
+    await until("the failure is compared", lambda: compared[-1] == "failed")
     await report("degraded")
-    await eventually("the recovery is compared", lambda: compared[-1] == "degraded")
+    await until("the recovery is compared", lambda: compared[-1] == "degraded")
     running.cancel()
     await asyncio.wait([running])
 
@@ -565,15 +565,13 @@ def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
     assert logged.union(CAUSE_KINDS, TASK_KINDS) == set(EVENT_KINDS)
 
 
-async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: Any, eventually: Any) -> None:
+async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     recorder, edits = EventRecorder(cluster["n1"]), []
     for number, name in enumerate(("n1", "n2", "n1")):
         edits.append(await write(cluster[name], {KEY: {"comment": str(number)}}))
-        await eventually(
-            "both have it", lambda: cluster["n1"].engine.replica.registers.clock == cluster["n2"].engine.replica.registers.clock
-        )
+        await until("both have it", lambda: cluster["n1"].engine.replica.registers.clock == cluster["n2"].engine.replica.registers.clock)
     assert [event["edit"] for event in recorder.of("edit")] == edits
 
 

@@ -20,8 +20,8 @@ CELLS = {
 
 
 @pytest.fixture
-async def san(memory_cluster: Any, eventually: Any) -> San:
-    san = San(memory_cluster(*NODES), eventually)
+async def san(memory_cluster: Any) -> San:
+    san = San(memory_cluster(*NODES))
     await san.n1.writer.record({"storage/vm": {"type": "lvm", "vgname": "data"}})
     return san
 

@@ -20,6 +20,7 @@ from apply.cells.ports import ArrayPort, PortFacts
 from scripts.memory_records import MemoryRecords
 from store.health.cells import SAN_PORTS, Cell
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, San, path, ports
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -28,8 +29,8 @@ RAW = DirectDisk("3600b", "sdx", path("n2", A0), 1, ["open:kvm 300"], confirmed=
 
 
 @pytest.fixture
-async def san(memory_cluster: Any, eventually: Any) -> San:
-    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+async def san(memory_cluster: Any) -> San:
+    san = San(memory_cluster("n1", "n2", "n3"))
     await san.report(ports())
     return san
 
@@ -76,7 +77,7 @@ async def test_paths_prove_no_return_if_ports_move(san: San, vendor: str, produc
     assert await status_of(san) == "OK"
 
 
-async def test_a_return_is_known_after_a_restart_and_from_a_peer(san: San, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_return_is_known_after_a_restart_and_from_a_peer(san: San, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "WATCH_DELAY_SECONDS", 0)
     view, records = san.n1.view, MemoryRecords()
     await san.maintain(FABRIC_A)
@@ -87,7 +88,7 @@ async def test_a_return_is_known_after_a_restart_and_from_a_peer(san: San, event
     view.san_watch = MaintenanceWatch(view)
     async with view.san_watch.persisted(records):
         await san.report(ports())
-        await eventually("the return is noticed without a question", view.san_watch.returns)
+        await until("the return is noticed without a question", view.san_watch.returns)
     absent = MaintenanceWatch(view)
     assert absent.pending_parts()
     san.extra["n2"] = [LinkAgeTracker(10).cell({}, 0, 0, returned=view.san_watch.returns())]

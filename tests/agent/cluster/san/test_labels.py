@@ -15,6 +15,7 @@ from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, Cell
 from store.replica.auth.members import Role
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from tests.support.waiting import until
 
 PORT, OTHER = "fc:524a937000bb0211", "fc:524a937000bb0200"
 KEY = LABEL_PREFIX + PORT
@@ -50,14 +51,14 @@ def test_a_bad_label_is_rejected(ports: list[str], given: dict[str, str], messag
 
 
 @pytest.mark.anyio
-async def test_san_keys_wait_until_all_nodes_support_them(memory_cluster: Any, eventually: Any) -> None:
+async def test_san_keys_wait_until_all_nodes_support_them(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
     levels = FeatureLevels(n1.engine, n1.writer, n1.view)
 
     async def upgrade_peer(level: int) -> None:
         n2.runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"level": level})])
-        await eventually("n2 has reported", lambda: n1.tick() or n2.tick() or levels.supported_levels()["n2"] == level)
+        await until("n2 has reported", lambda: n1.tick() or n2.tick() or levels.supported_levels()["n2"] == level)
 
     await upgrade_peer(SAN_LEVEL - 1)
     await levels.raise_to(SAN_LEVEL - 1)

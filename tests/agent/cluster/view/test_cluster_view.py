@@ -14,6 +14,7 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORA
 from store.health.matrix import CellState, Freshness, RollUp
 from store.replica.auth.members import MemberState, member_value
 from tests.support.memory_nodes import wait_until_fresh
+from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -25,13 +26,13 @@ def cell(state: str = "healthy", wwid: str = A) -> Cell:
     return Cell(MULTIPATH_MAP, wwid, state, () if state == "healthy" else ("path-lost",), {"alias": None})
 
 
-async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     for name, state in (("n1", "healthy"), ("n2", "degraded"), ("n3", "healthy")):
         cluster[name].runner.observe([cell(state)])
     for viewer in cluster.nodes.values():
-        await eventually("all cells are there", lambda viewer=viewer: len(viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes) == 3)
+        await until("all cells are there", lambda viewer=viewer: len(viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes) == 3)
         row = viewer.view.matrix.rows(MULTIPATH_MAP)[A]
         assert {name: shown.state.value for name, shown in row.nodes.items()} == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
         assert row.state is RollUp.DEGRADED
@@ -85,12 +86,12 @@ async def test_the_state_time_of_a_row_changes_only_with_its_roll_up(memory_clus
     assert node.view.matrix.state_since(MULTIPATH_MAP, A) > first
 
 
-async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     viewer = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
-    await wait_until_fresh(cluster, eventually)
-    await eventually("the cell is there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
+    await wait_until_fresh(cluster)
+    await until("the cell is there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
     cluster.network.cut(viewer.key, cluster["n2"].key)
 
@@ -98,25 +99,23 @@ async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_clust
         viewer.tick()
         return viewer.view.freshness_by_node()["n2"] is Freshness.OFFLINE
 
-    await eventually("n2 is offline", gone)
+    await until("n2 is offline", gone)
     shown = viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes["n2"]
     assert shown.state is CellState.UNKNOWN and shown.reasons == ("reporter-offline",) and shown.cell.state == "healthy"
     assert viewer.view.age_seconds("n2") >= 0 and viewer.view.fresh_nodes() == ["n1"]
     cluster.network.heal_all()
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     assert viewer.view.fresh_nodes() == ["n1", "n2"]
     assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
 
 
-async def test_staleness_seen_before_the_failure_detector_runs_is_not_cached(
-    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_staleness_seen_before_the_failure_detector_runs_is_not_cached(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """After a suspended agent resumes, all reports look stale until it reads its queue. No change is published for that."""
     cluster = memory_cluster("n1", "n2")
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     node = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
-    await eventually("the cell is there", lambda: A in node.view.matrix.rows(MULTIPATH_MAP))
+    await until("the cell is there", lambda: A in node.view.matrix.rows(MULTIPATH_MAP))
     with monkeypatch.context() as stopped:
         later = boottime_ms() + 3_600_000
         for module in ("cluster_view", "matrix.rows"):
@@ -158,9 +157,9 @@ async def test_a_storage_has_a_row_only_if_a_node_reports_it(memory_cluster: Any
     assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNUSED, "it is no longer configured"
 
 
-async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await wait_until_fresh(cluster, eventually)
+    await wait_until_fresh(cluster)
     viewer = cluster["n1"]
     await viewer.writer.change({"storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1,n2"}}, ExpectedDigests())
 
@@ -173,7 +172,7 @@ async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_clus
                 node.tick()
             return viewer.view.matrix.rows(STORAGE)["vm"].state is expected
 
-        await eventually(f"{cells} is {expected}", reads)
+        await until(f"{cells} is {expected}", reads)
 
     await state(RollUp.HEALTHY, n1="healthy")
     await state(RollUp.PARTIAL, n2="missing")
@@ -181,25 +180,25 @@ async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_clus
     await state(RollUp.FAILED, n1="missing", n2="missing")
 
 
-async def test_a_retired_member_is_in_no_row(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_retired_member_is_in_no_row(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     cluster["n2"].runner.observe([cell()])
-    await wait_until_fresh(cluster, eventually)
-    await eventually("the cell is there", lambda: "n2" in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)[A].nodes)
+    await wait_until_fresh(cluster)
+    await until("the cell is there", lambda: "n2" in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     await cluster["n1"].endings.remove("n2", evict=False)
     assert A not in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)
     assert list(cluster["n1"].view.freshness_by_node()) == ["n1"]
     assert cluster["n1"].view.config.members == {"n1"}
 
 
-async def test_a_member_that_left_is_shown_but_not_counted(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_member_that_left_is_shown_but_not_counted(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     viewer = cluster["n1"]
     await viewer.writer.change({f"wwid/{A}": {"nodes": "n1, n2"}}, ExpectedDigests())
     for node in cluster.nodes.values():
         node.runner.observe([cell(), cell(wwid=B)] if node.name == "n2" else [cell()])
-    await wait_until_fresh(cluster, eventually)
-    await eventually("the cells are there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
+    await wait_until_fresh(cluster)
+    await until("the cells are there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     assert {wwid: row.state for wwid, row in viewer.view.matrix.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.HEALTHY}
     left = msgspec.structs.replace(cluster["n2"].engine.member, state=MemberState.LEFT)
     await viewer.writer.record({"member/n2": member_value(left)})

@@ -7,6 +7,7 @@ import pytest
 from agent.cluster.view.reported_storages import ReportedProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -23,7 +24,7 @@ def health_cell(state: str, *reasons: Any) -> Cell:
     return Cell(STORAGE, VM, state, reasons, {"type": "lvm", "vg": "vmdata", "luns": [A] if reasons else [], "aliases": {A: "vmpool"}})
 
 
-async def report_and_wait(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell) -> None:
+async def report_and_wait(cluster: Any, name: str, at: str, *cells: Cell) -> None:
     """Let one node report its health, and wait until another one has it."""
     cluster[name].runner.observe(cells)
 
@@ -35,18 +36,18 @@ async def report_and_wait(cluster: Any, eventually: Any, name: str, at: str, *ce
             and [c for c in cells if stream.entries.get(c.key) is None or stream.entries[c.key].cell.decoded() != c] == []
         )
 
-    await eventually(f"{at} has the report of {name}", arrived)
+    await until(f"{at} has the report of {name}", arrived)
 
 
-async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any, eventually: Any) -> None:
+async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     node = cluster["n1"]
     await node.runner.submit({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
     assert node.view.config.expected[A].source == "fallback"
-    await report_and_wait(cluster, eventually, "n2", "n1", storages_cell(["n1", "n2"], vmdata=[A]), health_cell("healthy"))
-    await eventually("the LUN's nodes follow", lambda: node.view.config.expected[A].nodes == {"n1", "n2"})
+    await report_and_wait(cluster, "n2", "n1", storages_cell(["n1", "n2"], vmdata=[A]), health_cell("healthy"))
+    await until("the LUN's nodes follow", lambda: node.view.config.expected[A].nodes == {"n1", "n2"})
     node.runner.observe([storages_cell(["n1", "n2"], vmdata=[A]), health_cell("missing", "proxmox-missing")])
-    await eventually("n1 reports the storage too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
+    await until("n1 reports the storage too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
     expected = node.view.config.expected[A]
     assert (expected.source, expected.consumers) == ("proxmox", (Consumer(VM, "lvm", ""),))
     assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
@@ -59,19 +60,19 @@ async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any, e
     assert node.view.config.expected[A].source == "explicit"
 
 
-async def test_only_a_different_report_is_a_change(memory_cluster: Any, eventually: Any) -> None:
+async def test_only_a_different_report_is_a_change(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     streams, found = cluster["n1"].engine.health.streams, ReportedProxmoxStorages()
     assert not found.update(streams) and found.users == {}
-    await report_and_wait(cluster, eventually, "n2", "n1", storages_cell(vmdata=[A]))
+    await report_and_wait(cluster, "n2", "n1", storages_cell(vmdata=[A]))
     assert found.update(streams) and found.users == {A: {Consumer(VM, "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
     assert not found.update(streams) and found.nodes_of(VM) == {"n2": [A]}
     cluster["n1"].runner.observe([Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {VM: 5, "x": {"luns": "y"}}})])
     assert found.update(streams) and found.nodes_of(VM) == {"n2": [A]}, "malformed entries from another version are ignored"
 
 
-async def test_an_iscsi_storage_is_on_none_of_its_luns(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_iscsi_storage_is_on_none_of_its_luns(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     storages = {"proxmox:fabric": {"type": "iscsi", "luns": [A, "3600b"]}, VM: {"type": "lvm", "luns": [A]}}
-    await report_and_wait(cluster, eventually, "n2", "n1", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": storages}))
+    await report_and_wait(cluster, "n2", "n1", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": storages}))
     assert cluster["n1"].writer.hosts.proxmox_storages() == {A: {"vmdata"}}

@@ -7,6 +7,7 @@ import pytest
 from agent.cluster.view.reported_storages import ReportedVolumeGroups
 from agent.host.apply_loop import retained_wwids
 from store.health.cells import MULTIPATH_MAP, STORAGE_GROUPS, Cell
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -17,7 +18,7 @@ def groups_cell(groups: Any) -> Cell:
     return Cell(STORAGE_GROUPS, "groups", "healthy", (), {"groups": groups})
 
 
-async def report_and_wait(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell) -> None:
+async def report_and_wait(cluster: Any, name: str, at: str, *cells: Cell) -> None:
     """Let one node report its health, and wait until another one has it."""
     cluster[name].runner.observe(cells)
     wanted = {cell.key for cell in cells}
@@ -27,31 +28,31 @@ async def report_and_wait(cluster: Any, eventually: Any, name: str, at: str, *ce
         stream = cluster[at].engine.health.streams.get(name)
         return stream is not None and {cell.key for cell in stream.cells() if cell.state != "absent"} == wanted
 
-    await eventually(f"{at} has the report of {name}", arrived)
+    await until(f"{at} has the report of {name}", arrived)
 
 
-async def test_a_group_reported_by_another_node_determines_the_expected_nodes_of_its_lun(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_group_reported_by_another_node_determines_the_expected_nodes_of_its_lun(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
     await node.runner.submit({f"wwid/{A}": {}, "storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1"}})
     assert node.view.config.expected[A].source == "none"
     row = node.view.matrix.rows(MULTIPATH_MAP)[A]
     assert row.nodes == {}
-    await report_and_wait(cluster, eventually, "n2", "n1", groups_cell({A: ["vg"], B: ["other"]}))
-    await eventually("it is inferred", lambda: node.view.config.expected[A].source == "inferred")
+    await report_and_wait(cluster, "n2", "n1", groups_cell({A: ["vg"], B: ["other"]}))
+    await until("it is inferred", lambda: node.view.config.expected[A].source == "inferred")
     found = node.view.config.expected[A]
     assert found.nodes == {"n1"} and [(c.storage, c.type, c.via) for c in found.consumers] == [("vm", "lvm", "")]
     assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1"}
     assert retained_wwids(node.view.config) == {A: "the storage vm uses it"}, "the WWID stays in the allow-list"
-    await report_and_wait(cluster, eventually, "n2", "n1", Cell("x", "x", "healthy"))
-    await eventually("it is gone again", lambda: node.view.config.expected[A].source == "none")
+    await report_and_wait(cluster, "n2", "n1", Cell("x", "x", "healthy"))
+    await until("it is gone again", lambda: node.view.config.expected[A].source == "none")
 
 
-async def test_only_a_different_report_is_a_change(memory_cluster: Any, eventually: Any) -> None:
+async def test_only_a_different_report_is_a_change(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     streams, groups = cluster["n1"].engine.health.streams, ReportedVolumeGroups()
     assert not groups.update(streams) and groups.groups == {}
-    await report_and_wait(cluster, eventually, "n2", "n1", groups_cell({A: ["vg"]}))
+    await report_and_wait(cluster, "n2", "n1", groups_cell({A: ["vg"]}))
     assert groups.update(streams) and groups.groups == {A: {"vg"}}
     assert not groups.update(streams)
     cluster["n1"].runner.observe([groups_cell({A: ["vg", "vg"]})])
@@ -61,8 +62,8 @@ async def test_only_a_different_report_is_a_change(memory_cluster: Any, eventual
 
 
 @pytest.mark.parametrize("garbage", [None, 5, "x", ["vg"], {A: 5}, {A: "vg"}, {A: [5, None]}, {A: {"vg": 1}}])
-async def test_a_malformed_report_is_ignored(memory_cluster: Any, eventually: Any, garbage: Any) -> None:
+async def test_a_malformed_report_is_ignored(memory_cluster: Any, garbage: Any) -> None:
     cluster, groups = memory_cluster("n1", "n2"), ReportedVolumeGroups()
-    await report_and_wait(cluster, eventually, "n2", "n1", groups_cell(garbage))
+    await report_and_wait(cluster, "n2", "n1", groups_cell(garbage))
     groups.update(cluster["n1"].engine.health.streams)
     assert not any(groups.groups.values())

@@ -19,6 +19,7 @@ from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import SignedEdit
+from tests.support.edits import Scribe
 
 pytestmark = pytest.mark.anyio
 
@@ -191,10 +192,10 @@ async def test_an_edit_concurrent_with_its_authors_retirement_is_late(memory_clu
     assert found[unseen] is True and found[before] is False and sum(found.values()) == 1
 
 
-async def test_an_edit_beyond_its_authors_rights_is_void(memory_cluster: Any, scribe: Any) -> None:
+async def test_an_edit_beyond_its_authors_rights_is_void(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
     node = cluster["n1"]
-    forbidden = scribe.edit("n2", {MEMBER_PREFIX + "n1": {}}, node.engine.replica.registers.clock)
+    forbidden = Scribe.edit("n2", {MEMBER_PREFIX + "n1": {}}, node.engine.replica.registers.clock)
     node.engine.replica.commit(forbidden)
     entry = (await listed(history_of(node)))[0]
     assert entry["state"] == "void" and entry["changes"][0]["state"] == "void" and not entry["changes"][0]["winner"]

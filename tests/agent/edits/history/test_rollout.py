@@ -15,6 +15,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY, Cell
 from store.health.matrix import Freshness
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -54,46 +55,46 @@ async def write(node: Any, value: str) -> str:
     return str((await node.writer.change({KEY: {"alias": value}}, ExpectedDigests())).edit)
 
 
-async def wait_until_reachable(cluster: Any, eventually: Any, *viewers: str) -> None:
+async def wait_until_reachable(cluster: Any, *viewers: str) -> None:
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return all(set(cluster[name].view.freshness_by_node().values()) == {Freshness.FRESH} for name in viewers or cluster.nodes)
 
-    await eventually("all nodes are reachable", fresh)
+    await until("all nodes are reachable", fresh)
 
 
 @pytest.fixture
-async def pair(memory_cluster: Any, eventually: Any) -> Any:
+async def pair(memory_cluster: Any) -> Any:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     for node in cluster.nodes.values():
         report(node, ApplyState.IN_SYNC, applied=True)
-    await wait_until_reachable(cluster, eventually)
+    await wait_until_reachable(cluster)
     return cluster
 
 
-async def wait_for_states(cluster: Any, eventually: Any, viewer: str, wanted: dict[str, str], edit: str) -> None:
+async def wait_for_states(cluster: Any, viewer: str, wanted: dict[str, str], edit: str) -> None:
     def holds() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return states(cluster[viewer], edit) == wanted
 
-    await eventually(f"{wanted}", holds)
+    await until(f"{wanted}", holds)
 
 
-async def test_an_edit_is_followed_from_commit_to_apply(pair: Any, eventually: Any) -> None:
+async def test_an_edit_is_followed_from_commit_to_apply(pair: Any) -> None:
     pair.network.cut(pair["n1"].key, pair["n2"].key)
     edit = await write(pair["n1"], "a")
     assert states(pair["n1"], edit)["n2"] in ("waiting", "unknown") and states(pair["n1"], edit)["n1"] == "committed"
     assert not rollout_of(pair["n1"], edit)["done"]
     pair.network.heal_all()
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "committed"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "committed"}, edit)
     report(pair["n2"], ApplyState.IN_SYNC, applied=True)
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "applied"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "applied"}, edit)
     report(pair["n1"], ApplyState.IN_SYNC, applied=True)
     for viewer in ("n1", "n2"):
-        await wait_for_states(pair, eventually, viewer, {"n1": "applied", "n2": "applied"}, edit)
+        await wait_for_states(pair, viewer, {"n1": "applied", "n2": "applied"}, edit)
     body = rollout_of(pair["n1"], edit)
     assert body["edit"] == edit and body["done"] and body["counts"]["applied"] == 2 and body["keys"] == [KEY] and body["author"] == "n1"
     assert rollout_of(pair["n2"], edit[:6] + ":" + edit.partition(":")[2]) | {"nodes": []} == body | {"nodes": []}
@@ -111,46 +112,46 @@ async def write_on_both_sides(pair: Any, first: dict[str, Any], second: dict[str
 
 
 @pytest.mark.parametrize("rival", [{"alias": "b"}, None], ids=["change", "removal"])
-async def test_an_edit_that_has_lost_a_conflict_is_not_applied(pair: Any, eventually: Any, rival: Any) -> None:
+async def test_an_edit_that_has_lost_a_conflict_is_not_applied(pair: Any, rival: Any) -> None:
     earlier = await write(pair["n1"], "earlier")
     await pair.converged()
     edits = await write_on_both_sides(pair, {KEY: {"alias": "a"}}, {KEY: rival})
     winner, loser = edits if pair["n1"].engine.replica.registers.value(KEY) == {"alias": "a"} else reversed(edits)
     for viewer in ("n1", "n2"):
-        await wait_for_states(pair, eventually, viewer, {"n1": "applied", "n2": "applied"}, winner)
+        await wait_for_states(pair, viewer, {"n1": "applied", "n2": "applied"}, winner)
         body = rollout_of(pair[viewer], loser)
         assert not body["done"] and [(node["state"], node["code"]) for node in body["nodes"]] == 2 * [("failed", "conflicts")]
         assert KEY in body["nodes"][0]["message"]
         assert rollout_of(pair[viewer], earlier)["done"]
 
 
-async def test_equal_edits_on_both_sides_are_both_applied(pair: Any, eventually: Any) -> None:
+async def test_equal_edits_on_both_sides_are_both_applied(pair: Any) -> None:
     for edit in await write_on_both_sides(pair, {KEY: {"alias": "a"}}, {KEY: {"alias": "a"}}):
-        await wait_for_states(pair, eventually, "n1", {"n1": "applied", "n2": "applied"}, edit)
+        await wait_for_states(pair, "n1", {"n1": "applied", "n2": "applied"}, edit)
 
 
-async def test_a_reachable_member_without_the_edit_is_waiting(pair: Any, eventually: Any) -> None:
+async def test_a_reachable_member_without_the_edit_is_waiting(pair: Any) -> None:
     pair["n1"].log.gate.clear()
     edit = await write(pair["n2"], "a")
     assert states(pair["n2"], edit) == {"n1": "waiting", "n2": "committed"}
     assert [node["message"] for node in rollout_of(pair["n2"], edit)["nodes"]] == ["has not received the change", None]
     pair["n1"].log.gate.set()
-    await wait_for_states(pair, eventually, "n2", {"n1": "committed", "n2": "committed"}, edit)
+    await wait_for_states(pair, "n2", {"n1": "committed", "n2": "committed"}, edit)
 
 
-async def test_a_failed_apply_shows_its_error_unless_it_is_for_another_configuration(pair: Any, eventually: Any) -> None:
+async def test_a_failed_apply_shows_its_error_unless_it_is_for_another_configuration(pair: Any) -> None:
     edit = await write(pair["n1"], "a")
     await pair.converged()
     report(pair["n2"], ApplyState.FAILED, desired="0" * 64, code="not-installed")
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "committed"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "committed"}, edit)
     report(pair["n2"], ApplyState.FAILED, code="not-installed")
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "failed"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "failed"}, edit)
     rollout = rollout_of(pair["n1"], edit)
     assert [(n["code"], n["message"]) for n in rollout["nodes"]] == [(None, None), ("not-installed", "it is not there")]
     assert rollout["counts"]["failed"] == 1 and not rollout["done"]
 
 
-async def test_an_older_edit_stays_applied_while_a_newer_one_fails(pair: Any, eventually: Any) -> None:
+async def test_an_older_edit_stays_applied_while_a_newer_one_fails(pair: Any) -> None:
     old = await write(pair["n1"], "a")
     await pair.converged()
     clock = reported_clock(pair["n2"].engine.replica.registers.clock)
@@ -159,49 +160,49 @@ async def test_an_older_edit_stays_applied_while_a_newer_one_fails(pair: Any, ev
     wanted = pair["n2"].view.config.apply_digest
     outcome = ApplyOutcome(ApplyState.FAILED, wanted, "", errors=(ApplyError("refused", "no"),), applied_clock=clock)
     pair["n2"].runner.observe([apply_cell(outcome, 1.0)])
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "applied"}, old)
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "failed"}, new)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "applied"}, old)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "failed"}, new)
 
 
-async def test_without_a_clock_the_digest_shows_whether_the_edit_was_applied(pair: Any, eventually: Any) -> None:
+async def test_without_a_clock_the_digest_shows_whether_the_edit_was_applied(pair: Any) -> None:
     edit = await write(pair["n1"], "a")
     await pair.converged()
     report(pair["n2"], ApplyState.IN_SYNC, applied=True, clock=False)
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "applied"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "applied"}, edit)
     await write(pair["n1"], "b")
     assert states(pair["n1"], edit)["n2"] == "committed", "the desired digest has changed"
 
 
 @pytest.mark.parametrize("clock", [{"00" * 16: "many"}, [], "x", {"nonsense": 3}])
-async def test_an_invalid_clock_proves_nothing(pair: Any, eventually: Any, clock: Any) -> None:
+async def test_an_invalid_clock_proves_nothing(pair: Any, clock: Any) -> None:
     edit = await write(pair["n1"], "a")
     await pair.converged()
     pair["n2"].runner.observe([Cell(MULTIPATH_APPLY, "config", "healthy", (), {"state": "in-sync", APPLIED_CLOCK: clock, "applied": 7})])
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "committed"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "committed"}, edit)
 
 
-async def test_a_host_that_needs_no_multipath_tools_has_nothing_to_apply(pair: Any, eventually: Any) -> None:
+async def test_a_host_that_needs_no_multipath_tools_has_nothing_to_apply(pair: Any) -> None:
     edit = await write(pair["n1"], "a")
     report(pair["n1"], ApplyState.IN_SYNC, applied=True)
     await pair.converged()
     report(pair["n2"], ApplyState.NOT_APPLICABLE)
-    await wait_for_states(pair, eventually, "n1", {"n1": "applied", "n2": "not-applicable"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "applied", "n2": "not-applicable"}, edit)
     assert rollout_of(pair["n1"], edit)["done"]
 
 
-async def test_an_edit_that_affects_no_host_is_done_when_committed(pair: Any, eventually: Any) -> None:
+async def test_an_edit_that_affects_no_host_is_done_when_committed(pair: Any) -> None:
     edit = str(await pair["n1"].writer.record({f"ack/n1/{A}": {"paths": "a"}}))
-    await wait_for_states(pair, eventually, "n1", {"n1": "committed", "n2": "committed"}, edit)
+    await wait_for_states(pair, "n1", {"n1": "committed", "n2": "committed"}, edit)
     body = rollout_of(pair["n1"], edit)
     assert body["done"] and body["hosts"] is False
 
 
-async def test_an_unreachable_member_is_unknown_and_retains_its_progress(pair: Any, eventually: Any) -> None:
+async def test_an_unreachable_member_is_unknown_and_retains_its_progress(pair: Any) -> None:
     had = await write(pair["n1"], "a")
     await pair.converged()
     for node in pair.nodes.values():
         report(node, ApplyState.IN_SYNC, applied=True)
-    await wait_for_states(pair, eventually, "n1", {"n1": "applied", "n2": "applied"}, had)
+    await wait_for_states(pair, "n1", {"n1": "applied", "n2": "applied"}, had)
     pair.network.cut(pair["n1"].key, pair["n2"].key)
     new = await write(pair["n1"], "b")
 
@@ -209,7 +210,7 @@ async def test_an_unreachable_member_is_unknown_and_retains_its_progress(pair: A
         pair["n1"].tick()
         return pair["n1"].view.freshness_by_node()["n2"] is not Freshness.FRESH
 
-    await eventually("n2 is lost", lost)
+    await until("n2 is lost", lost)
     assert states(pair["n1"], new) == {"n1": "committed", "n2": "unknown"}
     assert re.fullmatch(r"no contact for \d+ s", rollout_of(pair["n1"], new)["nodes"][1]["message"])
     assert states(pair["n1"], had)["n2"] == "applied", "earlier progress is retained"

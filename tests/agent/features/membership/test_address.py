@@ -13,6 +13,7 @@ from agent.cluster.view.connectivity import Connectivity
 from agent.features.membership.address import AddressUpdater
 from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from gossip.join.tokens import JoinToken
+from tests.support.waiting import until
 
 OLD, NEW, OTHER, IPV6 = "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1"
 LOOPBACK = "127.0.0.1"
@@ -67,23 +68,23 @@ def test_a_token_warns_of_a_listener_without_ipv6(host):
 
 
 @pytest.mark.anyio
-async def test_an_address_that_appears_after_the_start_is_used(host, memory_cluster, eventually, monkeypatch):
+async def test_an_address_that_appears_after_the_start_is_used(host, memory_cluster, monkeypatch):
     monkeypatch.setattr("agent.features.membership.address._REFRESH_SECONDS", 0.01)
     node = memory_cluster("n1")["n1"]
     own = node.members._address = OwnAddress(GossipSettings())
     assert LOOPBACK in (await node.members.create_token("editor", 1, 60))["warning"]
     async with asyncio.TaskGroup() as group:
         updating = group.create_task(AddressUpdater(node.runner, node.writer, own).run())
-        await eventually("the registered address is used", lambda: own.endpoint == at("n1"))
+        await until("the registered address is used", lambda: own.endpoint == at("n1"))
         host.addresses = [NEW]
-        await eventually("the new address is registered", lambda: node.engine.member.endpoint == at(NEW))
+        await until("the new address is registered", lambda: node.engine.member.endpoint == at(NEW))
         updating.cancel()
     created = await node.members.create_token("editor", 1, 60)
     assert JoinToken.parse(created["token"]).endpoints == (at(NEW, 7947),) and "warning" not in created
 
 
 @pytest.fixture
-async def node_with(memory_cluster, eventually):
+async def node_with(memory_cluster):
     """Return a factory for n1 as the doctor sees it. Its peer n2 is on another host."""
     cluster = memory_cluster("n1", "n2")
 
@@ -98,7 +99,7 @@ async def node_with(memory_cluster, eventually):
         own = OwnAddress(gossip, at(OLD))
         return cluster["n1"].shown(settings=Settings(gossip=gossip), own_address=own, host=SimpleNamespace(connectivity=reach))
 
-    await eventually("n2 is online", is_online)
+    await until("n2 is online", is_online)
     return make
 
 

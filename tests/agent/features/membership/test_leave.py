@@ -10,6 +10,7 @@ import pytest
 from agent.features.membership.leave import DEPARTED_META_KEY, Departure
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -73,11 +74,11 @@ async def tick_forever(cluster: Any) -> None:
 
 
 @pytest.fixture
-async def three(memory_cluster: Any, eventually: Any) -> Any:
+async def three(memory_cluster: Any) -> Any:
     cluster = memory_cluster("n1", "n2", "n3", roles={"n2": Role.EDITOR, "n3": Role.OBSERVER})
     task = asyncio.create_task(tick_forever(cluster))
     nodes = cluster.nodes.values()
-    await eventually(
+    await until(
         "all peers are connected", lambda: all(p.open and p.stable_clock is not None for n in nodes for p in n.engine.peers.values())
     )
     yield cluster
@@ -86,24 +87,24 @@ async def three(memory_cluster: Any, eventually: Any) -> Any:
 
 
 @pytest.mark.parametrize("name", ["n1", "n2", "n3"])
-async def test_any_role_may_leave_and_waits_for_peers_to_confirm(three: Any, leaver: Any, eventually: Any, name: str) -> None:
+async def test_any_role_may_leave_and_waits_for_peers_to_confirm(three: Any, leaver: Any, name: str) -> None:
     leaving = leaver(three[name])
     answer = await leaving.leave(reason="sold")
     others = {"n1", "n2", "n3"} - {name}
     assert answer["left"] == name and set(answer["known_by"]) <= others and answer["known_by"]
     assert bool(answer["warnings"]) is (name == "n1"), "it was the only admin"
     for other in others:
-        await eventually("the others know", lambda other=other: three[other].members.status_of(name, 0) == "left")
+        await until("the others know", lambda other=other: three[other].members.status_of(name, 0) == "left")
     assert leaving.meta == {DEPARTED_META_KEY: b"1"} and leaving.node.log.edits[-1].edit.reason == "sold"
     with pytest.raises(PathmeshError) as caught:
         await three[name].runner.submit({"ack/x": {"n": "1"}})
     assert caught.value.code == "left"
 
 
-async def test_leaving_preserves_fields_registered_by_a_later_version(three: Any, leaver: Any, eventually: Any) -> None:
+async def test_leaving_preserves_fields_registered_by_a_later_version(three: Any, leaver: Any) -> None:
     before = dict(three["n2"].engine.replica.registers.value(MEMBER_PREFIX + "n2"))
     await three["n1"].writer.record({MEMBER_PREFIX + "n2": before | {"rack": "b2"}})
-    await eventually("n2 knows", lambda: three["n2"].engine.member.more == (("rack", "b2"),))
+    await until("n2 knows", lambda: three["n2"].engine.member.more == (("rack", "b2"),))
     await leaver(three["n2"]).leave()
     assert three["n2"].engine.replica.registers.value(MEMBER_PREFIX + "n2") == before | {"rack": "b2", "state": "left"}
 
@@ -134,7 +135,7 @@ async def test_leaving_while_no_peer_is_reachable(three: Any, leaver: Any) -> No
     assert leaving.departure.left and leaving.meta == {}, "the node has left and informs its peers as soon as possible"
 
 
-async def test_a_node_whose_departure_is_confirmed_starts_passive(three: Any, leaver: Any, eventually: Any) -> None:
+async def test_a_node_whose_departure_is_confirmed_starts_passive(three: Any, leaver: Any) -> None:
     await leaver(three["n3"]).leave()
     again = leaver(three["n3"], done=True)
     assert (await again.leave())["left"] == "n3", "a repeated request returns immediately"

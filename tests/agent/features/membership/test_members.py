@@ -16,6 +16,7 @@ from gossip.wire.keys import NodeKeys
 from store.errors import PathmeshError, UsageError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -199,7 +200,7 @@ async def test_an_unknown_role_is_refused(memory_cluster: Any) -> None:
         await node.members.create_token("king", 1, 60)
 
 
-async def test_the_description_includes_peer_status_and_age(memory_cluster: Any, eventually: Any) -> None:
+async def test_the_description_includes_peer_status_and_age(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
     assert node.members.status_of("n9", boottime_ms()) == "left"
@@ -209,7 +210,7 @@ async def test_the_description_includes_peer_status_and_age(memory_cluster: Any,
             each.tick()
         return all(m["liveness"] == "online" and m["age_seconds"] is not None for m in node.members.describe())
 
-    await eventually("both are online", online)
+    await until("both are online", online)
     mine, other = node.members.describe()
     assert (mine["name"], other["name"]) == ("n1", "n2") and mine["actor"] == node.engine.identity.actor.hex()
     assert other["endpoints"] == ["tcp://n2:7946"] and other["role"] == "admin"

@@ -19,6 +19,7 @@ from agent.features.membership.restored_copy import replace_original
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A
 from store.errors import PathmeshError
+from tests.support.nodes import LiveNode, make_settings
 
 pytestmark = pytest.mark.slow
 
@@ -32,12 +33,12 @@ class Pair(NamedTuple):
 
 
 @pytest.fixture
-def pair(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Pair]:
-    settings, second = settings_in(tmp_path / "n1"), settings_in(tmp_path / "n2")
+def pair(tmp_path: Path) -> Iterator[Pair]:
+    settings, second = make_settings(tmp_path / "n1"), make_settings(tmp_path / "n2")
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as first:
+    with LiveNode(settings) as first:
         join_cluster(second, first.ask("POST", "/v1/members/tokens", {}).json["token"], "n2")
-        with live_node(second) as node:
+        with LiveNode(second) as node:
             wait_for("n2 has joined", lambda: node.node.runner.engine.caught_up)
         create_backup(second, tmp_path / "backup")
         yield Pair(first, second, tmp_path / "backup")
@@ -55,16 +56,16 @@ def rotate(node: Any) -> None:
     wait_for("the peer is online", lambda: node.ask("POST", "/v1/keys/rotate", {}).status == 200)
 
 
-def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair, tmp_path: Path, settings_in: Any, live_node: Any) -> None:
-    spare = settings_in(tmp_path / "spare")
+def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair, tmp_path: Path) -> None:
+    spare = make_settings(tmp_path / "spare")
     restore_node(spare, pair.backup)
-    with live_node(pair.second):
-        with live_node(spare) as copy:
+    with LiveNode(pair.second):
+        with LiveNode(spare) as copy:
             assert write(copy).json["code"] == "cloned"
         with pytest.raises(PathmeshError, match="still running"):
             asyncio.run(replace_original(spare))
     restore_node(spare, pair.backup)
-    with live_node(spare) as copy:
+    with LiveNode(spare) as copy:
         for answer in (write(copy), copy.ask("POST", "/v1/keys/rotate", {"leaked": True}), copy.ask("POST", "/v1/leave", {})):
             assert (answer.status, answer.json["code"]) == (403, "cloned") and "node take-over" in answer.json["hint"]
         assert "cloned" in findings(copy) and not {"not-connected", "endpoint-differs"} & findings(copy).keys()
@@ -72,30 +73,30 @@ def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair,
         with pytest.raises(PathmeshError, match="another pathmesh process"):
             asyncio.run(replace_original(spare))
     assert [asyncio.run(replace_original(spare)) for _ in range(2)] == [("n2", True), ("n2", False)]
-    with live_node(spare) as copy:
+    with LiveNode(spare) as copy:
         assert write(copy).status == 200
         pair.first.ask("PUT", "/v1/members/n2/address", {"endpoint": spare.gossip.listen})
         wait_for("n1 has the copy's edit", lambda: pair.first.ask("GET", f"/v1/config/wwids/{LUN_A}").status == 200)
 
 
-def test_a_node_restored_with_replaced_keys_gets_a_hint_on_how_to_rejoin(pair: Pair, live_node: Any) -> None:
+def test_a_node_restored_with_replaced_keys_gets_a_hint_on_how_to_rejoin(pair: Pair) -> None:
     old = pair.first.get("/v1/members")["members"][1]["public_key"]
-    with live_node(pair.second) as node:
+    with LiveNode(pair.second) as node:
         rotate(node)
         wait_for("n1 has the new keys", lambda: pair.first.get("/v1/members")["members"][1]["public_key"] != old)
     for directory in (pair.second.node.state_dir, pair.second.node.keys_dir):
         shutil.rmtree(directory)
     restore_node(pair.second, pair.backup)
-    with live_node(pair.second) as node:
+    with LiveNode(pair.second) as node:
         hint = wait_for("n2 reports the problem", lambda: findings(node).get("key-replaced"), 60)["hint"]
         assert "`pathmesh node retire n2` on n1" in hint and "pathmesh join - --name n2" in hint
         assert write(node).json["code"] == "key-replaced" and "not-connected" not in findings(node)
 
 
-def test_unsigned_keys_are_not_reported_as_a_duplicate_name(pair: Pair, live_node: Any) -> None:
-    with live_node(pair.second) as node:
+def test_unsigned_keys_are_not_reported_as_a_duplicate_name(pair: Pair) -> None:
+    with LiveNode(pair.second) as node:
         assert node.ask("POST", "/v1/keys/rotate", {"leaked": True}).status == 200
-    with live_node(pair.second) as node:
+    with LiveNode(pair.second) as node:
         for answer in (write(node), *(node.ask("POST", path, {}) for path in ("/v1/members/tokens", "/v1/leave", "/v1/keys/rotate"))):
             assert answer.json["code"] == "key-unsigned" and "`pathmesh key accept -` on n1" in answer.json["hint"]
         assert node.ask("GET", "/readyz").json["code"] == "key-unsigned"
@@ -103,18 +104,18 @@ def test_unsigned_keys_are_not_reported_as_a_duplicate_name(pair: Pair, live_nod
         wait_for("n2 accepts writes", lambda: write(node).status == 200)
 
 
-def test_a_database_older_than_the_keys_is_not_reported_as_a_duplicate_name(pair: Pair, live_node: Any) -> None:
-    with live_node(pair.second) as node:
+def test_a_database_older_than_the_keys_is_not_reported_as_a_duplicate_name(pair: Pair) -> None:
+    with LiveNode(pair.second) as node:
         rotate(node)
     key_change.install_decided_keys(pair.second.node.keys_dir)
     restore_node(pair.second, pair.backup)
     pair.first.call(pair.first.node.runner.withdraw)
-    with live_node(pair.second) as node:
+    with LiveNode(pair.second) as node:
         assert write(node).json["code"] == "joining" and "name-taken" not in findings(node)
 
 
-def test_the_hinted_command_sets_the_node_aside_when_pasted(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path / "a b")
+def test_the_hinted_command_sets_the_node_aside_when_pasted(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path / "a b")
     init_cluster(settings, "n1", "san")
     with pytest.raises(PathmeshError) as caught:
         init_cluster(settings, "n1", "san")

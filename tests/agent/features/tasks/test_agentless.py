@@ -13,6 +13,7 @@ from apply.tasks.task import Operation, Task
 from scripts.cluster.nodes import wait_for
 from tests.agent.features.tasks.planning import ID, A, B
 from tests.agent.host.tasks.hosted_agent import DATA, HostedAgent, lun_file
+from tests.support.nodes import LiveNode, make_settings
 
 
 @pytest.mark.anyio
@@ -33,14 +34,14 @@ async def test_the_warning_depends_on_the_task(site):
 
 
 @pytest.mark.slow
-def test_an_agent_reads_the_members_and_names_the_node_in_the_audit_and_in_plans(tmp_path, settings_in, live_node):
+def test_an_agent_reads_the_members_and_names_the_node_in_the_audit_and_in_plans(tmp_path):
     file = tmp_path / "pve" / "storage.cfg"
     file.parent.mkdir()
     file.write_text(f"lvm: vm\n\tvgname vm\n\tbase san:0.0.1.dm-uuid-mpath-{DATA}\n\tshared 1\n")
     file.with_name(".members").write_text('{"nodename": "pve1", "cluster": {"name": "lab"}, "nodelist": {"pve1": {}, "pve9": {}}}')
-    settings = replace(settings_in(tmp_path), proxmox=ProxmoxSettings(storage_cfg=file))
+    settings = replace(make_settings(tmp_path), proxmox=ProxmoxSettings(storage_cfg=file))
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=lun_file()) as node:
+    with LiveNode(settings, luns=lun_file()) as node:
         HostedAgent(node).add(DATA, alias="data")
         wait_for("the map is reported", lambda: [lun["state"] for lun in node.get("/v1/status")["luns"]] == ["healthy"])
         [check] = (check for check in node.get("/v1/audit")["checks"] if check["code"] == "node-without-agent")

@@ -22,6 +22,8 @@ from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -102,9 +104,9 @@ async def test_only_an_admin_retires_a_lun_or_cancels_that(cluster: Any, name: s
 
 
 @pytest.mark.parametrize("name", ["editor", "observer"])
-async def test_a_forged_retirement_has_no_effect(cluster: Any, scribe: Any, name: str) -> None:
-    replica = Replica(scribe.cluster, scribe.verify, list(cluster["n1"].engine.replica.edits()))
-    forged = scribe.edit(name, creation_changes(RETIRE), replica.registers.clock)
+async def test_a_forged_retirement_has_no_effect(cluster: Any, name: str) -> None:
+    replica = Replica(Scribe.cluster, Scribe.verify, list(cluster["n1"].engine.replica.edits()))
+    forged = Scribe.edit(name, creation_changes(RETIRE), replica.registers.clock)
     replica.commit(forged)
     assert replica.is_void(forged) and replica.registers.value(task_key(RETIRE)) is None and replica.registers.value(LUN)
 
@@ -174,14 +176,14 @@ async def test_replacing_the_configuration_leaves_tasks_alone(cluster: Any) -> N
     assert n1.view.config.tasks[RESIZE.id].task == RESIZE
 
 
-async def test_tasks_wait_until_all_nodes_support_them(memory_cluster: Any, eventually: Any) -> None:
+async def test_tasks_wait_until_all_nodes_support_them(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
     levels = FeatureLevels(n1.engine, n1.writer, n1.view)
 
     async def upgrade_peer(level: int) -> None:
         n2.runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"level": level})])
-        await eventually("n2 has reported", lambda: n1.tick() or n2.tick() or levels.supported_levels()["n2"] == level)
+        await until("n2 has reported", lambda: n1.tick() or n2.tick() or levels.supported_levels()["n2"] == level)
 
     await upgrade_peer(TASKS_LEVEL - 1)
     await levels.raise_to(TASKS_LEVEL - 1)
@@ -206,7 +208,7 @@ async def test_tasks_wait_until_all_nodes_support_them(memory_cluster: Any, even
 
 
 @pytest.fixture
-async def cleanups(cluster: Any, eventually: Any) -> dict[str, TaskCleanup]:
+async def cleanups(cluster: Any) -> dict[str, TaskCleanup]:
     await create(cluster["n1"], RETIRE)
     await cluster.converged()
     nodes = cluster.nodes.values()
@@ -215,11 +217,11 @@ async def cleanups(cluster: Any, eventually: Any) -> dict[str, TaskCleanup]:
         node.tick()
         return node.engine.caught_up and len(node.view.fresh_nodes()) == len(nodes)
 
-    await eventually("all have met", lambda: sum(map(is_settled, nodes)) == len(nodes))
+    await until("all have met", lambda: sum(map(is_settled, nodes)) == len(nodes))
     return {node.name: TaskCleanup(node.engine, node.view, node.writer) for node in nodes}
 
 
-async def test_a_task_is_deleted_a_day_after_the_last_node_finished(cluster: Any, cleanups: Any, eventually: Any) -> None:
+async def test_a_task_is_deleted_a_day_after_the_last_node_finished(cluster: Any, cleanups: Any) -> None:
     n1, n2 = cluster["n1"], cluster["n2"]
 
     async def remains(now: float) -> bool:
@@ -228,9 +230,7 @@ async def test_a_task_is_deleted_a_day_after_the_last_node_finished(cluster: Any
 
     async def report(node: Any, state: str) -> None:
         node.runner.observe([Cell(TASK_PROGRESS, RETIRE.id, state)])
-        await eventually(
-            "it arrived", lambda: node.tick() or getattr(n1.view.cell(node.name, TASK_PROGRESS, RETIRE.id), "state", "") == state
-        )
+        await until("it arrived", lambda: node.tick() or getattr(n1.view.cell(node.name, TASK_PROGRESS, RETIRE.id), "state", "") == state)
 
     await report(n1, "done")
     await report(n2, "manual")
@@ -253,14 +253,14 @@ async def test_the_first_permitted_node_deletes_an_old_task_and_others_do_not_co
 
 
 @pytest.mark.parametrize("later", ["n1", "n2"])
-async def test_a_deletion_that_conflicts_with_a_cancellation_is_repeated(cluster: Any, cleanups: Any, eventually: Any, later: str) -> None:
+async def test_a_deletion_that_conflicts_with_a_cancellation_is_repeated(cluster: Any, cleanups: Any, later: str) -> None:
     n1, n2 = cluster["n1"], cluster["n2"]
     isolate(cluster, "n2")
     await cluster[later].writer.record({"san/label/x": {"name": "x"}})  # makes this node's next edit the winner
     await n1.writer.record({task_key(RETIRE): None})
     await cancel_task(n2.view, n2.writer, RETIRE.id)
     await heal(cluster)
-    await eventually("n1 has caught up", lambda: n1.tick() or n1.engine.caught_up)
+    await until("n1 has caught up", lambda: n1.tick() or n1.engine.caught_up)
     assert n1.view.config.tasks[RETIRE.id].in_conflict
     await cleanups["n1"].run({}, 0)
     assert not n1.view.config.tasks and not n1.view.config.conflicts

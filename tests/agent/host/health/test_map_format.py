@@ -10,6 +10,7 @@ from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, NODE_FACTS, Cell
 from store.health.streams import Truncation, truncate_cell
 from store.replica.feature_level import GROUPED_MAPS_LEVEL, LEVEL_KEY, MAP_PLACEHOLDERS_LEVEL, level_value
 from tests.agent.cluster.events.recorder import EventRecorder
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 MAP = Cell(MULTIPATH_MAP, "360001", "degraded", ("path-lost",), {"missing_paths": ["a"], "baseline": ["a", "b"]})
@@ -23,14 +24,14 @@ def plain_maps(encoder: MapFormat) -> list[Cell]:
     return [cell for cell in encoder.encode([MAP]) if cell.kind == MULTIPATH_MAP]
 
 
-async def test_maps_are_grouped_only_while_all_members_can_read_them(memory_cluster: Any, eventually: Any) -> None:
+async def test_maps_are_grouped_only_while_all_members_can_read_them(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
     encoder = MapFormat(n1.engine, n1.view)
 
     async def peer_reports(*cells: Cell) -> None:
         n2.runner.observe(cells)
-        await eventually("n1 has the report", lambda: n2.tick() or n1.view.node_facts("n2") == n2.view.node_facts("n2"))
+        await until("n1 has the report", lambda: n2.tick() or n1.view.node_facts("n2") == n2.view.node_facts("n2"))
 
     await n1.runner.submit({LEVEL_KEY: level_value(GROUPED_MAPS_LEVEL - 1)})
     assert MAP in encoder.encode([MAP])

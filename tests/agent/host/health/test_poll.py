@@ -31,6 +31,7 @@ from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Freshness
 from store.replica.auth.members import MemberState, member_value
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -172,7 +173,7 @@ async def test_paths_seen_before_maintenance_do_not_count_after_it(
 
 
 async def test_a_node_that_lost_its_database_recovers_its_baseline(
-    memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
+    memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node returns with one path fewer. Without its old baseline, it would report that as healthy."""
     cluster = memory_cluster("n1", "n2")
@@ -185,7 +186,7 @@ async def test_a_node_that_lost_its_database_recovers_its_baseline(
             node.tick()
         return all(node.engine.caught_up for node in nodes)
 
-    await eventually("both nodes are reachable", reachable)
+    await until("both nodes are reachable", reachable)
     assert (await second.poll()).detail["baseline"] == BOTH
     assert second.facts().asks_for_paths is True, "a new database cannot know whether there was a baseline"
 
@@ -194,7 +195,7 @@ async def test_a_node_that_lost_its_database_recovers_its_baseline(
         found = cluster["n1"].view.cell("n2", MULTIPATH_MAP, W)
         return found is not None and found.detail.get("baseline") == BOTH
 
-    await eventually("its paths are known", known)
+    await until("its paths are known", known)
     await first.poll()
 
     cluster["n2"].engine.health.own.begin_epoch(2, 10**9)
@@ -226,7 +227,7 @@ async def test_a_node_that_lost_its_database_recovers_its_baseline(
         facts = cluster["n1"].view.cell("n2", NODE_FACTS, "node")
         return facts is not None and "asks_for_paths" not in facts.detail
 
-    await eventually("it asks no more", silent)
+    await until("it asks no more", silent)
     await first.poll()
     assert cluster["n1"].view.cells_of("n1", REMEMBERED_PATHS) == {}
     restarted = PolledNode(cluster["n2"], tmp_path, "06_one_path_removed", wiped.records)
@@ -255,7 +256,7 @@ class Peers:
         self.cluster = cluster
         self.first = PolledNode(cluster["n1"], tmp_path)
 
-    async def report_baselines(self, eventually: Callable[..., Any]) -> None:
+    async def report_baselines(self) -> None:
         for number, name in enumerate(("n2", "n3", "n4"), 2):
             names = [f"fc:0x{port}>0xa" for port in range(number)]
             self.cluster[name].runner.observe([Cell(MULTIPATH_MAP, W, "healthy", (), {"baseline": names})])
@@ -265,18 +266,18 @@ class Peers:
                 node.tick()
             return self.counted() == [2, 3, 4]
 
-        await eventually("all peers have reported", known)
+        await until("all peers have reported", known)
 
     def counted(self) -> list[int]:
         return sorted(self.first.loop._context().peer_sizes.get(W, ()))
 
 
 @pytest.fixture
-async def peers(memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any]) -> Peers:
+async def peers(memory_cluster: Any, tmp_path: Path) -> Peers:
     cluster = memory_cluster("n1", "n2", "n3", "n4")
     await configure(cluster)
     found = Peers(cluster, tmp_path)
-    await found.report_baselines(eventually)
+    await found.report_baselines()
     return found
 
 
@@ -343,9 +344,7 @@ async def test_problems_of_a_map_are_remembered_while_polls_fail(memory_cluster:
             assert (cell.detail["last"]["state"], cell.detail["last"]["flags"]) == ("failed", ["io-hangs"])
 
 
-async def test_a_uevent_triggers_a_poll(
-    memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_uevent_triggers_a_poll(memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     report_baselines: list[Callable[[], None]] = []
     on_device: list[Callable[[str], None]] = []
 
@@ -365,10 +364,10 @@ async def test_a_uevent_triggers_a_poll(
     await configure(cluster)
     watched = PolledNode(cluster["n1"], tmp_path, udev="auto")
     running = asyncio.create_task(watched.loop.run())
-    await eventually("it looked", lambda: watched.daemon.asked == 1)
+    await until("it looked", lambda: watched.daemon.asked == 1)
     watched.daemon.capture = "06_one_path_removed"
     report_baselines[0]()
-    await eventually("it looked again", lambda: watched.daemon.asked == 2)
+    await until("it looked again", lambda: watched.daemon.asked == 2)
     running.cancel()
     await asyncio.wait([running])
     expired: list[str] = []
@@ -377,9 +376,7 @@ async def test_a_uevent_triggers_a_poll(
     assert expired == ["sdb"]
 
 
-async def test_unavailable_uevents_are_a_note(
-    memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_unavailable_uevents_are_a_note(memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def fails() -> Any:
         raise UnavailableError("no libudev here", code="no-kernel-events")
 
@@ -391,7 +388,7 @@ async def test_unavailable_uevents_are_a_note(
     watched = PolledNode(cluster["n1"], tmp_path, udev="auto")
     running = asyncio.create_task(watched.loop.run())
     assert watched.loop._uevents is not None
-    await eventually("it knows", lambda: watched.loop._uevents.note)
+    await until("it knows", lambda: watched.loop._uevents.note)
     await watched.poll()
     assert "no libudev here" in watched.facts().notes[-1] and watched.cell().state == "healthy"
     running.cancel()

@@ -11,6 +11,7 @@ import pytest
 from agent.host.readers import runner
 from agent.host.readers.runner import Job, ReaderRunner
 from store.threads import run_in_thread
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -47,10 +48,10 @@ async def running(*jobs: Job, polled: asyncio.Event | None = None) -> AsyncItera
         task.cancel()
 
 
-async def test_a_job_that_hangs_delays_no_other_and_ends_with_the_runner(eventually: Any) -> None:
+async def test_a_job_that_hangs_delays_no_other_and_ends_with_the_runner() -> None:
     hanging, other = Reader(hangs=True), Reader()
     async with running(Job("a", hanging, 0), Job("b", other, 0)):
-        await eventually("the other job repeats", lambda: len(other.calls) > 3)
+        await until("the other job repeats", lambda: len(other.calls) > 3)
     assert (hanging.calls, hanging.ended) == ([False], 1)
 
 
@@ -62,7 +63,7 @@ async def test_a_reading_that_hangs_does_not_prevent_the_first_poll(monkeypatch:
         assert (hanging.calls, hanging.ended) == ([False], 0)
 
 
-async def test_a_hanging_thread_is_reported_and_gets_no_successor(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_hanging_thread_is_reported_and_gets_no_successor(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("READ_TIMEOUT_SECONDS", "CHANGE_DELAY_SECONDS"):
         monkeypatch.setattr(runner, name, 0.001)
     may_end, calls, failures = threading.Event(), [], []
@@ -72,19 +73,19 @@ async def test_a_hanging_thread_is_reported_and_gets_no_successor(eventually: An
         await run_in_thread(may_end.wait, 30)
 
     async with running(Job("a", read, NEVER, on_request=True, on_failure=failures.append)) as readers:
-        await eventually("several timeouts", lambda: len(failures) > 3)
+        await until("several timeouts", lambda: len(failures) > 3)
         await readers.refresh(0.001)
         calls_while_hanging = len(calls)
         may_end.set()
-        await eventually("the job reads again", lambda: len(calls) > 1)
+        await until("the job reads again", lambda: len(calls) > 1)
     assert calls_while_hanging == 1
     assert {type(failure) for failure in failures} == {TimeoutError}
 
 
-async def test_a_request_waits_for_a_reading_that_began_after_it(eventually: Any) -> None:
+async def test_a_request_waits_for_a_reading_that_began_after_it() -> None:
     scan, other = Reader(hangs=True), Reader()
     async with running(Job("a", scan, NEVER, on_request=True), Job("b", other, NEVER)) as readers:
-        await eventually("the periodic reading has begun", lambda: scan.calls)
+        await until("the periodic reading has begun", lambda: scan.calls)
         request = asyncio.create_task(readers.refresh(0))
         await asyncio.wait([request], timeout=0.02)
         assert not request.done() and scan.calls == [False]
@@ -103,34 +104,34 @@ async def test_a_failure_fails_the_request_unless_the_job_publishes_it() -> None
 
 
 @pytest.mark.parametrize("on_failure", [None, lambda _: None])
-async def test_a_failed_reading_is_retried_and_logged_without_its_text(on_failure: Any, eventually: Any, capfd: Any) -> None:
+async def test_a_failed_reading_is_retried_and_logged_without_its_text(on_failure: Any, capfd: Any) -> None:
     reader = Reader(ValueError("hunter2"))
     async with running(Job("storage-cfg", reader, NEVER, on_failure=on_failure, retry_seconds=0)):
-        await eventually("the job is retried", lambda: len(reader.calls) > 2)
+        await until("the job is retried", lambda: len(reader.calls) > 2)
     output = "".join(capfd.readouterr())
     assert all(part in output for part in ("storage-cfg", "ValueError", "test_runner.py:"))
     assert "hunter2" not in output
 
 
-async def test_only_the_jobs_that_follow_the_mounts_read_after_a_mount(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_only_the_jobs_that_follow_the_mounts_read_after_a_mount(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "CHANGE_DELAY_SECONDS", 0)
     follower, other = Reader(), Reader()
     async with running(Job("a", other, NEVER, follows_maps=True), Job("b", follower, NEVER, follows_mounts=True)) as readers:
-        await eventually("the first reading", lambda: follower.ended)
+        await until("the first reading", lambda: follower.ended)
         readers.on_mounts_changed()
-        await eventually("the second reading", lambda: follower.ended == 2)
+        await until("the second reading", lambda: follower.ended == 2)
     assert other.calls == [False]
 
 
-async def test_a_job_can_wait_for_the_first_poll_and_follow_the_maps(eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_job_can_wait_for_the_first_poll_and_follow_the_maps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "CHANGE_DELAY_SECONDS", 0)
     follower, other, polled = Reader(), Reader(), asyncio.Event()
     jobs = (Job("a", follower, NEVER, after_first_poll=True, follows_maps=True), Job("b", other, NEVER))
     async with running(*jobs, polled=polled) as readers:
-        await eventually("the other job has read", lambda: other.ended)
+        await until("the other job has read", lambda: other.ended)
         assert follower.calls == []
         polled.set()
-        await eventually("the first reading", lambda: follower.ended)
+        await until("the first reading", lambda: follower.ended)
         readers.on_maps_changed()
-        await eventually("the second reading", lambda: follower.ended == 2)
+        await until("the second reading", lambda: follower.ended == 2)
     assert other.calls == [False]

@@ -14,6 +14,7 @@ from apply.cells.audit.files import FileFacts
 from apply.cells.audit.layers import LayerFacts
 from scripts.golden.host.audit import FILE_FACTS
 from store.errors import UnavailableError
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -22,7 +23,7 @@ def subject_of(read, on_change=lambda: None):
     return SubjectReader(Source(FileFacts, lambda _: SimpleNamespace(read=read)), None, on_change)
 
 
-async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs(eventually):
+async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs():
     answers, sent = asyncio.Queue(), []
     subject = subject_of(lambda _: answers.get(), lambda: sent.append(read_facts(subject.cell, FileFacts)))
     readers = ReaderRunner([subject.job])
@@ -32,14 +33,14 @@ async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_ha
     await readers.refresh(0)
     assert sent == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
     answers.put_nowait(FILE_FACTS)
-    await eventually("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
+    await until("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
 
 
-async def test_a_reading_that_began_before_an_apply_stays_out_of_date(eventually):
+async def test_a_reading_that_began_before_an_apply_stays_out_of_date():
     answers, calls = asyncio.Queue(), []
     subject = subject_of(lambda requested: calls.append(requested) or answers.get())
     reading = asyncio.create_task(subject.job.read(False))
-    await eventually("the reading has begun", lambda: calls)
+    await until("the reading has begun", lambda: calls)
     subject.on_applied()
     for _ in range(2):
         answers.put_nowait(FILE_FACTS)
@@ -63,17 +64,17 @@ async def test_older_agents_get_the_same_reading_under_their_subject():
     answers.put_nowait(FILE_FACTS)
 
 
-async def test_a_reading_that_began_before_a_request_does_not_end_its_timeout(eventually):
+async def test_a_reading_that_began_before_a_request_does_not_end_its_timeout():
     answers, calls = asyncio.Queue(), []
     subject = subject_of(lambda requested: calls.append(requested) or answers.get())
     readers = ReaderRunner([subject.job])
     for _ in range(2):
         await readers.refresh(0)
     answers.put_nowait(FileFacts())
-    await eventually("the second request is served", lambda: calls == [True, True])
+    await until("the second request is served", lambda: calls == [True, True])
     assert read_facts(subject.cell, FileFacts).error in STILL_READING
     answers.put_nowait(FILE_FACTS)
-    await eventually("its result is sent", lambda: read_facts(subject.cell, FileFacts) == (FILE_FACTS, ""))
+    await until("its result is sent", lambda: read_facts(subject.cell, FileFacts) == (FILE_FACTS, ""))
 
 
 @pytest.mark.parametrize(

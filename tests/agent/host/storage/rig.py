@@ -19,6 +19,7 @@ from apply.volumes.usage import scan_usage
 from apply.volumes.vg_report import PVS_FIELDS
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
+from tests.support.waiting import until
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
 IQN = "iqn.2001-05.com.example:a"
@@ -27,9 +28,7 @@ IQN = "iqn.2001-05.com.example:a"
 class Rig:
     """A fake host with its programs and configuration, and the storage loop that polls it."""
 
-    def __init__(
-        self, directory: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, mode: str = "manage", poll_interval_ms: int = 10
-    ) -> None:
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, mode: str = "manage", poll_interval_ms: int = 10) -> None:
         self.root, self.programs = directory / "root", directory / "programs"
         for name in ("sys/block", "sys/dev/block", "proc/self"):
             (self.root / name).mkdir(parents=True)
@@ -49,7 +48,6 @@ class Rig:
         self.now = 0.0
         self.volumes: list[dict[str, str]] = []
         """The rows that `lvm lvs` returns."""
-        self._eventually = eventually
         self.tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
         self.allowed = PortalPolicy(networks=["10.0.0.0/8"])
 
@@ -128,7 +126,7 @@ class Rig:
         return cell.detail.get("used_by")
 
     async def until(self, what: str, holds: Callable[[], object]) -> None:
-        await self._eventually(what, holds)
+        await until(what, holds)
 
     async def wait_for_scans(self, more: int = 2) -> None:
         """Wait until `more` further scans have started, so that at least `more - 1` have finished."""

@@ -24,6 +24,8 @@ from scripts.memory_records import MemoryRecords
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Role
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
+from tests.support.edits import Story
+from tests.support.nodes import LiveNode, make_settings
 
 IQN = "iqn.2001-05.com.example:a"
 ONE, TWO, THREE = (f"127.0.0.{number}:3260" for number in (1, 2, 3))
@@ -143,10 +145,10 @@ async def test_a_removal_warns_about_what_remains(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_doctor_names_the_command_that_allows_it(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         node.run(node.node.host.portals.current())
 
     async def plant() -> None:
@@ -160,7 +162,7 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: An
         return ONE in node.run(node.node.host.portals.current())
 
     asyncio.run(plant())
-    with live_node(settings) as node:
+    with LiveNode(settings) as node:
         tgt = node.call(lambda: node.node.view.config.model.storages["tgt"])
         node.observe(IscsiLogins(asyncio.Event(), float).cell(tgt, target_of(tgt), {}, 1.0))
         [found] = [each for each in node.get("/v1/doctor")["findings"] if each["code"] == "portal-not-allowed"]
@@ -186,8 +188,8 @@ def test_the_networks_in_the_settings_take_precedence(tmp_path: Path) -> None:
 
 
 @pytest.mark.anyio
-async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirmed(story):
-    s = story(t="admin")
+async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirmed():
+    s = Story(t="admin")
     replica = s.replica()
 
     async def nothing(*_):

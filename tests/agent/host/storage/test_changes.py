@@ -5,7 +5,6 @@ import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -31,11 +30,11 @@ def add_silent_holder(rig: Rig) -> None:
 
 
 @pytest.fixture
-async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any) -> AsyncIterator[Rig]:
+async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
     """A running loop that receives events, and has found the map of `A` unused."""
     monkeypatch.setattr(poll, "CHANGE_DELAY_SECONDS", 0.0)
     monkeypatch.setattr(poll, "PROBE_SECONDS", 0.0)
-    made = Rig(tmp_path, monkeypatch, eventually, poll_interval_ms=3_600_000)
+    made = Rig(tmp_path, monkeypatch, poll_interval_ms=3_600_000)
     made.dm(0, f"mpath-{A}", "pool")
     made.dm(9, "CRYPT-x", "safe")
     made.program("dmsetup", "echo 253 0 0; echo 253 1 0")

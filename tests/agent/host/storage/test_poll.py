@@ -28,8 +28,8 @@ TGT = {"type": "iscsi", "target": IQN, "portals": "10.0.1.10,10.0.2.10", "multip
 
 
 @pytest.fixture
-async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, request: pytest.FixtureRequest) -> AsyncIterator[Rig]:
-    made = Rig(tmp_path, monkeypatch, eventually, getattr(request, "param", "manage"))
+async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> AsyncIterator[Rig]:
+    made = Rig(tmp_path, monkeypatch, getattr(request, "param", "manage"))
     task = asyncio.create_task(made.loop.run())
     yield made
     task.cancel()

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -11,13 +10,14 @@ from apply.cells.tasks import StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext
 from scripts.cluster.nodes import wait_for
 from tests.agent.host.tasks.hosted_agent import DATA, OTHER, SIZE, SPARE, HostedAgent, lun_file
+from tests.support.nodes import LiveNode, make_settings
 
 
 @pytest.fixture
-def agent(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[HostedAgent]:
-    settings = settings_in(tmp_path)
+def agent(tmp_path: Path) -> Iterator[HostedAgent]:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=lun_file()) as node:
+    with LiveNode(settings, luns=lun_file()) as node:
         agent = HostedAgent(node)
         agent.add(DATA, alias="data", no_path_retry="queue")
         wait_for("the map exists", lambda: node.applied() and "data" in agent.maps() and node.get("/v1/status")["luns"])

@@ -11,16 +11,17 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.restore import restore_node
 from scripts.cluster.nodes import wait_for
 from tests.agent.host.tasks.hosted_agent import DATA, OTHER, SPARE, HostedAgent, lun_file
+from tests.support.nodes import LiveNode, make_settings
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def restored(tmp_path: Path, settings_in: Any, live_node: Any) -> Any:
+def restored(tmp_path: Path) -> Any:
     """Return the settings of a node that has lost the edit which added the LUN `other`."""
-    settings = settings_in(tmp_path)
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    with live_node(settings, luns=lun_file()) as node:
+    with LiveNode(settings, luns=lun_file()) as node:
         agent = HostedAgent(node)
         agent.add(DATA, alias="data", no_path_retry="queue")
         agent.add(SPARE, alias="spare")
@@ -31,8 +32,8 @@ def restored(tmp_path: Path, settings_in: Any, live_node: Any) -> Any:
     return settings
 
 
-def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any, live_node: Any) -> None:
-    with live_node(restored, luns=lun_file()) as node:
+def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any) -> None:
+    with LiveNode(restored, luns=lun_file()) as node:
         agent = HostedAgent(node)
         agent.set_luns("open = true\nunmapped = true")
         wait_for("the apply waits", lambda: "prune-deferred" in str(node.apply()))
@@ -45,8 +46,8 @@ def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any, live_node: A
         assert f"/{OTHER}/" in agent.managed_text(), "a task must not permit other removals"
 
 
-def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restored: Any, live_node: Any) -> None:
-    with live_node(restored, luns=lun_file()) as node:
+def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restored: Any) -> None:
+    with LiveNode(restored, luns=lun_file()) as node:
         agent = HostedAgent(node)
         agent.set_luns("open = true\nunmapped = true")
         agent.add(OTHER, alias="other")
@@ -57,22 +58,22 @@ def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restore
         wait_for("the apply continues", lambda: '"new"' in agent.managed_text())
 
 
-def test_a_node_in_monitor_mode_takes_part(restored: Any, live_node: Any) -> None:
+def test_a_node_in_monitor_mode_takes_part(restored: Any) -> None:
     settings = replace(restored, multipath=replace(restored.multipath, mode="monitor"))
-    with live_node(settings, luns=lun_file()) as node:
+    with LiveNode(settings, luns=lun_file()) as node:
         task_id = HostedAgent(node).start("retire", lun="data")
         assert HostedAgent(node).wait_until(task_id, "manual")["commands"]
 
 
-def test_a_restart_continues_a_new_task_and_another_restore_ends_it(restored: Any, live_node: Any, tmp_path: Path) -> None:
-    with live_node(restored, luns=lun_file()) as node:
+def test_a_restart_continues_a_new_task_and_another_restore_ends_it(restored: Any, tmp_path: Path) -> None:
+    with LiveNode(restored, luns=lun_file()) as node:
         HostedAgent(node).set_luns("open = true\nunmapped = true")
         task_id = HostedAgent(node).start("retire", lun="data", dead=True)
         HostedAgent(node).wait_until(task_id, "waiting")
     create_backup(restored, tmp_path / "second")
-    with live_node(restored, luns=lun_file("unmapped = true")) as node:
+    with LiveNode(restored, luns=lun_file("unmapped = true")) as node:
         HostedAgent(node).wait_until(task_id, "done")
         assert f"/{OTHER}/" in HostedAgent(node).managed_text()
     restore_node(restored, tmp_path / "second")
-    with live_node(restored, luns=lun_file()) as node:
+    with LiveNode(restored, luns=lun_file()) as node:
         assert HostedAgent(node).wait_until(task_id, "skipped")["code"] == "task-restored"

@@ -31,6 +31,8 @@ from store.health.cells import ALERT_DESTINATION, MULTIPATH_APPLY, MULTIPATH_MAP
 from store.replica.auth.members import MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.problems_of import current_diagnosis
+from tests.support.nodes import make_settings
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -45,7 +47,7 @@ def doctor_node(node: Any, settings: Any) -> Any:
 
 
 @pytest.fixture
-async def cluster(memory_cluster: Any, eventually: Any) -> Any:
+async def cluster(memory_cluster: Any) -> Any:
     """Return two nodes that can reach each other."""
     cluster = memory_cluster("n1", "n2")
 
@@ -54,14 +56,14 @@ async def cluster(memory_cluster: Any, eventually: Any) -> Any:
             node.tick()
         return all(n.engine.failure_detector.status(o) == "online" for n in cluster.nodes.values() for o in cluster.nodes if o != n.name)
 
-    await eventually("both nodes are online", all_online)
+    await until("both nodes are online", all_online)
     return cluster
 
 
 @pytest.fixture
-def first(cluster: Any, tmp_path: Any, settings_in: Any) -> Any:
+def first(cluster: Any, tmp_path: Any) -> Any:
     endpoint = cluster["n1"].engine.member.endpoint
-    settings = settings_in(tmp_path, gossip={"advertise": endpoint})
+    settings = make_settings(tmp_path, gossip={"advertise": endpoint})
     settings.node.state_dir.mkdir()
     return doctor_node(cluster["n1"], settings)
 
@@ -176,14 +178,14 @@ async def test_a_member_missing_from_the_registry_is_named(first: Any, monkeypat
     assert "member-forgotten" not in codes(doctor_findings(first))
 
 
-async def test_an_offline_member_is_named_with_the_time_it_went_offline(first: Any, cluster: Any, eventually: Any) -> None:
+async def test_an_offline_member_is_named_with_the_time_it_went_offline(first: Any, cluster: Any) -> None:
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
 
     def lost() -> bool:
         cluster["n1"].tick()
         return bool(cluster["n1"].engine.failure_detector.status("n2") == "offline")
 
-    await eventually("it is lost", lost)
+    await until("it is lost", lost)
     [finding] = doctor_findings(first)
     assert finding.code == "not-connected" and finding.severity == "warning" and "n2 (offline)" in finding.message
     assert "for " in finding.message and "tcp://n2:7946" in finding.hint
@@ -207,9 +209,7 @@ async def test_the_direction_of_a_connection_failure_is_reported(first: Any, unh
     assert finding.code == "not-connected" and finding.message.startswith(what) and hint in finding.hint
 
 
-async def test_one_way_partitions_and_flapping_are_named(
-    first: Any, cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_one_way_partitions_and_flapping_are_named(first: Any, cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     first.host.connectivity = Connectivity(frozenset({"n2"}), frozenset())
     cluster["n2"].runner.observe([connectivity_cell(Connectivity(), 1.0)])
 
@@ -218,7 +218,7 @@ async def test_one_way_partitions_and_flapping_are_named(
             node.tick()
         return codes(doctor_findings(first))
 
-    await eventually("both nodes have reported their connectivity", lambda: "reach" in found())
+    await until("both nodes have reported their connectivity", lambda: "reach" in found())
     assert found() == ["not-connected", "reach"]
     assert "n2 receives messages from n1, but n1 receives none from n2" in [finding.message for finding in doctor_findings(first)]
     monkeypatch.setattr(FailureDetector, "flapping", lambda *_: True)
@@ -254,7 +254,7 @@ async def test_low_disk_space_and_open_files_are_checked(first: Any, monkeypatch
     assert codes(doctor_findings(first)) == ["file-limit"]
 
 
-async def test_open_conflicts_are_counted(first: Any, cluster: Any, eventually: Any) -> None:
+async def test_open_conflicts_are_counted(first: Any, cluster: Any) -> None:
     for node in cluster.nodes.values():
         await node.runner.submit({"defaults": {"polling-interval": node.name[1:]}})
 
@@ -263,7 +263,7 @@ async def test_open_conflicts_are_counted(first: Any, cluster: Any, eventually: 
             node.tick()
         return bool(first.view.config.conflicts)
 
-    await eventually("the conflict is here", conflict)
+    await until("the conflict is here", conflict)
     assert codes(doctor_findings(first)) == ["conflicts"]
 
 
@@ -291,16 +291,14 @@ async def test_the_worst_comes_first(first: Any, monkeypatch: pytest.MonkeyPatch
     assert [finding.severity for finding in doctor_findings(first)] == ["error", "warning", "info"]
 
 
-async def test_a_problem_of_a_shared_storage_is_a_finding_on_this_node_too(first: Any, cluster: Any, eventually: Any) -> None:
+async def test_a_problem_of_a_shared_storage_is_a_finding_on_this_node_too(first: Any, cluster: Any) -> None:
     await cluster["n1"].writer.record(
         {"storage/vm": {"type": "lvm", "vgname": "vg"}, "storage/other": {"type": "lvm", "vgname": "b", "nodes": "n2"}}
     )
     group = {"type": "lvm", "vg": "vg"}
     cluster["n1"].runner.observe([Cell(STORAGE, "vm", "healthy", (), group | {"size_bytes": 1})])
     cluster["n2"].runner.observe([Cell(STORAGE, name, "missing", ("lvm-ignores-map",), group | {"vg": name}) for name in ("vm", "other")])
-    await eventually(
-        "n2's word is there", lambda: "n2" in cluster["n1"].view.matrix.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes
-    )
+    await until("n2's word is there", lambda: "n2" in cluster["n1"].view.matrix.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes)
     [found] = [each for each in doctor_findings(first) if each.code == "lvm-ignores-map"]
     assert (found.ids, found.nodes) == (("vm",), ("n2",))
 

@@ -3,14 +3,15 @@
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
+from tests.support.nodes import LiveNode, make_settings, plant
 
 
 @pytest.mark.slow
-def test_names_that_differ_only_in_case_are_reported_until_one_is_retired(tmp_path, settings_in, plant_edits, live_node):
-    settings = settings_in(tmp_path)
+def test_names_that_differ_only_in_case_are_reported_until_one_is_retired(tmp_path):
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
-    plant_edits(settings, *({name: {"overrides": {"text": f"# {name}\n"}}} for name in ("n2", "N2", "n3")))
-    with live_node(settings) as node:
+    plant(settings, *({name: {"overrides": {"text": f"# {name}\n"}}} for name in ("n2", "N2", "n3")))
+    with LiveNode(settings) as node:
 
         def reported():
             found = [*node.get("/v1/status")["findings"], *node.get("/v1/doctor")["findings"]]

@@ -14,11 +14,12 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.watermark import read_watermark, write_watermark
 from agent.reports.own_node.offline_doctor import check_offline
 from store.database.sqlite import DATABASE_FILE_NAME, Database
+from tests.support.nodes import make_settings
 
 
 @pytest.fixture
-def settings(tmp_path: Path, settings_in: Any) -> Any:
-    settings = settings_in(tmp_path)
+def settings(tmp_path: Path) -> Any:
+    settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     return settings
 
@@ -36,8 +37,8 @@ def test_a_new_node_has_no_findings(settings: Any) -> None:
     assert codes(settings) == []
 
 
-def test_an_uninitialized_node_is_reported(tmp_path: Path, settings_in: Any) -> None:
-    settings = settings_in(tmp_path)
+def test_an_uninitialized_node_is_reported(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
     assert codes(settings) == ["key-missing", "not-a-member"]
     settings.node.state_dir.mkdir(mode=0o700)
     assert codes(settings) == ["key-missing", "not-a-member"]

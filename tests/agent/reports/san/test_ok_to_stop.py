@@ -18,6 +18,7 @@ from store.errors import UsageError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
 from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, lun_cell, ports
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -25,8 +26,8 @@ pytestmark = pytest.mark.anyio
 class Site:
     """One node with one LUN on the controllers C0 and C1."""
 
-    def __init__(self, node, eventually):
-        self.node, self.view, self._eventually, self._reports = node, node.view, eventually, 0
+    def __init__(self, node):
+        self.node, self.view, self._reports = node, node.view, 0
 
     async def report(self, *cells, level=ARRAYS_LEVEL, **detail):
         self._reports += 1
@@ -35,7 +36,7 @@ class Site:
         lun.detail.update(detail)
         own = [Cell(NODE_FACTS, "node", "healthy", (), facts), Cell(*LINK_AGES_CELL, "healthy", (), {"others": 3600.0})]
         self.node.runner.observe([lun, *own, *direct_disk_cells([], 0), *cells])
-        await self._eventually("the report", lambda: self.node.tick() or self.view.node_facts("n1").version == facts["version"])
+        await until("the report", lambda: self.node.tick() or self.view.node_facts("n1").version == facts["version"])
 
     async def label(self, *names, **given):
         return (await label_ports(self.view, self.node.writer, names, given, reason="", dry_run=False))[2]
@@ -51,8 +52,8 @@ class Site:
 
 
 @pytest.fixture
-async def site(memory_cluster, eventually):
-    site = Site(memory_cluster("n1")["n1"], eventually)
+async def site(memory_cluster):
+    site = Site(memory_cluster("n1")["n1"])
     await site.report()
     await site.raise_level(ARRAYS_LEVEL - 1)
     await site.label(A0, B0, controller="C0")

@@ -8,14 +8,15 @@ from gossip.wire.keys import NodeKeys
 from store.replica.auth.key_rotation import ballot, curve_key_of, possession_message, replacement_value, rotation_value, successor_actor
 from store.replica.auth.members import Role
 from store.replica.replica import Admission
+from tests.support.edits import Scribe, Story
 
 
-def rotation(scribe, name, role, seed="new", voters=(), members="", curve=""):
-    key, former = scribe.signing_key(seed), scribe.actor(name)
+def rotation(name, role, seed="new", voters=(), members="", curve=""):
+    key, former = Scribe.signing_key(seed), Scribe.actor(name)
     curve = curve or curve_key_of(key)
-    new = msgspec.structs.replace(scribe.member(name, role), actor=successor_actor(name, key, curve), curve_key=curve, signing_key=key)
-    votes = [scribe.actor(voter) + scribe.sign(voter, ballot(former, map(scribe.actor, members))) for voter in voters]
-    return new, {f"member/{name}": rotation_value(new, former, key + scribe.sign(seed, possession_message(former, new.actor)), votes)}
+    new = msgspec.structs.replace(Scribe.member(name, role), actor=successor_actor(name, key, curve), curve_key=curve, signing_key=key)
+    votes = [Scribe.actor(voter) + Scribe.sign(voter, ballot(former, map(Scribe.actor, members))) for voter in voters]
+    return new, {f"member/{name}": rotation_value(new, former, key + Scribe.sign(seed, possession_message(former, new.actor)), votes)}
 
 
 def test_real_keys_prove_possession():
@@ -26,17 +27,17 @@ def test_real_keys_prove_possession():
     )
 
 
-def test_a_member_continues_with_new_keys_and_the_old_key_cannot_write(story, scribe):
-    s = story(e="editor")
-    new, changes = rotation(scribe, "e", Role.EDITOR)
+def test_a_member_continues_with_new_keys_and_the_old_key_cannot_write():
+    s = Story(e="editor")
+    new, changes = rotation("e", Role.EDITOR)
     s.write("e", {"defaults": {}}, s.write("e", changes))
     assert s.replica().registry.by_name["e"] == new and s.replica().registers.value("defaults") is None
 
 
-def test_a_backdated_edit_of_the_old_key_is_revoked_and_awaits_confirmation(story, scribe):
-    s = story(e="editor")
+def test_a_backdated_edit_of_the_old_key_is_revoked_and_awaits_confirmation():
+    s = Story(e="editor")
     before = s.write("e", {"defaults": {"no_path_retry": "5"}})
-    new, changes = rotation(scribe, "e", Role.EDITOR)
+    new, changes = rotation("e", Role.EDITOR)
     s.write("e", changes, before)
     stolen = s.write("e", {"defaults": {"no_path_retry": "fail"}}, before)
     replica = s.replica()
@@ -44,50 +45,50 @@ def test_a_backdated_edit_of_the_old_key_is_revoked_and_awaits_confirmation(stor
     assert replica.unconfirmed == {stolen.dot: ("defaults",)}
 
 
-def test_two_rotations_of_one_key_conflict_and_preserve_the_edits_either_has_seen(story, scribe):
-    s = story(e="editor")
-    s.write("e", rotation(scribe, "e", Role.EDITOR)[1], s.write("e", {"defaults": {}}))
-    s.write("e", rotation(scribe, "e", Role.EDITOR, "thief")[1])
+def test_two_rotations_of_one_key_conflict_and_preserve_the_edits_either_has_seen():
+    s = Story(e="editor")
+    s.write("e", rotation("e", Role.EDITOR)[1], s.write("e", {"defaults": {}}))
+    s.write("e", rotation("e", Role.EDITOR, "thief")[1])
     assert "member/e" in s.replica().registers.conflicts and not s.replica().revoked
 
 
-def test_a_revoked_rotation_preserves_no_edits(story, scribe):
-    s = story(e="editor")
-    changed, stolen = s.write("e", rotation(scribe, "e", Role.EDITOR)[1]), s.write("e", {"defaults": {}})
+def test_a_revoked_rotation_preserves_no_edits():
+    s = Story(e="editor")
+    changed, stolen = s.write("e", rotation("e", Role.EDITOR)[1]), s.write("e", {"defaults": {}})
     s.end("f", "e", changed, stolen)
-    s.write("e", rotation(scribe, "e", Role.EDITOR, "thief")[1], stolen)
+    s.write("e", rotation("e", Role.EDITOR, "thief")[1], stolen)
     assert s.replica().registers.value("defaults") is None
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_an_old_key_cannot_declare_itself_leaked(story, scribe, order):
-    s = story(a="admin")
-    (new, changes), (thief, _) = rotation(scribe, "a", Role.ADMIN), rotation(scribe, "a", Role.ADMIN, "thief")
-    for each in (changes, {"member/a": replacement_value(thief, scribe.actor("a"))})[::order]:
+def test_an_old_key_cannot_declare_itself_leaked(order):
+    s = Story(a="admin")
+    (new, changes), (thief, _) = rotation("a", Role.ADMIN), rotation("a", Role.ADMIN, "thief")
+    for each in (changes, {"member/a": replacement_value(thief, Scribe.actor("a"))})[::order]:
         s.write("a", each)
     assert s.replica().registry.by_name["a"] == new
 
 
-def test_rotation_needs_its_feature_level_and_an_unused_key(story, scribe):
-    for level, curve in ((2, ""), (3, scribe.member("f").curve_key)):
-        s = story(level, o="observer")
-        assert s.replica().admit(s.write("o", rotation(scribe, "o", Role.OBSERVER, curve=curve)[1])) is Admission.REFUSED
+def test_rotation_needs_its_feature_level_and_an_unused_key():
+    for level, curve in ((2, ""), (3, Scribe.member("f").curve_key)):
+        s = Story(level, o="observer")
+        assert s.replica().admit(s.write("o", rotation("o", Role.OBSERVER, curve=curve)[1])) is Admission.REFUSED
 
 
 @pytest.mark.parametrize("evict", [False, True])
-def test_rotation_does_not_escape_a_removal(story, scribe, evict):
-    s = story(o="observer")
-    s.write("o", rotation(scribe, "o", Role.OBSERVER)[1])
+def test_rotation_does_not_escape_a_removal(evict):
+    s = Story(o="observer")
+    s.write("o", rotation("o", Role.OBSERVER)[1])
     s.end("f", "o", evict=evict)
     assert [member.name for member in s.replica().registry.active] == ["f"] and not s.replica().registry.contested
 
 
-def test_keys_that_a_thief_rotated_to_are_revoked_after_a_leak(story, scribe):
-    s = story(e="editor")
-    s.write("e", rotation(scribe, "e", Role.EDITOR, "thief")[1])
+def test_keys_that_a_thief_rotated_to_are_revoked_after_a_leak():
+    s = Story(e="editor")
+    s.write("e", rotation("e", Role.EDITOR, "thief")[1])
     s.write("e", {"defaults": {}})
-    new, _ = rotation(scribe, "e", Role.EDITOR)
-    s.write("f", {"member/e": replacement_value(new, scribe.actor("e"))})
+    new, _ = rotation("e", Role.EDITOR)
+    s.write("f", {"member/e": replacement_value(new, Scribe.actor("e"))})
     assert s.replica().registry.by_name["e"] == new and s.replica().registers.value("defaults") is None
 
 
@@ -103,7 +104,7 @@ def test_keys_that_a_thief_rotated_to_are_revoked_after_a_leak(story, scribe):
         ("fo", "f", "fo", False),
     ],
 )
-def test_electing_an_admin_needs_a_majority_of_at_least_three_members(story, scribe, members, voters, asked, taken):
-    s = story(**dict.fromkeys(members[1:], "observer"))
-    verdict = s.replica().admit(s.write("o", rotation(scribe, "o", Role.ADMIN, voters=voters, members=asked)[1]))
+def test_electing_an_admin_needs_a_majority_of_at_least_three_members(members, voters, asked, taken):
+    s = Story(**dict.fromkeys(members[1:], "observer"))
+    verdict = s.replica().admit(s.write("o", rotation("o", Role.ADMIN, voters=voters, members=asked)[1]))
     assert verdict is (Admission.READY if taken else Admission.REFUSED)

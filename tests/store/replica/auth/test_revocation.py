@@ -12,6 +12,7 @@ from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission
 from store.replica.snapshot import make_snapshot, read_snapshot
 from store.replica.snapshot_merge import merge_snapshot
+from tests.support.edits import Scribe, Story
 
 LUN = "wwid/1"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
@@ -22,29 +23,29 @@ def active(replica):
 
 
 @pytest.mark.parametrize("evict", [False, True])
-def test_an_edit_that_has_seen_the_removal_of_its_author_is_void(story, evict):
-    s = story(a="admin", t="admin")
+def test_an_edit_that_has_seen_the_removal_of_its_author_is_void(evict):
+    s = Story(a="admin", t="admin")
     for ending in (s.end("f", "t", evict=evict), s.end("a", "t", evict=evict)):
         s.write("t", {LUN: BAD}, ending)
     assert s.replica().registers.value(LUN) is None
 
 
-def test_edits_concurrent_with_a_retirement_stay_valid(story):
-    s = story(t="editor")
+def test_edits_concurrent_with_a_retirement_stay_valid():
+    s = Story(t="editor")
     s.end("f", "t", evict=False)
     s.write("t", {LUN: GOOD})
     assert s.replica().registers.value(LUN) == GOOD
 
 
-def test_a_removal_at_a_lower_feature_level_keeps_its_meaning(story):
-    s = story(2, t="editor")
+def test_a_removal_at_a_lower_feature_level_keeps_its_meaning():
+    s = Story(2, t="editor")
     raised = s.write("f", {LEVEL_KEY: level_value(3)}, s.end("f", "t"))
     s.write("t", {LUN: BAD}, raised)
     assert s.replica().registers.value(LUN) == BAD
 
 
-def test_an_eviction_revokes_concurrent_edits_and_admissions(story):
-    s = story(t="admin")
+def test_an_eviction_revokes_concurrent_edits_and_admissions():
+    s = Story(t="admin")
     seen = s.write("t", {LUN: GOOD})
     s.end("f", "t", seen)
     puppet = s.admit("t", "p", seen)
@@ -55,8 +56,8 @@ def test_an_eviction_revokes_concurrent_edits_and_admissions(story):
     assert replica.registry.by_name["p"].state is MemberState.RETIRED and replica.unconfirmed == {forged.dot: (LUN,)}
 
 
-def test_level_changes_and_unknown_edits_are_revoked_too(story):
-    s = story(t="admin")
+def test_level_changes_and_unknown_edits_are_revoked_too():
+    s = Story(t="admin")
     s.write("t", {LUN: BAD}, s.write("t", {LEVEL_KEY: level_value(99)}), kind="later")
     s.end("f", "t")
     assert (s.replica().registers.level, s.replica().unknown_kinds) == (3, 0)
@@ -67,30 +68,30 @@ def test_level_changes_and_unknown_edits_are_revoked_too(story):
     ("evictions", "left"),
     [("ab ba", "acf"), ("fa af", "bcf"), ("ab bc ca", "acf"), ("ab ba ca", "bcf"), ("bc cb ba af fa", "bf")],
 )
-def test_the_senior_admin_wins_mutual_evictions(story, evictions, left):
-    s = story(a="admin", b="admin", c="admin")
+def test_the_senior_admin_wins_mutual_evictions(evictions, left):
+    s = Story(a="admin", b="admin", c="admin")
     for author, name in evictions.split():
         s.end(author, name)
     assert active(s.replica()) == left
 
 
-def test_a_small_lamport_number_gives_no_seniority(story, scribe):
-    s = story(a="admin", t="admin")
-    s.end("p", "a", s.write("t", {"member/p": member_value(scribe.member("p"))}, lamport=1))
+def test_a_small_lamport_number_gives_no_seniority():
+    s = Story(a="admin", t="admin")
+    s.end("p", "a", s.write("t", {"member/p": member_value(Scribe.member("p"))}, lamport=1))
     s.end("a", "t")
     assert active(s.replica()) == "af"
 
 
-def test_a_decoy_registration_does_not_protect_an_admin(story, scribe):
-    s, decoy = story(t="admin"), scribe.member("t", actor="decoy")
+def test_a_decoy_registration_does_not_protect_an_admin():
+    s, decoy = Story(t="admin"), Scribe.member("t", actor="decoy")
     evicted = s.write("f", {"member/t": retirement_value(decoy, evicted=True)}, s.write("t", {"member/t": member_value(decoy)}))
     s.end("t", "f", evicted)
     assert active(s.replica()) == "f"
 
 
-def test_an_evicted_admin_cannot_give_a_member_another_key(story, scribe):
-    s = story(t="admin")
-    hijacked = msgspec.structs.replace(scribe.member("a"), signing_key=scribe.signing_key("t"))
+def test_an_evicted_admin_cannot_give_a_member_another_key():
+    s = Story(t="admin")
+    hijacked = msgspec.structs.replace(Scribe.member("a"), signing_key=Scribe.signing_key("t"))
     seen = s.admit("f", "a"), s.write("t", {"member/a": member_value(hijacked)}, lamport=1), s.end("f", "t")
     s.write("a", {LUN: GOOD}, *seen)
     assert s.replica().registers.value(LUN) == GOOD
@@ -100,8 +101,8 @@ def test_an_evicted_admin_cannot_give_a_member_another_key(story, scribe):
     ("author", "changes", "settles"),
     [("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, True), ("f", {LUN: BAD}, True), ("e", {LUN: GOOD}, False)],
 )
-def test_an_admin_that_has_seen_a_revocation_can_confirm_it(story, author, changes, settles):
-    s = story(t="editor", e="editor")
+def test_an_admin_that_has_seen_a_revocation_can_confirm_it(author, changes, settles):
+    s = Story(t="editor", e="editor")
     forged, evicted = s.write("t", {LUN: BAD}), s.end("f", "t")
     s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, evicted)
     assert s.replica().plan_compaction(s.clock(*s.log)) is None
@@ -109,34 +110,34 @@ def test_an_admin_that_has_seen_a_revocation_can_confirm_it(story, author, chang
     assert bool(s.replica().unconfirmed) is not settles
 
 
-def test_a_returning_node_does_not_rewrite_revoked_edits(story, scribe):
-    s = story(t="editor")
-    away = scribe.replica(*s.log, scribe.edit("t", {LUN: BAD}, s.clock()))
+def test_a_returning_node_does_not_rewrite_revoked_edits():
+    s = Story(t="editor")
+    away = Scribe.replica(*s.log, Scribe.edit("t", {LUN: BAD}, s.clock()))
     s.write("f", {"defaults": None}, s.end("f", "t"))
     others = s.replica()
     others.apply_compaction(others.plan_compaction(others.registers.clock))
-    absorbed = merge_snapshot(away, read_snapshot(make_snapshot(others), scribe.cluster, scribe.verify, {}))
+    absorbed = merge_snapshot(away, read_snapshot(make_snapshot(others), Scribe.cluster, Scribe.verify, {}))
     assert not absorbed.late and absorbed.replica.registers.value(LUN) is None
 
 
-def test_a_value_is_attributed_to_its_signer(story):
-    s = story(t="editor")
+def test_a_value_is_attributed_to_its_signer():
+    s = Story(t="editor")
     s.write("t", {LUN: BAD}, name="f")
     assert s.replica().registers.winner(LUN).author == s.by_snapshot(s.replica()).registers.winner(LUN).author == "t"
 
 
 @pytest.mark.parametrize(("level", "verdict"), [(2, Admission.READY), (3, Admission.REFUSED)])
-def test_an_own_registration_has_a_size_limit(story, scribe, level, verdict):
-    s = story(level, o="observer")
-    large = member_value(scribe.member("o", Role.OBSERVER)) | {"pad": "x" * limit("registration_bytes")}
+def test_an_own_registration_has_a_size_limit(level, verdict):
+    s = Story(level, o="observer")
+    large = member_value(Scribe.member("o", Role.OBSERVER)) | {"pad": "x" * limit("registration_bytes")}
     assert s.replica().admit(s.write("o", {"member/o": large})) is verdict
 
 
 @pytest.mark.slow
 @settings(max_examples=5 * settings().max_examples)
 @given(random=st.randoms(use_true_random=False))
-def test_revocation_is_independent_of_order_and_compaction(story, scribe, random):
-    s, authors = story(a="admin", b="admin"), {"f": (), "a": (), "b": ()}
+def test_revocation_is_independent_of_order_and_compaction(random):
+    s, authors = Story(a="admin", b="admin"), {"f": (), "a": (), "b": ()}
 
     def act(*stable):
         author = random.choice(sorted(authors))
@@ -156,7 +157,7 @@ def test_revocation_is_independent_of_order_and_compaction(story, scribe, random
 
     for _ in range(10):
         act()
-    collecting, count, stable = scribe.replica(*s.log), len(s.log), random.sample(s.log, 3)
+    collecting, count, stable = Scribe.replica(*s.log), len(s.log), random.sample(s.log, 3)
     for part in (stable[:1], stable):
         if (collection := collecting.plan_compaction(s.clock(*part))) is not None:
             collecting.apply_compaction(collection)
@@ -169,4 +170,4 @@ def test_revocation_is_independent_of_order_and_compaction(story, scribe, random
         collecting.commit(signed)
         waiting.remove(signed)
     restarted = collecting.rebuild(collecting.edits(), collecting.checkpoint)
-    assert s.shown(scribe.replica(*s.log)) == s.shown(collecting) == s.shown(restarted) == s.shown(s.by_snapshot(collecting))
+    assert s.shown(Scribe.replica(*s.log)) == s.shown(collecting) == s.shown(restarted) == s.shown(s.by_snapshot(collecting))

@@ -17,6 +17,7 @@ from agent.reports.status import node_json
 from store.errors import PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.auth.members import MemberState, Role, member_value
+from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 times = st.floats(0, 4e9)
@@ -44,9 +45,7 @@ def test_maintenance_expires() -> None:
 
 
 @pytest.mark.anyio
-async def test_a_node_in_maintenance_is_shown_but_not_counted(
-    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_node_in_maintenance_is_shown_but_not_counted(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
     first, second = cluster["n1"], cluster["n2"]
     await first.writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, ExpectedDigests())
@@ -59,7 +58,7 @@ async def test_a_node_in_maintenance_is_shown_but_not_counted(
             node.tick()
         return str(first.status()["luns"][0]["state"])
 
-    await eventually("the failure is seen", lambda: state() == "partial")
+    await until("the failure is seen", lambda: state() == "partial")
     version = first.view.matrix.version
     assert await second.members.set_maintenance("n2", True, reason="new HBA", expires_seconds=60) is not None, "editors may"
     await cluster.converged()

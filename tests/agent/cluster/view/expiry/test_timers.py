@@ -12,6 +12,7 @@ from agent.cluster.view.expiry.timers import TIMER_RECORD_KIND, ClockReading, Ex
 from gossip.engine import Engine
 from gossip.events import Publish
 from scripts.memory_records import MemoryRecords
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 KEY = MAINTENANCE_PREFIX + "n1"
@@ -109,7 +110,7 @@ async def test_only_a_new_value_restarts_a_timer_and_timers_are_deleted_with_the
     assert KEY not in await host.records.load(TIMER_RECORD_KIND)
 
 
-async def test_a_timer_is_stored_before_any_stop(host: Host, eventually: Any) -> None:
+async def test_a_timer_is_stored_before_any_stop(host: Host) -> None:
     async with host.agent():
         await host.write(0)
-        await eventually("it is stored", lambda: KEY in host.records._records.get(timers.TIMER_RECORD_KIND, {}))
+        await until("it is stored", lambda: KEY in host.records._records.get(timers.TIMER_RECORD_KIND, {}))

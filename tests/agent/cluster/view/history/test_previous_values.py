@@ -12,6 +12,7 @@ from store.replica.clocks import Dot, covers, dominates, join_clocks, meet_clock
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit
 from store.replica.registers import RegisterMap
 from store.replica.replica import Replica
+from tests.support.edits import Scribe
 
 NAMES = ("n0", "n1", "n2")
 KEYS = ("defaults", "wwid/a", "wwid/b")
@@ -35,15 +36,15 @@ def test_dot_ranges_find_the_greatest_missing_counter(known: set[int], up_to: in
 # -- small explicit histories ------------------------------------------------------------------------------------------
 
 
-def make_edit(scribe: Any, author: str, value: str | None, context: Mapping[bytes, int], key: str = "wwid/a", **more: Any) -> Edit:
-    edit: Edit = scribe.edit(author, {key: None if value is None else {"alias": value}}, context, **more).edit
+def make_edit(author: str, value: str | None, context: Mapping[bytes, int], key: str = "wwid/a", **more: Any) -> Edit:
+    edit: Edit = Scribe.edit(author, {key: None if value is None else {"alias": value}}, context, **more).edit
     return edit
 
 
-def test_the_previous_value_follows_causality_and_not_the_wall_clock(scribe: Any) -> None:
-    first = make_edit(scribe, "n0", "one", {}, wall=900.0)
-    beside = make_edit(scribe, "n1", "two", {}, wall=950.0)
-    second = make_edit(scribe, "n0", "three", {scribe.actor("n0"): 1}, wall=1.0)
+def test_the_previous_value_follows_causality_and_not_the_wall_clock() -> None:
+    first = make_edit("n0", "one", {}, wall=900.0)
+    beside = make_edit("n1", "two", {}, wall=950.0)
+    second = make_edit("n0", "three", {Scribe.actor("n0"): 1}, wall=1.0)
     past = KeyHistory((first, beside, second), dots_of((first, beside, second)))
     assert past.value_before(first, "wwid/a") == past.value_before(beside, "wwid/a") == PreviousValue(True, None)
     assert past.value_before(second, "wwid/a") == PreviousValue(True, {"alias": "one"})
@@ -51,33 +52,33 @@ def test_the_previous_value_follows_causality_and_not_the_wall_clock(scribe: Any
     assert past.value_before(second, "wwid/b") == PreviousValue(True, None) and past.edits_of("wwid/b") == ()
 
 
-def test_the_winner_against_a_concurrent_removal_depends_on_the_feature_level_at_the_time(scribe: Any) -> None:
-    lesser, greater = sorted(("n1", "n2"), key=scribe.actor)
-    value = scribe.edit(lesser, {"wwid/a": {"alias": "one"}}, {}).edit
-    removal = scribe.edit(greater, {"wwid/a": None}, {}).edit
-    solved = scribe.edit("n3", {"wwid/a": {"alias": "solved"}}, {value.actor: 1, removal.actor: 1}).edit
+def test_the_winner_against_a_concurrent_removal_depends_on_the_feature_level_at_the_time() -> None:
+    lesser, greater = sorted(("n1", "n2"), key=Scribe.actor)
+    value = Scribe.edit(lesser, {"wwid/a": {"alias": "one"}}, {}).edit
+    removal = Scribe.edit(greater, {"wwid/a": None}, {}).edit
+    solved = Scribe.edit("n3", {"wwid/a": {"alias": "solved"}}, {value.actor: 1, removal.actor: 1}).edit
     edits = (value, removal, solved)
     for level, expected in ((1, None), (2, {"alias": "one"})):
         past = KeyHistory(edits, dots_of(edits), None, lambda clock, level=level: level if clock == solved.context else 1)
         assert past.value_before(solved, "wwid/a") == PreviousValue(True, expected)
 
 
-def test_the_previous_value_of_concurrent_siblings_is_the_winner(scribe: Any) -> None:
-    a, b = scribe.actor("n0"), scribe.actor("n1")
-    left, right = make_edit(scribe, "n0", "left", {}), make_edit(scribe, "n1", "right", {})
-    solved = make_edit(scribe, "n0", "both", {a: 1, b: 1}, kind=RESOLVE, covers={"wwid/a": [left.dot, right.dot]})
+def test_the_previous_value_of_concurrent_siblings_is_the_winner() -> None:
+    a, b = Scribe.actor("n0"), Scribe.actor("n1")
+    left, right = make_edit("n0", "left", {}), make_edit("n1", "right", {})
+    solved = make_edit("n0", "both", {a: 1, b: 1}, kind=RESOLVE, covers={"wwid/a": [left.dot, right.dot]})
     past = KeyHistory((left, right, solved), dots_of((left, right, solved)))
     winner = max((left, right), key=lambda e: (e.lamport, e.actor))
     assert past.value_before(solved, "wwid/a") == PreviousValue(True, winner.changes["wwid/a"])
 
 
-def test_the_intersection_of_two_contexts_is_a_valid_state(scribe: Any) -> None:
-    a, b = scribe.actor("n0"), scribe.actor("n1")
-    first = make_edit(scribe, "n0", "one", {})
-    second = make_edit(scribe, "n1", "two", {a: 1})
-    left = make_edit(scribe, "n0", "left", {a: 1, b: 1})
-    right = make_edit(scribe, "n1", "right", {a: 1, b: 1})
-    late = make_edit(scribe, "n2", "late", {a: 1})
+def test_the_intersection_of_two_contexts_is_a_valid_state() -> None:
+    a, b = Scribe.actor("n0"), Scribe.actor("n1")
+    first = make_edit("n0", "one", {})
+    second = make_edit("n1", "two", {a: 1})
+    left = make_edit("n0", "left", {a: 1, b: 1})
+    right = make_edit("n1", "right", {a: 1, b: 1})
+    late = make_edit("n2", "late", {a: 1})
     edits = (first, second, left, right, late)
     past = KeyHistory(edits, dots_of(edits))
     assert past.value_at(meet_clocks(left.context, right.context), "wwid/a") == PreviousValue(True, {"alias": "two"})
@@ -86,11 +87,11 @@ def test_the_intersection_of_two_contexts_is_a_valid_state(scribe: Any) -> None:
     assert KeyHistory(edits[1:], dots_of(edits[1:])).value_at({a: 1}, "wwid/a") == PreviousValue(False)
 
 
-def test_a_missing_edit_matters_only_if_it_may_not_have_been_overwritten(scribe: Any) -> None:
-    actor = scribe.actor("n0")
-    lost = make_edit(scribe, "n0", "lost", {})
-    kept = make_edit(scribe, "n0", "kept", {actor: 1})
-    last = make_edit(scribe, "n0", "last", {actor: 2})
+def test_a_missing_edit_matters_only_if_it_may_not_have_been_overwritten() -> None:
+    actor = Scribe.actor("n0")
+    lost = make_edit("n0", "lost", {})
+    kept = make_edit("n0", "kept", {actor: 1})
+    last = make_edit("n0", "last", {actor: 2})
     known = (kept, last)
     past = KeyHistory(known, dots_of(known))
     assert past.value_before(last, "wwid/a") == PreviousValue(True, {"alias": "kept"})
@@ -100,16 +101,16 @@ def test_a_missing_edit_matters_only_if_it_may_not_have_been_overwritten(scribe:
     assert past.complete_since(kept, {actor: 3}) and not only.complete_since(lost, {actor: 3})
 
 
-def test_the_checkpoint_vouches_for_a_later_edit(scribe: Any) -> None:
-    actor = scribe.actor("n0")
-    other = make_edit(scribe, "n0", "x", {}, key="defaults")
-    kept = make_edit(scribe, "n0", "kept", {actor: 1}, key="wwid/b")
-    last = make_edit(scribe, "n0", "last", {actor: 2})
+def test_the_checkpoint_vouches_for_a_later_edit() -> None:
+    actor = Scribe.actor("n0")
+    other = make_edit("n0", "x", {}, key="defaults")
+    kept = make_edit("n0", "kept", {actor: 1}, key="wwid/b")
+    last = make_edit("n0", "last", {actor: 2})
     base = CheckpointState({actor: 2}, {actor: 2}, {"wwid/b": (kept.dot,)})
     past = KeyHistory((kept, last), dots_of((kept, last)), base)
     assert past.value_before(last, "wwid/a") == PreviousValue(True, None), "it was not live at the checkpoint"
     assert KeyHistory((last,), dots_of((last,))).value_before(last, "wwid/a") == PreviousValue(False)
-    again = make_edit(scribe, "n0", "again", {actor: 2}, key="wwid/b")
+    again = make_edit("n0", "again", {actor: 2}, key="wwid/b")
     assert KeyHistory((kept, again), dots_of((kept, again)), base).value_before(again, "wwid/b") == PreviousValue(True, {"alias": "kept"})
     assert KeyHistory((again,), dots_of((again,)), base).value_before(again, "wwid/b") == PreviousValue(False), (
         "a live value that is not known"
@@ -123,14 +124,13 @@ def test_the_checkpoint_vouches_for_a_later_edit(scribe: Any) -> None:
 class SimulatedCluster:
     """Simulated members that write and synchronize on command. The first member also compacts its log."""
 
-    def __init__(self, scribe: Any) -> None:
-        self.scribe = scribe
-        founding = scribe.founding("n0")
+    def __init__(self) -> None:
+        founding = Scribe.founding("n0")
         self.log: dict[Dot, SignedEdit] = {founding.dot: founding}
-        self.replica: Replica = scribe.replica(founding)
-        clock = {scribe.actor("n0"): 1}
+        self.replica: Replica = Scribe.replica(founding)
+        clock = {Scribe.actor("n0"): 1}
         for name in NAMES[1:]:
-            joined = scribe.registration("n0", scribe.member(name), clock)
+            joined = Scribe.registration("n0", Scribe.member(name), clock)
             self.log[joined.dot] = joined
             self.replica.commit(joined)
             clock = dict(self.replica.registers.clock)
@@ -156,7 +156,7 @@ class SimulatedCluster:
         if kind != CHANGE:
             named = {key: [s.dot for s in register_map.siblings(key)][: some + 1] for key in keys}
         changes = {key: None if value is None else {"alias": value} for key in keys}
-        signed = self.scribe.edit(name, changes, clock, lamport=register_map.lamport + 1, kind=kind, covers=named)
+        signed = Scribe.edit(name, changes, clock, lamport=register_map.lamport + 1, kind=kind, covers=named)
         self.log[signed.dot] = signed
         self.receive(name, {**clock, signed.dot.actor: signed.dot.counter})
 
@@ -203,8 +203,8 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_reported_previous_values_are_correct(scribe: Any, steps: list[tuple[Any, ...]]) -> None:
-    world = SimulatedCluster(scribe)
+def test_reported_previous_values_are_correct(steps: list[tuple[Any, ...]]) -> None:
+    world = SimulatedCluster()
     for what, *arguments in steps:
         if what == "write":
             world.write(*arguments)
@@ -242,8 +242,8 @@ def test_reported_previous_values_are_correct(scribe: Any, steps: list[tuple[Any
 
 
 @pytest.mark.parametrize("remembers", [True, False])
-def test_after_compaction_only_a_node_with_an_archive_knows_previous_values(scribe: Any, remembers: bool) -> None:
-    world = SimulatedCluster(scribe)
+def test_after_compaction_only_a_node_with_an_archive_knows_previous_values(remembers: bool) -> None:
+    world = SimulatedCluster()
     for value in ("one", "two"):
         world.write("n0", ["wwid/a"], value, CHANGE, 0)
     for name in NAMES[1:]:
@@ -253,8 +253,8 @@ def test_after_compaction_only_a_node_with_an_archive_knows_previous_values(scri
     world.write("n0", ["wwid/a"], "three", CHANGE, 0)
     known = [*world.replica.edits(), *world.archive]
     base = world.replica.checkpoint
-    assert base is not None and world.replica.signed(Dot(scribe.actor("n0"), 4)) is None, "the first value is compacted"
+    assert base is not None and world.replica.signed(Dot(Scribe.actor("n0"), 4)) is None, "the first value is compacted"
     past = KeyHistory([s.edit for s in known], DotRanges(s.dot for s in known), CheckpointState(base.clock, base.floor, base.siblings))
-    two, three = (world.log[Dot(scribe.actor("n0"), n)].edit for n in (5, 6))
+    two, three = (world.log[Dot(Scribe.actor("n0"), n)].edit for n in (5, 6))
     assert past.value_before(three, "wwid/a") == PreviousValue(True, {"alias": "two"})
     assert past.value_before(two, "wwid/a") == (PreviousValue(True, {"alias": "one"}) if remembers else PreviousValue(False))

@@ -21,6 +21,7 @@ from apply.health.nvme.cells import observe_nvme
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, mark_unknown, pack
 from tests.agent.cluster.view.san.fake_view import IDS, ONE_DOWN, UP, FakeView, map_cell
+from tests.support.waiting import until
 
 ARRAY_PORT = "fc:5001438000000001"
 FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
@@ -202,7 +203,7 @@ def test_patterns_are_computed_per_situation_and_not_while_all_is_healthy(monkey
 
 
 @pytest.mark.anyio
-async def test_all_nodes_of_a_cluster_name_the_same_cause(memory_cluster: Any, eventually: Any) -> None:
+async def test_all_nodes_of_a_cluster_name_the_same_cause(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster["n1"].writer.change({"wwid/360001": {"alias": "vm-a", "min-paths": "3"}}, ExpectedDigests())
     for node in cluster.nodes.values():
@@ -214,7 +215,7 @@ async def test_all_nodes_of_a_cluster_name_the_same_cause(memory_cluster: Any, e
         found = [[cause.message.partition(" (")[0] for cause in node.view.san_causes()] for node in cluster.nodes.values()]
         return found == [["LUN vm-a has no path left on 2 nodes"]] * 2
 
-    await eventually("both nodes name the LUN", agree)
+    await until("both nodes name the LUN", agree)
     assert {group.pattern.min_paths for group in (await cluster["n2"].view.prepare_san()).nodes["n1"].groups} == {2, 3}
 
 
