@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -38,8 +39,12 @@ from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
 from tests.support.edits import Scribe
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
+
+# Some of the awaited states last only a few milliseconds.
+soon = partial(until, seconds=5, every=0.001)
 
 
 class FakeTransport:
@@ -119,7 +124,7 @@ class Bench:
 
     async def start(self) -> None:
         self.task = asyncio.get_running_loop().create_task(self.runner.run())
-        await self.until(lambda: bool(self.transport.calls))
+        await soon("the runner has started", lambda: bool(self.transport.calls))
 
     def connect_peer(self) -> None:
         """Connect the peer in both directions."""
@@ -138,11 +143,6 @@ class Bench:
 
     def kinds(self) -> list[str]:
         return [type(message).__name__ for _, message in self.transport.sent]
-
-    async def until(self, condition: Any) -> None:
-        async with asyncio.timeout(5):
-            while not condition():
-                await asyncio.sleep(0.001)
 
     async def close(self) -> None:
         self.log.unblocked.set()
@@ -169,8 +169,8 @@ async def test_the_runner_connects_to_the_members_and_ticks(bench: Bench) -> Non
     bench.connect_peer()
     bench.transport.sent.clear()
     beat = bench.engine.health.own.stream.head.beat
-    await bench.until(lambda: bench.engine.health.own.stream.head.beat > beat)
-    await bench.until(lambda: "Digest" in bench.kinds())
+    await soon("the next heartbeat", lambda: bench.engine.health.own.stream.head.beat > beat)
+    await soon("a digest is sent", lambda: "Digest" in bench.kinds())
 
 
 async def test_an_edit_is_answered_when_it_is_durable_and_then_pushed(bench: Bench) -> None:
@@ -214,7 +214,7 @@ async def test_a_cancelled_submitter_affects_nothing_else(bench: Bench) -> None:
     gone.cancel()
     await asyncio.wait([gone])
     bench.log.unblocked.set()
-    await bench.until(lambda: bench.engine.replica.registers.value("wwid/1") == {"alias": "a"})
+    await soon("the edit is applied", lambda: bench.engine.replica.registers.value("wwid/1") == {"alias": "a"})
     assert (await bench.runner.submit(lun("b"))).counter == 2
 
 
@@ -261,7 +261,7 @@ async def test_a_checkpoint_is_confirmed_when_it_is_durable(bench: Bench) -> Non
     await asyncio.sleep(0.01)
     assert asking.events == [Tick()]
     bench.log.unblocked.set()
-    await bench.until(lambda: asking.events == [Tick(), Rebased()])
+    await soon("the engine gets the result", lambda: asking.events == [Tick(), Rebased()])
     assert bench.log.rebased == [(b"base", (Dot(b"a" * 16, 1),), (b"raw",))]
 
 
@@ -269,7 +269,7 @@ async def test_a_failed_checkpoint_is_reported_to_the_engine(bench: Bench) -> No
     asking = StubHandler(bench, InstallCheckpoint(b"base"))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
-    await bench.until(lambda: asking.events == [Tick(), RebaseFailed("no space")])
+    await soon("the engine gets the result", lambda: asking.events == [Tick(), RebaseFailed("no space")])
 
 
 async def test_an_epoch_is_written_until_it_is_durable(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -277,11 +277,11 @@ async def test_an_epoch_is_written_until_it_is_durable(bench: Bench, monkeypatch
     asking = StubHandler(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
-    await bench.until(lambda: bool(bench.alarms))
+    await soon("an alarm is raised", lambda: bool(bench.alarms))
     await asyncio.sleep(0.01)
     assert asking.events == [Tick()] and [a.code for a in bench.alarms] == ["storage-failed"], "logged once"
     bench.log.fault = None
-    await bench.until(lambda: asking.events == [Tick(), EpochSet(7)])
+    await soon("the engine gets the result", lambda: asking.events == [Tick(), EpochSet(7)])
     assert bench.log.epochs == [7]
 
 
@@ -290,7 +290,7 @@ async def test_an_epoch_that_cannot_be_written_does_not_block_stopping(bench: Be
     asking = StubHandler(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
-    await bench.until(lambda: bool(bench.alarms))
+    await soon("an alarm is raised", lambda: bool(bench.alarms))
     await asyncio.wait_for(bench.runner.stop(), 5)
     assert asking.events == [Tick()]
 
@@ -341,7 +341,7 @@ async def test_a_refused_send_is_reported_to_the_engine_and_retried(bench: Bench
     assert bench.engine.counters["sends_refused"] >= 1
     bench.transport.accepting = True
     bench.transport.sent.clear()
-    await bench.until(lambda: any(isinstance(m, Digest) and m.full for _, m in bench.transport.sent))
+    await soon("a digest is sent", lambda: any(isinstance(m, Digest) and m.full for _, m in bench.transport.sent))
     (digest, *_) = [m for _, m in bench.transport.sent if isinstance(m, Digest) and m.full]
     assert digest.clock[Scribe.actor("n1")] == 3
 
@@ -484,7 +484,7 @@ async def test_the_runner_tracks_a_checkpoint_in_progress(bench: Bench, fails: b
     if fails:
         bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.log.unblocked.set()
-    await bench.until(lambda: len(asking.events) == 3)
+    await soon("the engine gets the result", lambda: len(asking.events) == 3)
     bench.runner.dispatch(Tick())
     assert images == [False, True, True, False]
 

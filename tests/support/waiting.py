@@ -5,9 +5,10 @@ import time
 from collections.abc import Callable
 
 
-async def until(what: str, holds: Callable[[], object], seconds: float = 10.0) -> None:
-    """Yield to the event loop until the condition is true. Fail after `seconds`."""
+async def until(what: str, holds: Callable[[], object], seconds: float = 10.0, every: float = 0.005) -> None:
+    """Yield to the event loop until the condition is true. Raises TimeoutError after `seconds`."""
     end = time.monotonic() + seconds
     while not holds():
-        assert time.monotonic() < end, f"{what}: not within {seconds:g} s"
-        await asyncio.sleep(0.005)
+        if time.monotonic() >= end:
+            raise TimeoutError(f"{what}: not within {seconds:g} s")
+        await asyncio.sleep(every)

@@ -24,6 +24,7 @@ from store.errors import PathmeshError, UnavailableError, UsageError
 from store.replica.auth.members import Role
 from store.replica.feature_level import FIRST_LEVEL
 from tests.support.name_server import NameServer
+from tests.support.waiting import until
 
 ANY_PORT = "tcp://127.0.0.1:0"
 SPONSOR, JOINER = NodeKeys.generate(), NodeKeys.generate()
@@ -69,13 +70,6 @@ async def failure(token: JoinToken, timeout: float = 10, asked: JoinRequest | No
     return caught.value
 
 
-async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    """Wait for the condition, and fail the test on timeout."""
-    async with asyncio.timeout(seconds):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 def stranger(context: zmq.Context[zmq.Socket[bytes]], endpoint: str) -> zmq.Socket[bytes]:
     """Return a raw client socket that has the correct server key."""
     dealer = context.socket(zmq.DEALER)
@@ -98,7 +92,7 @@ async def test_a_joiner_gets_the_sponsors_answer_and_the_sponsor_its_request() -
     async with sponsor(handler) as (server, token):
         assert await request_join(token, request(token), 10) == WELCOME
         assert seen == [request(token)]
-        await until(lambda: server.connections == 0)
+        await until("all connections are closed", lambda: server.connections == 0)
 
 
 @pytest.mark.anyio
@@ -228,7 +222,7 @@ async def test_a_sponsor_that_dies_during_the_request_is_not_waited_for() -> Non
 
     async with sponsor(handler) as (server, token):
         asking = asyncio.create_task(failure(token, timeout=60))
-        await until(lambda: bool(server._pending))
+        await until("the requests are pending", lambda: bool(server._pending))
         await server.close()
         async with asyncio.timeout(5):
             assert (await asking).code == "join-timeout"
@@ -262,7 +256,7 @@ async def test_excess_concurrent_joiners_are_asked_to_retry(monkeypatch: pytest.
 
     async with sponsor(handler) as (server, token):
         waiting = [asyncio.create_task(request_join(token, request(token), 10)) for _ in range(2)]
-        await until(lambda: len(server._pending) == 2)
+        await until("the requests are pending", lambda: len(server._pending) == 2)
         error = await failure(token)
         assert (type(error), error.code) == (UnavailableError, JoinCode.BUSY)
         release.set()
@@ -298,11 +292,11 @@ async def test_garbage_is_answered_or_dropped_and_the_next_joiner_served() -> No
             dealer = stranger(context, server.endpoint)
             for data in (b"", b"\xc1", b"\x91" * 3000, msgspec.msgpack.encode({"name": "n"}), msgspec.msgpack.encode([1, 2, 3])):
                 dealer.send(data)
-                await until(lambda: bool(dealer.poll(0)))
+                await until("the server replies", lambda: bool(dealer.poll(0)))
                 assert decode_reply(dealer.recv()).code == JoinCode.MALFORMED
             dealer.send_multipart([b"two", b"frames"])
             dealer.send_multipart([b"x"] * 500)
-            await until(lambda: server.dropped == 2)
+            await until("the requests are dropped", lambda: server.dropped == 2)
             big = stranger(context, server.endpoint)
             big.send(bytes(join.REQUEST_MAX_BYTES + 1))
             assert await request_join(token, request(token), 10) == WELCOME
@@ -318,10 +312,10 @@ async def test_a_connection_that_carries_too_much_is_cut_off() -> None:
             dealer = stranger(context, server.endpoint)
             monitor = dealer.get_monitor_socket(zmq.EVENT_DISCONNECTED)
             dealer.send(b"ping")
-            await until(lambda: bool(dealer.poll(0)))
+            await until("the server replies", lambda: bool(dealer.poll(0)))
             for _ in range(60):
                 dealer.send(bytes(3000))
-            await until(lambda: bool(monitor.poll(0)))
+            await until("the monitor has an event", lambda: bool(monitor.poll(0)))
             dealer.disable_monitor()
             dealer.close(linger=0)
             async with asyncio.timeout(30):  # what it had sent counts against the rate for a moment
@@ -343,12 +337,12 @@ async def test_idle_connections_time_out_and_excess_ones_are_closed_immediately(
     async with sponsor() as (server, token):
         host, port = server.endpoint.removeprefix("tcp://").split(":")
         idle = [await asyncio.open_connection(host, int(port)) for _ in range(20)]
-        await until(lambda: server.connections <= 5)
+        await until("the surplus connections are closed", lambda: server.connections <= 5)
         async with asyncio.timeout(2):  # well below the handshake's own time-out
             for reader, _writer in idle:
                 with suppress(ConnectionError):
                     await reader.read()
-        await until(lambda: server.connections == 0)
+        await until("all connections are closed", lambda: server.connections == 0)
         for _reader, writer in idle:
             writer.close()
         assert await request_join(token, request(token), 10) == WELCOME

@@ -17,6 +17,7 @@ from gossip.wire.transport import PeerUp
 from gossip.wire.zeromq import ZeroMQTransport
 from scripts.cluster.ports import free_ports
 from tests.support.name_server import NameServer
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 PEER = NodeKeys.generate()
@@ -43,17 +44,11 @@ class Caller:
         self.transport.add_peer(PEER.mesh_public, f"tcp://{host}:{self.port}")
 
     async def failure(self):
-        await until(lambda: self.reports and self.reports[-1])
+        await until("the attempt is reported", lambda: self.reports and self.reports[-1], seconds=20)
         return self.reports[-1]
 
     async def connected(self, times=1):
-        await until(lambda: self.events.count(PeerUp(PEER.mesh_public)) == times)
-
-
-async def until(condition):
-    async with asyncio.timeout(20):
-        while not condition():
-            await asyncio.sleep(0.005)
+        await until("the peer is connected", lambda: self.events.count(PeerUp(PEER.mesh_public)) == times, seconds=20)
 
 
 @pytest.fixture
@@ -109,7 +104,9 @@ async def test_a_frozen_peer_lets_the_handshake_time_out(caller, monkeypatch):
     monkeypatch.setattr(link, "MESH_HANDSHAKE_SECONDS", 0.3)
     with socket.create_server(("127.0.0.1", caller.port)):
         caller.connect()
-        await until(lambda: FailureReason.HANDSHAKE_TIMEOUT in [failure.reason for failure in caller.reports])
+        await until(
+            "the attempt is reported", lambda: FailureReason.HANDSHAKE_TIMEOUT in [failure.reason for failure in caller.reports], seconds=20
+        )
 
 
 async def test_a_name_is_unresolved_only_until_one_of_its_addresses_has_worked(caller, monkeypatch):
@@ -122,7 +119,7 @@ async def test_a_name_is_unresolved_only_until_one_of_its_addresses_has_worked(c
     assert list(map(type, caller.reports)) == [ConnectionFailure, Connected]
     names.addresses.clear()
     peer.close()
-    await until(lambda: caller.reports[-1] and caller.reports[-1].lookup_error)
+    await until("the attempt is reported", lambda: caller.reports[-1] and caller.reports[-1].lookup_error, seconds=20)
     assert (caller.reports[-1].reason, caller.reports[-1].address) == (FailureReason.REFUSED, "127.0.0.1")
     caller.start_peer()
     await caller.connected(2)
@@ -197,7 +194,7 @@ async def test_a_probes_error_outlasts_timeouts_until_the_next_probe_is_due(monk
     reports = []
     outcomes = Attempts(reports.append)
     fail(None)
-    await until(lambda: reports)
+    await until("the attempt is reported", lambda: reports, seconds=20)
     fail(FailureReason.NO_ANSWER)
     assert reports[-1].error == "No route to host"
     monkeypatch.setattr(attempts, "PROBE_INTERVAL_SECONDS", 0)

@@ -10,7 +10,7 @@ import socket
 import sys
 import textwrap
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -27,6 +27,7 @@ from scripts.cluster.namespaces import why_not
 from scripts.cluster.ports import free_ports
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 ANY_PORT = "tcp://127.0.0.1:0"
@@ -74,17 +75,10 @@ def nodes(count: int) -> Iterator[list[Node]]:
             node.transport.close()
 
 
-async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    """Wait for the condition, and fail the test on timeout."""
-    async with asyncio.timeout(seconds):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 async def connected(a: Node, b: Node) -> None:
     a.meet(b)
     b.meet(a)
-    await until(lambda: PeerUp(b.key) in a.events and PeerUp(a.key) in b.events)
+    await until("the peer is connected", lambda: PeerUp(b.key) in a.events and PeerUp(a.key) in b.events)
 
 
 @contextmanager
@@ -122,7 +116,7 @@ async def test_messages_go_both_ways_under_the_senders_key() -> None:
         await connected(a, b)
         assert a.send(b, b"from a")
         assert b.send(a, b"from b")
-        await until(lambda: bool(a.bodies) and bool(b.bodies))
+        await until("the data arrives", lambda: bool(a.bodies) and bool(b.bodies))
         assert b.events[-1] == MessageReceived(a.key, b"header", b"from a")
         assert a.events[-1] == MessageReceived(b.key, b"header", b"from b")
         assert (a.transport.counters.sent, a.transport.counters.bytes_sent) == (1, len(b"headerfrom a"))
@@ -136,7 +130,7 @@ async def test_the_first_send_from_within_peer_up_is_accepted() -> None:
         a.transport = ZeroMQTransport(a.keys, ANY_PORT, lambda _key: True, lambda event: taken.append(a.send(b, b"hello")))
         b.allowed.add(a.key)
         a.transport.add_peer(b.key, b.transport.endpoint)
-        await until(lambda: b.bodies == [b"hello"])
+        await until("the data arrives", lambda: b.bodies == [b"hello"])
         assert taken == [True]
 
 
@@ -145,8 +139,8 @@ async def test_many_messages_keep_their_order_past_every_buffer_and_batch() -> N
         await connected(a, b)
         wanted = [number.to_bytes(4, "big") * 500 for number in range(800)]
         for body in wanted:
-            await until(lambda body=body: a.send(b, body))  # type: ignore[misc]
-        await until(lambda: len(b.bodies) == len(wanted))
+            await until("the message is queued", lambda body=body: a.send(b, body))  # type: ignore[misc]
+        await until("the data arrives", lambda: len(b.bodies) == len(wanted))
         assert b.bodies == wanted
 
 
@@ -166,7 +160,7 @@ async def test_a_flood_does_not_starve_the_event_loop() -> None:
         a.transport = ZeroMQTransport(a.keys, ANY_PORT, lambda _key: True, work)
         a.meet(b)
         b.meet(a)
-        await until(lambda: PeerUp(a.key) in b.events)
+        await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
         sent, turns = 0, [0]
         while taken < 600:
             while sent < 600 and b.send(a, bytes(100)):
@@ -189,19 +183,19 @@ async def test_a_frame_that_no_peer_accepts_is_an_error_of_the_sender() -> None:
         with pytest.raises(ValueError, match="frame"):
             a.send(b, bytes(limit("frame_bytes") + 1))
         assert a.send(b, bytes(limit("frame_bytes")))
-        await until(lambda: [len(body) for body in b.bodies] == [limit("frame_bytes")])
+        await until("the data arrives", lambda: [len(body) for body in b.bodies] == [limit("frame_bytes")])
 
 
 async def test_an_unknown_key_is_refused_and_gets_in_once_it_is_allowed() -> None:
     with nodes(2) as (a, b):
         a.transport.add_peer(b.key, b.transport.endpoint)
-        await until(lambda: b.transport.counters.refused >= 3)
+        await until("the handshakes are refused", lambda: b.transport.counters.refused >= 3)
         assert a.events == [PeerDown(b.key)]
         assert set(b.on_key_refused) == {a.key} and len(b.on_key_refused) == b.transport.counters.refused
         b.allowed.add(a.key)
-        await until(lambda: PeerUp(b.key) in a.events)
+        await until("the peer is connected", lambda: PeerUp(b.key) in a.events)
         assert a.send(b, b"in")
-        await until(lambda: b.bodies == [b"in"])
+        await until("the data arrives", lambda: b.bodies == [b"in"])
 
 
 async def test_a_revoked_member_is_ignored_and_disconnected() -> None:
@@ -209,10 +203,10 @@ async def test_a_revoked_member_is_ignored_and_disconnected() -> None:
         await connected(a, b)
         b.allowed.discard(a.key)
         assert a.send(b, b"too late")
-        await until(lambda: PeerDown(b.key) in a.events)
+        await until("the peer is disconnected", lambda: PeerDown(b.key) in a.events)
         assert b.bodies == []
         assert b.transport.counters.refused >= 1 and a.key in b.on_key_refused
-        await until(lambda: b.transport.counters.refused >= 3)
+        await until("the handshakes are refused", lambda: b.transport.counters.refused >= 3)
         assert a.count(PeerUp(b.key)) == 1
 
 
@@ -223,12 +217,12 @@ async def test_a_removed_peer_is_ignored_until_it_is_added_again() -> None:
         b.transport.remove_peer(a.key)
         assert a.send(b, b"unheard")
         assert c.send(b, b"heard")
-        await until(lambda: b.bodies == [b"heard"] and PeerDown(b.key) in a.events)
+        await until("the message arrives and the peer is disconnected", lambda: b.bodies == [b"heard"] and PeerDown(b.key) in a.events)
         assert not b.send(a, b"x")
         b.meet(a)
-        await until(lambda: a.count(PeerUp(b.key)) == 2)
+        await until("the peer is connected again", lambda: a.count(PeerUp(b.key)) == 2)
         assert a.send(b, b"again")
-        await until(lambda: b.bodies == [b"heard", b"again"])
+        await until("the data arrives", lambda: b.bodies == [b"heard", b"again"])
         b.transport.remove_peer("nobody")
 
 
@@ -240,7 +234,7 @@ async def test_anything_but_two_frames_is_dropped_and_counted(frames: list[bytes
         with raw_client(node, keys) as dealer:
             dealer.send_multipart(frames)
             dealer.send_multipart([b"good", b"one"])
-            await until(lambda: node.events == [MessageReceived(keys.mesh_public, b"good", b"one")])
+            await until("the data arrives", lambda: node.events == [MessageReceived(keys.mesh_public, b"good", b"one")])
             assert node.transport.counters.dropped_bad_frames == 1
 
 
@@ -252,11 +246,11 @@ async def test_an_oversized_frame_ends_the_connection_and_nothing_else() -> None
         with raw_client(a, keys) as dealer:
             monitor = dealer.get_monitor_socket(zmq.EVENT_DISCONNECTED)
             dealer.send_multipart([b"header", bytes(limit("frame_bytes") + 1)])
-            await until(lambda: bool(monitor.poll(0)))
+            await until("the monitor has an event", lambda: bool(monitor.poll(0)))
             dealer.disable_monitor()
         assert a.bodies == []
         assert b.send(a, b"still here")
-        await until(lambda: a.bodies == [b"still here"])
+        await until("the data arrives", lambda: a.bodies == [b"still here"])
 
 
 async def test_identity_is_the_key_and_not_the_routing_id_that_a_client_chooses() -> None:
@@ -265,14 +259,14 @@ async def test_identity_is_the_key_and_not_the_routing_id_that_a_client_chooses(
         node.allowed |= {first.mesh_public, second.mesh_public}
         with raw_client(node, first, routing_id=b"same") as dealer:
             dealer.send_multipart([b"h", b"1"])
-            await until(lambda: node.bodies == [b"1"])
+            await until("the data arrives", lambda: node.bodies == [b"1"])
         with raw_client(node, second, routing_id=b"same") as dealer:
             for attempt in range(100):
                 dealer.send_multipart([b"h", b"2"])
                 if node.bodies[1:]:
                     break
                 await asyncio.sleep(0.01 * min(attempt, 5))
-            await until(lambda: b"2" in node.bodies)
+            await until("the data arrives", lambda: b"2" in node.bodies)
         assert {(event.key, event.body) for event in node.events if isinstance(event, MessageReceived)} == {
             (first.mesh_public, b"1"),
             (second.mesh_public, b"2"),
@@ -302,7 +296,7 @@ async def test_a_stranger_who_writes_garbage_is_cut_off(garbage: bytes) -> None:
                 pass
         writer.close()
         assert b.send(a, b"still here")
-        await until(lambda: a.bodies == [b"still here"])
+        await until("the data arrives", lambda: a.bodies == [b"still here"])
         assert a.count(PeerDown(b.key)) == 0
 
 
@@ -313,7 +307,7 @@ async def test_a_client_without_curve_is_ignored() -> None:
         monitor = dealer.get_monitor_socket(zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL)
         dealer.connect(node.transport.endpoint)
         dealer.send_multipart([b"header", b"body"])
-        await until(lambda: bool(monitor.poll(0)))
+        await until("the monitor has an event", lambda: bool(monitor.poll(0)))
         dealer.disable_monitor()
         context.destroy(linger=0)
         assert node.events == []
@@ -331,19 +325,19 @@ async def test_hundreds_of_strangers_leave_nothing_behind() -> None:
                 dealer.curve_serverkey = node.key.encode()
                 dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
                 dealer.connect(node.transport.endpoint)
-            await until(lambda: node.transport.counters.refused == before + times)
+            await until("the handshakes are refused", lambda: node.transport.counters.refused == before + times)
             context.destroy(linger=0)
 
         for _ in range(4):  # the allocators reach their working size
             await knock(100)
-        await until(lambda: node.transport.connections == 0)
+        await until("all connections are closed", lambda: node.transport.connections == 0)
         gc.collect()
         files, grown = open_files(), []
         while len(grown) < 4:  # what every stranger left would be left in each round; what allocators keep comes once
             memory = resident_bytes()
             for _ in range(6):
                 await knock(100)
-            await until(lambda: node.transport.connections == 0 and open_files() <= files)
+            await until("all connections are closed", lambda: node.transport.connections == 0 and open_files() <= files)
             gc.collect()
             grown.append(resident_bytes() - memory)
             if grown[-1] < 3 * 1024 * 1024:
@@ -357,19 +351,19 @@ async def test_a_flood_of_connections_is_shut_and_members_stay_connected(monkeyp
     with nodes(2) as (a, b):
         await connected(a, b)
         assert b.send(a, b"hello")
-        await until(lambda: a.bodies == [b"hello"])
+        await until("the data arrives", lambda: a.bodies == [b"hello"])
         a.events.clear()
         host, port = a.transport.endpoint.removeprefix("tcp://").split(":")
         flood = [socket.create_connection((host, int(port))) for _ in range(60)]
         try:
-            await until(lambda: 0 < a.transport.connections <= 2 + 10)
+            await until("the surplus connections are closed", lambda: 0 < a.transport.connections <= 2 + 10)
             assert b.send(a, b"still here")
-            await until(lambda: a.bodies == [b"still here"])
+            await until("the data arrives", lambda: a.bodies == [b"still here"])
             assert (a.count(PeerDown(b.key)), b.count(PeerDown(a.key))) == (0, 0)
         finally:
             for connection in flood:
                 connection.close()
-        await until(lambda: a.transport.connections == 1)
+        await until("the connections are counted", lambda: a.transport.connections == 1)
 
 
 PEER_PROGRAM = textwrap.dedent(
@@ -399,9 +393,9 @@ async def test_a_killed_peer_is_detected_immediately() -> None:
             key, endpoint = (await process.stdout.readline()).decode().split()
         with nodes(1) as (node,):
             node.transport.add_peer(key, endpoint)
-            await until(lambda: PeerUp(key) in node.events)
+            await until("the peer is connected", lambda: PeerUp(key) in node.events)
             os.kill(process.pid, signal.SIGKILL)
-            await until(lambda: PeerDown(key) in node.events, seconds=1.0)
+            await until("the peer is disconnected", lambda: PeerDown(key) in node.events, seconds=1.0)
             assert not node.transport.send(key, (b"", b""))
     finally:
         if process.returncode is None:
@@ -420,7 +414,7 @@ async def test_a_stopped_peer_that_reads_nothing_is_detected(monkeypatch: pytest
             key, endpoint = (await process.stdout.readline()).decode().split()
         with nodes(1) as (node,):
             node.transport.add_peer(key, endpoint)
-            await until(lambda: PeerUp(key) in node.events)
+            await until("the peer is connected", lambda: PeerUp(key) in node.events)
             process.send_signal(signal.SIGSTOP)  # its kernel takes what it has room for, and answers for as long as it exists
             while PeerDown(key) not in node.events:
                 async with asyncio.timeout(10):
@@ -428,7 +422,7 @@ async def test_a_stopped_peer_that_reads_nothing_is_detected(monkeypatch: pytest
                         await asyncio.sleep(0)
                     await asyncio.sleep(0.01)
             process.send_signal(signal.SIGCONT)
-            await until(lambda: node.count(PeerUp(key)) == 2)
+            await until("the peer is connected again", lambda: node.count(PeerUp(key)) == 2)
     finally:
         process.kill()
         await process.wait()
@@ -635,7 +629,7 @@ async def test_a_node_survives_a_peer_that_answers_and_hangs_up(ping_ms: int) ->
     )
     assert process.stdin is not None
     try:
-        await until(lambda: bool(router.poll(0)), 20)
+        await until("a message arrives", lambda: bool(router.poll(0)), 20)
         sender = router.recv_multipart()[0]
         for _ in range(30):
             router.send_multipart([sender, b"never", b"read"])
@@ -662,11 +656,11 @@ async def test_an_endless_message_closes_only_its_senders_connection() -> None:
                 dealer.send(bytes(500_000), zmq.SNDMORE)
                 await asyncio.sleep(0)
             dealer.send(b"")
-            await until(lambda: bool(monitor.poll(0)))
+            await until("the monitor has an event", lambda: bool(monitor.poll(0)))
             dealer.disable_monitor()
             assert a.transport.counters.connections_shut >= 1
         assert b.send(a, b"still here")
-        await until(lambda: a.bodies == [b"still here"])
+        await until("the data arrives", lambda: a.bodies == [b"still here"])
         assert (a.count(PeerDown(b.key)), b.count(PeerDown(a.key))) == (0, 0)
 
 
@@ -678,7 +672,7 @@ async def test_unread_messages_are_bounded_too(monkeypatch: pytest.MonkeyPatch) 
         with raw_client(node, keys, sndhwm=0) as dealer:
             for _ in range(2 * limit("unread_bytes") // 500_000):
                 dealer.send_multipart([b"header", bytes(500_000)])
-            await until(lambda: node.transport.counters.connections_shut > 0)
+            await until("a connection is shut", lambda: node.transport.counters.connections_shut > 0)
 
 
 def member_of(node: Node) -> NodeKeys:
@@ -690,7 +684,7 @@ def member_of(node: Node) -> NodeKeys:
 async def send_and_await(node: Node, dealer: zmq.Socket[bytes]) -> None:
     before = len(node.bodies)
     dealer.send_multipart([b"header", b"hello"], zmq.NOBLOCK)
-    await until(lambda: len(node.bodies) > before)
+    await until("the data arrives", lambda: len(node.bodies) > before)
 
 
 async def test_a_key_has_a_few_connections_and_a_new_one_closes_its_oldest() -> None:
@@ -700,7 +694,7 @@ async def test_a_key_has_a_few_connections_and_a_new_one_closes_its_oldest() -> 
         for keys in [member_of(node), *[member_of(node)] * (few + 3)]:
             dealers.append(stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)))
             await send_and_await(node, dealers[-1])
-        await until(lambda: node.transport.connections == 1 + few)
+        await until("the connections are counted", lambda: node.transport.connections == 1 + few)
         for dealer in (dealers[0], *dealers[-few:]):
             await send_and_await(node, dealer)
         assert node.transport.counters.connections_shut == 3
@@ -711,9 +705,9 @@ async def test_idle_connections_do_not_lock_out_members(monkeypatch: pytest.Monk
     with nodes(1) as (node,), ExitStack() as stack:
         for _ in range(6):
             stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
-        await until(lambda: node.transport.connections == 6)
+        await until("the connections are counted", lambda: node.transport.connections == 6)
         await send_and_await(node, stack.enter_context(raw_client(node, member_of(node), reconnect_ivl=-1)))
-        await until(lambda: node.transport.connections == 6)
+        await until("the connections are counted", lambda: node.transport.connections == 6)
 
 
 async def test_unread_data_has_one_bound_and_the_key_with_the_most_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -726,7 +720,7 @@ async def test_unread_data_has_one_bound_and_the_key_with_the_most_is_disconnect
         asyncio.get_running_loop().remove_reader(node.transport._descriptor)
         for dealer, size in zip(dealers, (400_000, 300_000, 300_000, 300_000), strict=True):
             dealer.send_multipart([b"header", bytes(size)])
-        await until(lambda: node.transport.connections == 3)
+        await until("the connections are counted", lambda: node.transport.connections == 3)
         assert len({each.key for each in node.transport._guard._open.values()}) == 2
 
 
@@ -740,10 +734,10 @@ async def test_idle_connections_count_for_their_key_and_strangers_do_not() -> No
         stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
         modest, greedy = member_of(node), member_of(node)
         stack.enter_context(raw_client(node, modest, reconnect_ivl=-1))
-        await until(lambda: owners(node) == ["", modest.mesh_public])
+        await until("the connections have their owners", lambda: owners(node) == ["", modest.mesh_public])
         for _ in range(few + 3):
             stack.enter_context(raw_client(node, greedy, reconnect_ivl=-1))
-        await until(lambda: owners(node) == ["", modest.mesh_public, *[greedy.mesh_public] * few])
+        await until("the connections have their owners", lambda: owners(node) == ["", modest.mesh_public, *[greedy.mesh_public] * few])
         assert not any(map(os.get_blocking, node.transport._guard._open))
 
 
@@ -768,7 +762,7 @@ async def send_and_disconnect(node: Node, keys: NodeKeys, size: int) -> None:
     with raw_client(node, keys) as dealer:
         dealer.send_multipart([b"header", bytes(size)])
         dealer.close(linger=10_000)
-        await until(lambda: len(node.transport._guard._closed) > before)
+        await until("a connection is shut", lambda: len(node.transport._guard._closed) > before)
 
 
 @contextmanager
@@ -793,9 +787,9 @@ async def test_unread_data_of_closed_connections_counts_towards_the_bound(monkey
         with not_reading(node):
             for keys, size in ((modest, 400_000), (greedy, 300_000), (greedy, 310_000), (greedy, 300_000)):
                 await send_and_disconnect(node, keys, size)
-            await until(lambda: not may_connect(node, greedy))
+            await until("the peer is refused", lambda: not may_connect(node, greedy))
             assert may_connect(node, modest)
-        await until(lambda: may_connect(node, greedy))
+        await until("the peer may connect", lambda: may_connect(node, greedy))
         assert sorted(map(len, node.bodies)) == [300_000, 300_000, 400_000]
         assert not node.transport._guard._by_ticket
 
@@ -811,7 +805,7 @@ async def test_a_key_with_unread_messages_cannot_add_more_by_reconnecting(monkey
         with raw_client(node, member_of(node)) as dealer:
             for _ in range(2 * listener_limits.SPARE_TURNS):
                 dealer.send_multipart([b"header", b"flood"])
-            await until(lambda: may_connect(node, keys))
+            await until("the peer may connect", lambda: may_connect(node, keys))
 
 
 async def test_bytes_read_are_counted_exactly() -> None:
@@ -822,8 +816,8 @@ async def test_bytes_read_are_counted_exactly() -> None:
         assert 0 < handshake < 1024
         sizes = [0, 1, *range(210, 260), 1000, 65_536, limit("frame_bytes")]
         for size in sizes:
-            await until(lambda size=size: b.send(a, bytes(size)))  # type: ignore[misc]
-        await until(lambda: len(a.bodies) == len(sizes) and connection.unread == handshake)
+            await until("the message is queued", lambda size=size: b.send(a, bytes(size)))  # type: ignore[misc]
+        await until("the data arrives", lambda: len(a.bodies) == len(sizes) and connection.unread == handshake)
 
 
 async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_reads_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -831,11 +825,11 @@ async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_rea
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
         await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()
-        await until(lambda: node.transport._guard._timer is None)
+        await until("the guard's timer stops", lambda: node.transport._guard._timer is None)
         with not_reading(node):
             dealer.send_multipart([b"header", bytes(10_000)])
             assert node.transport._listener.poll(10_000)
-            await until(lambda: connection.unread > 10_000)
+            await until("the bytes are counted", lambda: connection.unread > 10_000)
 
 
 async def test_a_connection_without_kernel_notifications_is_checked_too(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -844,9 +838,9 @@ async def test_a_connection_without_kernel_notifications_is_checked_too(monkeypa
         await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()
         node.transport._guard._arrivals.unregister(connection.descriptor)
-        await until(lambda: node.transport._guard._timer is None)
+        await until("the guard's timer stops", lambda: node.transport._guard._timer is None)
         dealer.send_multipart([b"header", bytes(10_000)])
-        await until(lambda: connection.received_bytes > 10_000)
+        await until("the bytes are counted", lambda: connection.received_bytes > 10_000)
 
 
 async def test_a_peer_that_restarts_on_its_port_is_found_again() -> None:
@@ -854,14 +848,14 @@ async def test_a_peer_that_restarts_on_its_port_is_found_again() -> None:
         await connected(a, b)
         endpoint = b.transport.endpoint
         b.transport.close()
-        await until(lambda: PeerDown(b.key) in a.events)
+        await until("the peer is disconnected", lambda: PeerDown(b.key) in a.events)
         assert not a.send(b, b"nobody there")
         again = Node(endpoint, b.keys)
         try:
             again.allowed.add(a.key)
-            await until(lambda: a.count(PeerUp(b.key)) == 2)
+            await until("the peer is connected again", lambda: a.count(PeerUp(b.key)) == 2)
             assert a.send(again, b"welcome back")
-            await until(lambda: again.bodies == [b"welcome back"])
+            await until("the data arrives", lambda: again.bodies == [b"welcome back"])
         finally:
             again.transport.close()
 
@@ -875,7 +869,7 @@ async def test_a_peer_that_starts_late_is_found() -> None:
         b = Node(endpoint, late)
         try:
             b.allowed.add(a.key)
-            await until(lambda: PeerUp(late.mesh_public) in a.events)
+            await until("the peer is connected", lambda: PeerUp(late.mesh_public) in a.events)
         finally:
             b.transport.close()
 
@@ -892,7 +886,7 @@ async def test_an_incoming_message_triggers_an_immediate_connection_attempt(monk
         b = Node(endpoint, late)
         try:
             b.meet(a)
-            await until(lambda: PeerUp(a.key) in b.events)
+            await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
             assert PeerUp(b.key) not in a.events, "left alone it would take an hour"
             async with asyncio.timeout(10):
                 while PeerUp(b.key) not in a.events:
@@ -919,7 +913,7 @@ async def test_connection_attempts_triggered_by_messages_are_rate_limited(monkey
         monkeypatch.setattr(made, "open", counted)
         b.transport.add_peer(a.key, a.transport.endpoint)
         b.allowed.add(a.key)
-        await until(lambda: PeerUp(a.key) in b.events)
+        await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
         start = time.monotonic()
         while time.monotonic() - start < 2.0:
             b.send(a, b"here I am")
@@ -934,7 +928,7 @@ async def test_a_wrong_server_key_stays_down_and_is_reported_once() -> None:
         b.allowed.add(a.key)
         wrong = NodeKeys.generate().mesh_public
         a.transport.add_peer(wrong, b.transport.endpoint)
-        await until(lambda: PeerDown(wrong) in a.events)
+        await until("the peer is disconnected", lambda: PeerDown(wrong) in a.events)
         await connected(a, b)
         assert a.count(PeerDown(wrong)) == 1
         assert a.count(PeerUp(wrong)) == 0
@@ -947,7 +941,7 @@ async def test_a_listener_that_never_answers_the_handshake_is_retried(monkeypatc
     with nodes(1) as (a,):
         mute = NodeKeys.generate().mesh_public
         a.transport.add_peer(mute, f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}")
-        await until(lambda: len(connections) >= 3)
+        await until("the node has tried again", lambda: len(connections) >= 3)
         assert a.events == [PeerDown(mute)]
     for writer in connections:
         writer.close()
@@ -961,14 +955,14 @@ async def test_reconnect_and_a_changed_endpoint_open_a_new_connection() -> None:
         a.events.clear()
         a.transport.reconnect(b.key)
         assert a.events == []
-        await until(lambda: a.events == [PeerDown(b.key), PeerUp(b.key)])
+        await until("the peer is connected again", lambda: a.events == [PeerDown(b.key), PeerUp(b.key)])
         a.transport.add_peer(b.key, b.transport.endpoint)
         assert a.send(b, b"the same endpoint changes nothing")
         a.transport.add_peer(b.key, elsewhere.transport.endpoint)
         assert not a.send(b, b"x")
-        await until(lambda: a.count(PeerDown(b.key)) == 2)
+        await until("the peer is disconnected", lambda: a.count(PeerDown(b.key)) == 2)
         a.transport.add_peer(b.key, b.transport.endpoint)
-        await until(lambda: a.count(PeerUp(b.key)) == 2)
+        await until("the peer is connected again", lambda: a.count(PeerUp(b.key)) == 2)
         a.transport.reconnect("nobody")
 
 
@@ -979,7 +973,7 @@ async def test_peer_down_is_reported_first_however_quick_the_new_connection_is(m
         made, loop = a.transport._links[b.key], asyncio.get_running_loop()
         monkeypatch.setattr(made, "open", lambda: loop.call_soon(made._on_up))
         a.transport.reconnect(b.key)
-        await until(lambda: len(a.events) == 2)
+        await until("all events arrive", lambda: len(a.events) == 2)
         assert a.events == [PeerDown(b.key), PeerUp(b.key)]
 
 
@@ -1003,7 +997,7 @@ async def test_a_peer_that_does_not_read_fills_a_bounded_buffer_and_then_frees_i
     port = router.bind_to_random_port("tcp://127.0.0.1")
     with nodes(1) as (a,):
         a.transport.add_peer(keys.mesh_public, f"tcp://127.0.0.1:{port}")
-        await until(lambda: PeerUp(keys.mesh_public) in a.events)
+        await until("the peer is connected", lambda: PeerUp(keys.mesh_public) in a.events)
         frames = (b"header", bytes(200_000))
         accepted = 0
         quiet = 0
@@ -1023,7 +1017,7 @@ async def test_a_peer_that_does_not_read_fills_a_bounded_buffer_and_then_frees_i
                 received += 1
             return received == accepted
 
-        await until(drained)
+        await until("the queue is drained", drained)
         assert a.transport.send(keys.mesh_public, frames)
     context.destroy(linger=0)
 
@@ -1073,7 +1067,7 @@ async def test_an_error_in_the_sink_loses_no_later_message() -> None:
         b.transport._sink = sink
         for number in range(5):
             assert a.send(b, str(number).encode())
-        await until(lambda: got == [b"0", b"1", b"2", b"3", b"4"])
+        await until("the data arrives", lambda: got == [b"0", b"1", b"2", b"3", b"4"])
         assert [type(failure["exception"]) for failure in failures] == [RuntimeError]
 
 
@@ -1089,7 +1083,7 @@ async def test_closing_from_within_the_sink_is_allowed() -> None:
         b.transport._sink = sink
         for _ in range(5):
             assert a.send(b, b"x")
-        await until(lambda: PeerDown(b.key) in a.events)
+        await until("the peer is disconnected", lambda: PeerDown(b.key) in a.events)
         assert len(closed) == 1
         b.transport.close()
 
@@ -1114,7 +1108,7 @@ async def test_other_unusable_listen_addresses_are_reported(listen: str, code: s
         Node(listen)
     assert caught.value.code == code
     assert listen in caught.value.message
-    await until(lambda: open_files() <= before)
+    await until("the files are closed", lambda: open_files() <= before)
 
 
 @pytest.mark.parametrize("listen", ["tcp://*:0", "tcp://0.0.0.0:0"])
@@ -1123,7 +1117,7 @@ async def test_a_wildcard_is_reached_by_any_local_address(listen: str) -> None:
     try:
         a.allowed.add(b.key)
         b.transport.add_peer(a.key, "tcp://127.0.0.1:" + a.transport.endpoint.rpartition(":")[2])
-        await until(lambda: PeerUp(a.key) in b.events)
+        await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
     finally:
         a.transport.close()
         b.transport.close()
@@ -1141,9 +1135,9 @@ async def test_ipv6_and_names_work() -> None:
         for node in (a, b, c):
             node.allowed |= {a.key, b.key, c.key}
         b.meet(a)
-        await until(lambda: PeerUp(a.key) in b.events)
+        await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
         c.transport.add_peer(b.key, b.transport.endpoint.replace("127.0.0.1", "localhost"))
-        await until(lambda: PeerUp(b.key) in c.events)
+        await until("the peer is connected", lambda: PeerUp(b.key) in c.events)
     finally:
         for node in (a, b, c):
             node.transport.close()
@@ -1164,7 +1158,7 @@ async def test_a_name_is_looked_up_again_after_each_failure(monkeypatch: pytest.
 
         monkeypatch.setattr(socket, "getaddrinfo", lookup)
         a.transport.add_peer(b.key, f"tcp://node-b.example:{port}")
-        await until(lambda: PeerUp(b.key) in a.events)
+        await until("the peer is connected", lambda: PeerUp(b.key) in a.events)
         assert answers == []
 
 
@@ -1220,5 +1214,5 @@ async def test_a_peer_uses_the_number_of_descriptors_that_the_check_assumes() ->
             for other in members:
                 if one is not other:
                     one.meet(other)
-        await until(lambda: all(len(node.events) == 5 for node in members))
+        await until("all events arrive", lambda: all(len(node.events) == 5 for node in members))
         assert open_files() - before <= 6 * 5 * sockets.DESCRIPTORS_PER_PEER

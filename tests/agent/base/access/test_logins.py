@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -10,6 +10,7 @@ import pytest
 from agent.base.access.clients import Client
 from agent.base.access.logins import Logins
 from store.errors import PathmeshError
+from tests.support.waiting import until
 
 ROOT = Client(1, 0, frozenset({0}))
 
@@ -43,12 +44,6 @@ async def open_streams(logins: Logins, *sessions: Any) -> AsyncIterator[list[str
             task.cancel()
 
 
-async def wait_until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 @pytest.mark.anyio
 async def test_a_session_displaced_by_a_new_one_has_its_streams_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.base.access.web_sessions.limit", lambda name: {"web_sessions": 1}.get(name, 100))
@@ -56,7 +51,7 @@ async def test_a_session_displaced_by_a_new_one_has_its_streams_closed(monkeypat
     first = logins.redeem(logins.issue_link(ROOT).partition("#")[2])
     async with open_streams(logins, first.session) as ended:
         second = logins.redeem(logins.issue_link(ROOT).partition("#")[2])
-        await wait_until(lambda: ended == [first.session.label])
+        await until("the streams are closed", lambda: ended == [first.session.label])
     assert logins.find(first.secret) is None and logins.sessions() == (second.session,)
 
 
@@ -68,10 +63,10 @@ async def test_one_session_or_all_sessions_can_be_ended() -> None:
     sessions = [each.session for each in opened]
     async with open_streams(logins, *sessions) as ended:
         logins.end(sessions[1])
-        await wait_until(lambda: ended == [sessions[1].label])
+        await until("the streams are closed", lambda: ended == [sessions[1].label])
         assert logins.find(opened[1].secret) is None and logins.sessions() == (sessions[0], sessions[2])
         assert logins.end_all() == (sessions[0], sessions[2]) and logins.end_all() == logins.sessions() == ()
-        await wait_until(lambda: len(ended) == 3)
+        await until("the streams are closed", lambda: len(ended) == 3)
     with pytest.raises(PathmeshError) as caught:
         logins.redeem(link)
     assert caught.value.code == "link-unknown"
@@ -91,6 +86,6 @@ async def test_a_session_ended_by_a_backward_clock_step_stays_ended() -> None:
     async with open_streams(logins, opened.session) as ended:
         now -= 3600
         assert logins.sessions() == ()
-        await wait_until(lambda: ended == [opened.session.label])
+        await until("the streams are closed", lambda: ended == [opened.session.label])
     now += 3600
     assert logins.find(opened.secret) is None and logins.end_all() == ()

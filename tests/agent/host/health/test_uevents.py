@@ -5,6 +5,7 @@ import errno
 import itertools
 import os
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +15,12 @@ from agent.host.health.uevents import UeventWatcher
 from apply.host import kernel_events
 from apply.host.kernel_events import KernelEvent, open_monitor
 from store.errors import UnavailableError
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
+
+# Some of the awaited states last only a few milliseconds.
+soon = partial(until, seconds=5, every=0.001)
 
 
 class DiskEvent:
@@ -57,12 +62,6 @@ def pipe() -> Iterator[PipeMonitor]:
     made.close()
 
 
-async def until(what: str, holds: Callable[[], Any]) -> None:
-    async with asyncio.timeout(5):
-        while not holds():
-            await asyncio.sleep(0.001)
-
-
 def watcher(monkeypatch: pytest.MonkeyPatch, on_event: Callable[[], None], *, gap: float, trailing: float) -> UeventWatcher:
     monkeypatch.setattr("agent.host.health.uevents.UEVENT_MIN_GAP_SECONDS", gap)
     monkeypatch.setattr("agent.host.health.uevents.TRAILING_POLL_SECONDS", trailing)
@@ -83,7 +82,7 @@ async def test_the_first_event_polls_immediately_a_storm_is_throttled_and_the_la
     gaps = [b - a for a, b in itertools.pairwise(times)]
     assert gaps and min(gaps) >= 0.049
     assert len(times) <= 8
-    await until("it looks once more after the last", lambda: times[-1] > ended)
+    await soon("it looks once more after the last", lambda: times[-1] > ended)
     count = len(times)
     await asyncio.sleep(0.3)
     assert len(times) <= count + 1 and times[-1] >= ended
@@ -94,7 +93,7 @@ async def test_a_single_event_causes_two_polls(monkeypatch: pytest.MonkeyPatch) 
     polls: list[int] = []
     coalesced = watcher(monkeypatch, lambda: polls.append(1), gap=0.01, trailing=0.02)
     coalesced._trigger()
-    await until("the second look", lambda: len(polls) == 2)
+    await soon("the second look", lambda: len(polls) == 2)
     await asyncio.sleep(0.1)
     assert len(polls) == 2
     coalesced._trigger()
@@ -109,7 +108,7 @@ async def test_an_event_wakes_and_cancellation_leaves_nothing(pipe: PipeMonitor)
     watch = UeventWatcher(lambda: polls.append(1), monitor_factory=lambda: pipe)
     running = asyncio.create_task(watch.run())
     pipe.send()
-    await until("it looked", lambda: polls)
+    await soon("it looked", lambda: polls)
     assert watch.note == ""
     running.cancel()
     await asyncio.wait([running])
@@ -125,7 +124,7 @@ async def test_lost_events_cause_one_poll(pipe: PipeMonitor) -> None:
     running = asyncio.create_task(watch.run())
     pipe.error = OSError(errno.ENOBUFS, "No buffer space available")
     pipe.send()
-    await until("it looked", lambda: polls)
+    await soon("it looked", lambda: polls)
     assert watch.note == "" and not running.done()
     running.cancel()
     await asyncio.wait([running])
@@ -144,19 +143,19 @@ async def test_a_broken_socket_is_reported_and_reopened(pipe: PipeMonitor) -> No
 
     watch = UeventWatcher(lambda: polls.append(1), monitor_factory=opening, retry=0.001)
     running = asyncio.create_task(watch.run())
-    await until("the monitor is opened", lambda: opened)
+    await soon("the monitor is opened", lambda: opened)
     pipe.error = OSError(errno.EBADF, "Bad file descriptor")
     pipe.send()
-    await until("the failure is reported", lambda: watch.note.startswith("no-kernel-events: ") and polls)
-    await until("it is tried again", lambda: "no netlink" in watch.note)
+    await soon("the failure is reported", lambda: watch.note.startswith("no-kernel-events: ") and polls)
+    await soon("it is tried again", lambda: "no netlink" in watch.note)
     before = len(polls)
     may_open.set()
-    await until("the monitor is reopened, and a poll covers the missed events", lambda: watch.note == "" and len(polls) > before)
+    await soon("the monitor is reopened, and a poll covers the missed events", lambda: watch.note == "" and len(polls) > before)
     assert len(opened) == 2 and not running.done()
-    await until("it is calm", lambda: not watch._debouncer.pending)
+    await soon("it is calm", lambda: not watch._debouncer.pending)
     before = len(polls)
     opened[1].send()
-    await until("an event on the new socket is received", lambda: len(polls) > before)
+    await soon("an event on the new socket is received", lambda: len(polls) > before)
     running.cancel()
     await asyncio.wait([running])
     opened[1].close()
@@ -174,12 +173,12 @@ async def test_no_library_error_ends_the_watcher(pipe: PipeMonitor, error: Excep
 
     watch = UeventWatcher(lambda: None, monitor_factory=opening, retry=0.001)
     running = asyncio.create_task(watch.run())
-    await until("the failure is reported, and opening is retried", lambda: len(opened) == 2 and watch.note == "")
+    await soon("the failure is reported, and opening is retried", lambda: len(opened) == 2 and watch.note == "")
     pipe.error = error
     pipe.send()
-    await until("the receive error is reported", lambda: type(error).__name__ in watch.note or len(opened) > 2)
+    await soon("the receive error is reported", lambda: type(error).__name__ in watch.note or len(opened) > 2)
     pipe.error = None
-    await until("the monitor is reopened", lambda: len(opened) > 2 and watch.note == "")
+    await soon("the monitor is reopened", lambda: len(opened) > 2 and watch.note == "")
     assert not running.done()
     running.cancel()
     await asyncio.wait([running])
@@ -214,7 +213,7 @@ async def test_a_host_without_udev_is_a_note() -> None:
 
     watch = UeventWatcher(lambda: None, monitor_factory=fails)
     running = asyncio.create_task(watch.run())
-    await until("the failure is reported", lambda: "no libudev" in watch.note)
+    await soon("the failure is reported", lambda: "no libudev" in watch.note)
     running.cancel()
     await asyncio.wait([running])
 
@@ -238,7 +237,7 @@ async def test_a_real_uevent_is_received_promptly(monkeypatch: pytest.MonkeyPatc
         await asyncio.sleep(0.5)
         sent = loop.time()
         trigger.write_text("change")
-        await until("the event is received", lambda: polls[-1] >= sent)
+        await soon("the event is received", lambda: polls[-1] >= sent)
         assert polls[-1] - sent < 0.5
     except TimeoutError:
         pytest.skip("this kernel sends its events to another network namespace")
@@ -250,9 +249,9 @@ async def test_a_real_uevent_is_received_promptly(monkeypatch: pytest.MonkeyPatc
 async def test_the_listener_learns_when_events_begin_and_cease_to_arrive(pipe: PipeMonitor) -> None:
     states: list[bool] = []
     running = asyncio.create_task(UeventWatcher(lambda: None, on_listening=states.append, monitor_factory=lambda: pipe, retry=3600).run())
-    await until("it listens", lambda: states == [True])
+    await soon("it listens", lambda: states == [True])
     pipe.error = OSError(errno.EBADF, "Bad file descriptor")
     pipe.send()
-    await until("it has stopped", lambda: states == [True, False])
+    await soon("it has stopped", lambda: states == [True, False])
     running.cancel()
     await asyncio.wait([running])

@@ -1,7 +1,7 @@
 """The storage loop on a fake host, which is a directory tree with stub programs."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -125,10 +125,7 @@ class Rig:
         [cell] = [c for c in self.loop.cells([Cell(MULTIPATH_MAP, wwid, "healthy", (), {"flags": []})]) if c.kind == MULTIPATH_MAP]
         return cell.detail.get("used_by")
 
-    async def until(self, what: str, holds: Callable[[], object]) -> None:
-        await until(what, holds)
-
     async def wait_for_scans(self, more: int = 2) -> None:
         """Wait until `more` further scans have started, so that at least `more - 1` have finished."""
         goal = self.scans + more
-        await self.until("further scans have started", lambda: self.scans >= goal)
+        await until("further scans have started", lambda: self.scans >= goal)

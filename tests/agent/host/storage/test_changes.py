@@ -14,6 +14,7 @@ from apply.cells.link_ages import Purpose
 from apply.volumes.inventory.reader import Inventory
 from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.host.storage.rig import A, Rig
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -43,7 +44,7 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
     made.loop.cells([map_cell(2)])
     await made.loop.users.poll()
     task = asyncio.create_task(made.loop.run())
-    await made.until("the map is unused", lambda: made.loop.uses == {A: ()})
+    await until("the map is unused", lambda: made.loop.uses == {A: ()})
     yield made
     task.cancel()
     await asyncio.wait([task])
@@ -55,7 +56,7 @@ async def test_an_event_is_published_without_a_poll_and_starts_no_program(rig: R
     rig.now += 1
     rig.dm(1, VOLUME, "vg-lv", 0)
     rig.loop.on_device("dm-1")
-    await rig.until("the volume is reported", lambda: rig.loop.uses == {A: ("pv:vg",)})
+    await until("the volume is reported", lambda: rig.loop.uses == {A: ("pv:vg",)})
     assert rig.calls() == calls and rig.state.poll.is_set()
     assert not rig.loop.map_usage.is_newer_than(0.5), "only a poll may decide on a detach"
 
@@ -63,7 +64,7 @@ async def test_an_event_is_published_without_a_poll_and_starts_no_program(rig: R
 async def test_lost_events_make_all_devices_be_read(rig: Rig) -> None:
     add_silent_holder(rig)
     rig.loop.on_device(None)
-    await rig.until("the holder is reported", lambda: rig.loop.uses == {A: ("dm:safe",)})
+    await until("the holder is reported", lambda: rig.loop.uses == {A: ("dm:safe",)})
 
 
 async def test_a_poll_finds_a_holder_without_an_event_by_its_open_count(rig: Rig) -> None:
@@ -96,7 +97,7 @@ async def test_the_decision_on_a_detach_reads_all_devices(rig: Rig) -> None:
     add_silent_holder(rig)
     rig.now += 1
     rig.loop.request_scan()
-    await rig.until("the scan is published", lambda: rig.loop.map_usage.is_newer_than(0.5))
+    await until("the scan is published", lambda: rig.loop.map_usage.is_newer_than(0.5))
     assert rig.loop.map_usage.in_use == {A: True}
 
 
@@ -111,10 +112,10 @@ async def test_a_path_failure_finds_the_guest_that_has_just_started_and_does_not
     rig.program("dmsetup", "echo 253 0 1")
     cells = [map_cell(1)]
     assert rig.loop.cells(cells)[0].detail["used_by"] == []
-    await rig.until("the guest is reported", lambda: rig.loop.cells(cells)[0].detail["used_by"] == ["open:kvm 104"])
+    await until("the guest is reported", lambda: rig.loop.cells(cells)[0].detail["used_by"] == ["open:kvm 104"])
     assert rig.loop.users.guests[A].complete
 
     shutil.rmtree(process)
     rig.program("dmsetup", "echo 253 0 0")
     rig.loop.cells([map_cell(0)])
-    await rig.until("the next failure finds that it has stopped", lambda: rig.loop.uses == {A: ()})
+    await until("the next failure finds that it has stopped", lambda: rig.loop.uses == {A: ()})

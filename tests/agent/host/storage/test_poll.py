@@ -19,6 +19,7 @@ from apply.host.run_command import HostProgramRunner
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from tests.agent.host.storage.rig import IQN, A, B, Rig
 from tests.apply.health.nvme.subsystems import diagnose, subsystem
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
@@ -47,9 +48,9 @@ async def test_an_empty_host_has_no_storage_cells(rig: Rig) -> None:
 async def test_the_users_of_a_map_are_in_its_cell(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the map is reported as unused", lambda: rig.used_by() == [])
+    await until("the map is reported as unused", lambda: rig.used_by() == [])
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
-    await rig.until("it is seen", lambda: rig.used_by() == ["pv:vg"])
+    await until("it is seen", lambda: rig.used_by() == ["pv:vg"])
     assert rig.state.poll.is_set() and rig.used_by(B) is None, "an unscanned map has no usage information"
 
 
@@ -57,9 +58,9 @@ async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> N
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
     cells = [Cell(MULTIPATH_MAP, wwid, "healthy", (), {"flags": []}) for wwid in (A, B)]
-    await rig.until("nothing uses it", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == [])
+    await until("nothing uses it", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == [])
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
-    await rig.until("something does", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == ["pv:vg"])
+    await until("something does", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == ["pv:vg"])
     before = rig.loop.cells(cells)
     cells[1] = Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})
     after = rig.loop.cells(cells)
@@ -70,14 +71,14 @@ async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> N
 async def test_a_map_is_reported_as_unused_only_if_its_openers_are_known(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("nothing does", lambda: rig.used_by() == [])
+    await until("nothing does", lambda: rig.used_by() == [])
     for script in ("echo garbage", "echo 253 0 0; exit 1", "echo 253 0 -1", "echo 253 9 0"):
         rig.program("dmsetup", script)
-        await rig.until("it is not known", lambda: rig.used_by() is None)
+        await until("it is not known", lambda: rig.used_by() is None)
         rig.program("dmsetup", "echo 253 0 0")
-        await rig.until("nothing does", lambda: rig.used_by() == [])
+        await until("nothing does", lambda: rig.used_by() == [])
     (rig.programs / "dmsetup").unlink()
-    await rig.until("it is not known", lambda: rig.used_by() is None)
+    await until("it is not known", lambda: rig.used_by() is None)
 
 
 async def test_a_report_that_a_map_is_unused_expires_when_scans_stop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -85,10 +86,10 @@ async def test_a_report_that_a_map_is_unused_expires_when_scans_stop(rig: Rig, m
     rig.dm(0, f"mpath-{A}", "pool")
     rig.dm(1, f"mpath-{B}", "other")
     rig.dm(2, "LVM-" + "a" * 64, "vg-lv", 1)
-    await rig.until("the usage is reported", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
+    await until("the usage is reported", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
     monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
     rig.now += poll.STORAGE_STALE_SECONDS + 1
-    await rig.until("it is not known any more", lambda: rig.used_by() is None)
+    await until("it is not known any more", lambda: rig.used_by() is None)
     assert rig.used_by(B) == ["pv:vg"], "a map in use is still reported"
     monkeypatch.undo()
 
@@ -98,14 +99,14 @@ async def test_an_incomplete_scan_does_not_refresh_the_usage(rig: Rig, monkeypat
     """The scan finds the users of the maps and then fails. Its result is not published, so the old one keeps its age."""
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("it is free", lambda: rig.used_by() == [])
+    await until("it is free", lambda: rig.used_by() == [])
     monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
     rig.now += poll.STORAGE_STALE_SECONDS + 1
     await rig.wait_for_scans(4)
     assert rig.used_by() is None
     monkeypatch.undo()
-    await rig.until("it is used", lambda: rig.used_by() == ["pv:vg"])
+    await until("it is used", lambda: rig.used_by() == ["pv:vg"])
 
 
 async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,7 +114,7 @@ async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatc
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.session(1, "10.0.1.10")
-    await rig.until(
+    await until(
         "the storages are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy" and "groups" in rig.cells()
     )
     monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
@@ -128,14 +129,14 @@ async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatc
     assert found["vm"].detail["last"] == {"state": "healthy", "reasons": [], "flags": []} and found["vm"].detail["size_bytes"] == 100
     assert found["groups"].state == "healthy", "what was inferred from it stays known"
     monkeypatch.undo()
-    await rig.until("they are looked at again", lambda: rig.cells()["vm"].state == "healthy")
+    await until("they are looked at again", lambda: rig.cells()["vm"].state == "healthy")
     assert not rig.loop.is_stale and "last" not in rig.cells()["vm"].detail
 
 
 async def test_storages_that_were_never_scanned_are_reported_after_a_timeout(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
     rig.configure(VM)
-    await rig.until("no look ends", lambda: not rig.state.storages.is_set())
+    await until("no look ends", lambda: not rig.state.storages.is_set())
     assert rig.cells() == {}
     rig.now += poll.STORAGE_STALE_SECONDS + 1
     assert rig.cells()["vm"].reasons == ("storages-not-looked-at",)
@@ -156,9 +157,9 @@ async def test_lvm_waits_until_it_is_known_whether_io_hangs(rig: Rig) -> None:
     assert rig.loop.maps.has_unknown and not rig.loop.maps.blocks_io, "the map's state has never been known"
     await rig.wait_for_scans(5)
     assert rig.calls("lvm") == []
-    await rig.until("the reason is reported", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
+    await until("the reason is reported", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": last | {"flags": 5}})])
-    await rig.until("LVM is asked", lambda: rig.calls("lvm"))
+    await until("LVM is asked", lambda: rig.calls("lvm"))
 
 
 async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
@@ -169,7 +170,7 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
     await rig.wait_for_scans(5)
     assert rig.loop.maps.blocks_io and rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost",), {"flags": []})])
-    await rig.until("LVM is asked", lambda: rig.calls("lvm"))
+    await until("LVM is asked", lambda: rig.calls("lvm"))
 
 
 @pytest.mark.parametrize(
@@ -185,7 +186,7 @@ async def test_lvm_waits_while_a_namespace_hangs(rig: Rig, controllers: str, ana
     await rig.wait_for_scans(5)
     assert rig.calls("lvm") == [] and rig.loop.maps.hanging & {"eui.1", "eui.2"} == hanging
     rig.loop.cells(diagnose(subsystem("live", "dead", ("optimized", "optimized"), ("optimized", "optimized"))))
-    await rig.until("LVM is asked while one controller works", lambda: rig.calls("lvm"))
+    await until("LVM is asked while one controller works", lambda: rig.calls("lvm"))
     assert rig.loop.maps.readable == {"eui.1", "eui.2"}
 
 
@@ -193,7 +194,7 @@ async def test_a_group_without_active_volumes_is_known_from_lvm(rig: Rig) -> Non
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("it is seen", lambda: rig.used_by() == ["pv:vg"] and "vm" in rig.cells())
+    await until("it is seen", lambda: rig.used_by() == ["pv:vg"] and "vm" in rig.cells())
     cell = rig.cells()["vm"]
     assert (cell.state, cell.detail["size_bytes"], cell.detail["active"], cell.detail["on"]) == ("healthy", 100, False, [A])
     assert "groups" not in rig.cells(), "the storage names its base: nothing has to be inferred"
@@ -203,7 +204,7 @@ async def test_volume_groups_are_reported_for_a_storage_without_a_base(rig: Rig)
     rig.configure(SAN | {"storage/vm": {"type": "lvm", "vgname": "vg"}})
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the groups are reported", lambda: "groups" in rig.cells())
+    await until("the groups are reported", lambda: "groups" in rig.cells())
     assert rig.cells()["groups"].detail == {"groups": {A: ["vg"]}}
 
 
@@ -211,7 +212,7 @@ async def test_lvm_is_queried_on_change_and_periodically(rig: Rig) -> None:
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("LVM was asked", lambda: rig.used_by() is not None and "vm" in rig.cells())
+    await until("LVM was asked", lambda: rig.used_by() is not None and "vm" in rig.cells())
     asked, begun = len(rig.calls("lvm pvs")), rig.scans
     await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
     more, scans = len(rig.calls("lvm pvs")) - asked, rig.scans - begun
@@ -219,7 +220,7 @@ async def test_lvm_is_queried_on_change_and_periodically(rig: Rig) -> None:
     rig.reports({"vg_name": "renamed"})
     rig.dm(1, "LVM-" + "a" * 64, "x-y", 0)
     before = rig.scans
-    await rig.until("what changed is seen", lambda: rig.cells()["vm"].state == "missing")
+    await until("what changed is seen", lambda: rig.cells()["vm"].state == "missing")
     assert rig.scans - before <= LVM_REFRESH_POLLS, "immediately, not at the next periodic refresh"
 
 
@@ -234,11 +235,11 @@ async def test_lvm_is_asked_again_when_a_lun_can_be_read_again(rig: Rig) -> None
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "failed", ("no-usable-path",), {"flags": []})])
-    await rig.until("its LUN is to blame", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-lun-lost",))
+    await until("its LUN is to blame", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-lun-lost",))
     rig.reports({})
     before = rig.scans
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
-    await rig.until("the group is there", lambda: rig.loop._cells[0].state == "healthy")
+    await until("the group is there", lambda: rig.loop._cells[0].state == "healthy")
     assert rig.scans - before < LVM_REFRESH_POLLS
 
 
@@ -247,9 +248,9 @@ async def test_a_group_that_another_node_has_is_not_to_be_created_here(rig: Rig)
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
-    await rig.until("no node has the group", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
+    await until("no node has the group", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
     rig.elsewhere["n2"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "on": [A]})
-    await rig.until("n2 has it", lambda: rig.loop._cells[0].reasons == ("vg-elsewhere",))
+    await until("n2 has it", lambda: rig.loop._cells[0].reasons == ("vg-elsewhere",))
     assert rig.loop._cells[0].detail["elsewhere"] == ["n2"]
 
 
@@ -259,10 +260,10 @@ async def test_a_group_that_another_node_has_just_created_is_found_without_a_war
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
-    await rig.until("no node has the group", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
+    await until("no node has the group", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
     rig.reports({})
     rig.elsewhere["n2"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "on": [A]})
-    await rig.until("the group is found", lambda: rig.loop._cells[0].state == "healthy")
+    await until("the group is found", lambda: rig.loop._cells[0].state == "healthy")
 
 
 async def test_a_missing_group_of_proxmox_is_looked_for_at_once_and_then_more_often(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -271,12 +272,12 @@ async def test_a_missing_group_of_proxmox_is_looked_for_at_once_and_then_more_of
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
-    await rig.until("LVM has answered", lambda: rig.loop.lvm_state.report and asked)
+    await until("LVM has answered", lambda: rig.loop.lvm_state.report and asked)
     rig.reports({})
     await rig.wait_for_scans(3)
     assert not rig.loop.lvm_state.report.named("vg") and not any(asked)
     rig.loop.look_for_groups(frozenset({"proxmox:vm"}))
-    await rig.until("the group is found", lambda: rig.loop.lvm_state.report.named("vg") and asked[-1])
+    await until("the group is found", lambda: rig.loop.lvm_state.report.named("vg") and asked[-1])
 
 
 @pytest.mark.parametrize(("nodes", "flags"), [("n1,n2", ["shared-autoactivation"]), ("n1", [])])
@@ -285,7 +286,7 @@ async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, node
     rig.volumes = [{"lv_autoactivation": "enabled"}]
     rig.reports({"vg_autoactivation": "enabled"})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the flags are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].detail.get("flags") == flags)
+    await until("the flags are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].detail.get("flags") == flags)
     assert rig.cells()["vm"].state == "healthy"
 
 
@@ -295,7 +296,7 @@ async def test_a_group_that_may_need_a_change_is_reported_with_its_lock(rig: Rig
     rig.configure(VM)
     rig.reports({"vg_autoactivation": "enabled"})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the lock is reported", lambda: "vm" in rig.cells() and "lock" in rig.cells()["vm"].detail)
+    await until("the lock is reported", lambda: "vm" in rig.cells() and "lock" in rig.cells()["vm"].detail)
     assert list(rig.cells()["vm"].detail["lock"]["storages"]) == ["store"]
 
 
@@ -304,14 +305,14 @@ async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -
     rig.dm(0, f"mpath-{A}", "pool")
     rig.reports({"vg_autoactivation": "enabled"})
     rig.program("lvm", f"case $1 in pvs) cat {rig.programs}/report;; version) echo LVM version: 2.03.16;; *) exit 5;; esac")
-    await rig.until("the storage is reported", lambda: "vm" in rig.cells() and rig.calls("lvm lvs"))
+    await until("the storage is reported", lambda: "vm" in rig.cells() and rig.calls("lvm lvs"))
     assert (rig.cells()["vm"].state, rig.cells()["vm"].detail["flags"]) == ("healthy", [])
 
 
 async def test_missing_lvm_is_reported_where_a_storage_needs_it(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(HostProgramRunner, "has", lambda *_: asyncio.sleep(0, False))
     rig.configure(VM)
-    await rig.until("the storage is reported", lambda: "vm" in rig.cells())
+    await until("the storage is reported", lambda: "vm" in rig.cells())
     assert (rig.cells()["vm"].state, rig.cells()["vm"].reasons) == ("unknown", ("program-missing",))
 
 
@@ -319,12 +320,12 @@ async def test_a_failing_lvm_hides_nothing_that_is_known(rig: Rig) -> None:
     rig.configure(VM)
     rig.program("lvm", "exit 5")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the failure is reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].reasons == ("lvm-failed",))
+    await until("the failure is reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].reasons == ("lvm-failed",))
     assert rig.cells()["vm"].state == "unknown"
     rig.reports({})
-    await rig.until("it works", lambda: rig.cells()["vm"].state == "healthy")
+    await until("it works", lambda: rig.cells()["vm"].state == "healthy")
     rig.program("lvm", "exit 5")
-    await rig.until("it fails", lambda: rig.cells()["vm"].state == "degraded")
+    await until("it fails", lambda: rig.cells()["vm"].state == "degraded")
     assert rig.cells()["vm"].reasons == ("lvm-failed",) and rig.used_by() == ["pv:vg"]
 
 
@@ -332,30 +333,30 @@ async def test_a_new_block_postpones_lvm_and_is_no_problem_of_the_group(rig: Rig
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
+    await until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "healthy", (), {"path_list": [{"id": "fc:1>a", "class": "active", "dev_state": "blocked"}]})])
     await rig.wait_for_scans(2)  # a query may have been under way
     asked = len(rig.calls("lvm"))
     await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
     assert (len(rig.calls("lvm")), rig.loop._cells[0].state) == (asked, "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "healthy", (), {})])
-    await rig.until("it is asked again", lambda: len(rig.calls("lvm")) > asked)
+    await until("it is asked again", lambda: len(rig.calls("lvm")) > asked)
 
 
 async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
+    await until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
-    await rig.until("queued I/O is reported", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
+    await until("queued I/O is reported", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
     assert rig.loop._cells[0].detail["flags"] == ["lvm-blocked"]
     asked = len(rig.calls("lvm"))
     await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
     assert len(rig.calls("lvm")) == asked
     rig.loop.cells([])
-    await rig.until("it is asked again", lambda: rig.cells()["vm"].state == "healthy")
+    await until("it is asked again", lambda: rig.cells()["vm"].state == "healthy")
 
 
 async def test_the_end_of_an_outage_is_reported_before_the_periodic_query(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -369,20 +370,20 @@ async def test_the_end_of_an_outage_is_reported_before_the_periodic_query(rig: R
         rig.loop.cells([own_map])
         return [cell.reasons for cell in rig.loop._cells if cell.id == "vm"]
 
-    await rig.until("LVM was asked", lambda: reasons() == [()])
-    await rig.until("queued I/O is reported", lambda: reasons("io-hangs") == [("io-hangs",)])
+    await until("LVM was asked", lambda: reasons() == [()])
+    await until("queued I/O is reported", lambda: reasons("io-hangs") == [("io-hangs",)])
     assert rig.cells()["vm"].detail["flags"] == []
-    await rig.until("the storage has recovered", lambda: reasons() == [()])
+    await until("the storage has recovered", lambda: reasons() == [()])
 
 
 async def test_a_persistent_opener_is_reported(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     rig.program("dmsetup", "echo 253 0 1; echo 253 77 1; echo nonsense")
-    await rig.until("the opener is reported, even without LVM", lambda: rig.used_by() == ["open:process"])
+    await until("the opener is reported, even without LVM", lambda: rig.used_by() == ["open:process"])
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
     rig.program("dmsetup", "echo 253 0 0")
-    await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop.uses.get(A) == ())
+    await until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop.uses.get(A) == ())
 
 
 @pytest.mark.slow
@@ -399,12 +400,12 @@ async def test_missing_sessions_are_named_and_there_is_no_login_by_default(rig: 
     rig.program("iscsiadm", "exit 0")
     rig.session(1, "10.0.1.10")
     rig.configure({"storage/tgt": TGT})
-    await rig.until("the target is reported", lambda: "tgt" in rig.cells())
+    await until("the target is reported", lambda: "tgt" in rig.cells())
     cell = rig.cells()["tgt"]
     assert (cell.state, cell.reasons, cell.detail["missing"]) == ("degraded", ("session-missing",), ["10.0.2.10:3260"])
     assert (cell.detail["sessions"], cell.detail["expected"]) == (1, 2)
     rig.session(2, "10.0.2.10")
-    await rig.until("it is there", lambda: rig.cells()["tgt"].state == "healthy")
+    await until("it is there", lambda: rig.cells()["tgt"].state == "healthy")
     assert rig.calls("iscsiadm") == []
 
 
@@ -421,7 +422,7 @@ async def test_sessions_are_reported_while_the_logins_wait_for_the_disk(rig: Rig
     await rig.wait_for_scans()
     rig.loop._logins._allowed = allowed
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("the target is reported", lambda: calls and "tgt" in rig.cells())
+    await until("the target is reported", lambda: calls and "tgt" in rig.cells())
     await rig.wait_for_scans(3)
     assert len(calls) == 1
     rig.configure({"storage/tgt": TGT})
@@ -434,7 +435,7 @@ async def test_a_storage_with_login_is_logged_in_to_where_a_session_is_missing(r
     rig.program("iscsiadm", "exit 0")
     rig.session(1, "10.0.1.10")
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
+    await until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
     assert all("10.0.2.10:3260" in call for call in rig.calls("iscsiadm"))
     await rig.wait_for_scans(5)
     assert len([call for call in rig.calls("iscsiadm") if "--login" in call]) == 1, "not again in a tight loop"
@@ -447,7 +448,7 @@ async def test_in_monitor_mode_a_missing_session_is_only_reported(rig: Rig) -> N
     rig.chap_file.chmod(0o600)
     rig.session(1, "10.0.1.10")
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("the target is reported", lambda: "tgt" in rig.cells())
+    await until("the target is reported", lambda: "tgt" in rig.cells())
     await rig.wait_for_scans(5)
     cell = rig.cells()["tgt"]
     assert (cell.state, cell.reasons, rig.calls("iscsiadm")) == ("degraded", ("session-missing",), [])
@@ -458,13 +459,13 @@ async def test_nothing_is_run_for_a_portal_until_it_is_allowed(rig: Rig) -> None
     rig.program("iscsiadm", "exit 0")
     rig.allowed = PortalPolicy(noted={"10.0.1.10:3260"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("it logs in at the other", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
+    await until("it logs in at the other", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
     await rig.wait_for_scans(3)
     assert not any("10.0.2.10" in call for call in rig.calls())
     [error] = rig.cells()["tgt"].detail["errors"]
     assert error["code"] == "portal-not-allowed" and "`pathmesh storage allow 10.0.2.10:3260`" in error["hint"]
     rig.allowed = PortalPolicy(networks=["10.0.0.0/16"])
-    await rig.until("it logs in", lambda: any("--login" in call and "10.0.2.10" in call for call in rig.calls("iscsiadm")))
+    await until("it logs in", lambda: any("--login" in call and "10.0.2.10" in call for call in rig.calls("iscsiadm")))
     assert rig.cells()["tgt"].detail["errors"] == []
 
 
@@ -493,23 +494,23 @@ async def test_a_node_that_is_no_member_does_not_log_in(rig: Rig) -> None:
     rig.program("iscsiadm", "exit 0")
     rig.members = frozenset({"n2"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("the target is reported", lambda: "tgt" in rig.cells())
+    await until("the target is reported", lambda: "tgt" in rig.cells())
     await rig.wait_for_scans(3)
     assert rig.calls("iscsiadm") == []
     rig.members = frozenset({"n1", "n2"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("it logs in", lambda: rig.calls("iscsiadm"))
+    await until("it logs in", lambda: rig.calls("iscsiadm"))
 
 
 async def test_a_storage_is_pending_while_its_first_login_is_young(rig: Rig) -> None:
     rig.program("iscsiadm", f'case "$*" in *login*) until [ -e {rig.programs}/done ]; do sleep 0.05; done;; esac')
     rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
     try:
-        await rig.until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
+        await until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
         await rig.wait_for_scans()
         assert (rig.cells()["tgt"].state, rig.cells()["tgt"].reasons) == ("pending", ())
         rig.now = FIRST_LOGIN_SECONDS
-        await rig.until("the session counts as missing", lambda: rig.cells()["tgt"].state == "missing")
+        await until("the session counts as missing", lambda: rig.cells()["tgt"].state == "missing")
     finally:
         (rig.programs / "done").touch()
 
@@ -517,7 +518,7 @@ async def test_a_storage_is_pending_while_its_first_login_is_young(rig: Rig) -> 
 async def test_a_failed_login_is_reported_and_retried_later(rig: Rig) -> None:
     rig.program("iscsiadm", 'case "$*" in *login*) exit 8;; esac')
     rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
-    await rig.until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
+    await until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
     cell = rig.cells()["tgt"]
     assert (cell.state, cell.reasons) == ("missing", ("session-missing", "portal-unreachable"))
     assert "does not respond" in cell.detail["errors"][0]["message"] and cell.detail["errors"][0]["hint"]
@@ -530,18 +531,18 @@ async def test_a_failed_login_is_reported_and_retried_later(rig: Rig) -> None:
     await rig.wait_for_scans(4)
     assert logins() == 1
     rig.now = 10.1
-    await rig.until("it is tried again", lambda: logins() == 2)
+    await until("it is tried again", lambda: logins() == 2)
     rig.loop.wake(force=True)
-    await rig.until("the login is retried on request", lambda: logins() == 3)
+    await until("the login is retried on request", lambda: logins() == 3)
     rig.session(1, "10.0.1.10")
-    await rig.until("it is fine", lambda: rig.cells()["tgt"].state == "healthy")
+    await until("it is fine", lambda: rig.cells()["tgt"].state == "healthy")
     assert rig.cells()["tgt"].detail["errors"] == []
 
 
 async def test_changed_credentials_are_tried_immediately(rig: Rig) -> None:
     rig.program("iscsiadm", 'case "$*" in *login*) exit 24;; esac')
     rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
-    await rig.until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
+    await until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
     [fault] = rig.cells()["tgt"].detail["errors"]
     assert fault["code"] == "login-refused" and f"{rig.chap_file} has no credentials for this target at this portal" in fault["message"]
     assert rig.cells()["tgt"].detail["flags"] == []
@@ -551,8 +552,8 @@ async def test_changed_credentials_are_tried_immediately(rig: Rig) -> None:
 
     rig.chap_file.write_text("[[login]]\n")
     rig.chap_file.chmod(0o644)
-    await rig.until("it is tried again", lambda: logins() == 2)
-    await rig.until("the rejected file is reported", lambda: rig.cells()["tgt"].detail["flags"] == ["chap-file-refused"])
+    await until("it is tried again", lambda: logins() == 2)
+    await until("the rejected file is reported", lambda: rig.cells()["tgt"].detail["flags"] == ["chap-file-refused"])
     await rig.wait_for_scans(3)
     assert logins() == 2
 
@@ -564,7 +565,7 @@ async def test_discovery_credentials_are_set_once(rig: Rig) -> None:
     rig.chap_file.write_text("[[discovery]]\nportals = '10.0.1.10, 10.0.9.10'\nusername = 'ask'\npassword = 'me'\n")
     rig.chap_file.chmod(0o600)
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("they are there", lambda: record.exists() and "auth.password = me" in record.read_text())
+    await until("they are there", lambda: record.exists() and "auth.password = me" in record.read_text())
     await rig.wait_for_scans(3)
     assert [call for call in rig.calls("iscsiadm") if "discoverydb" in call] == [
         "iscsiadm --mode discoverydb --type sendtargets --portal 10.0.1.10:3260 --op new"
@@ -580,8 +581,8 @@ async def test_the_debug_log_has_no_chap_password(rig: Rig, caplog: pytest.LogCa
     rig.chap_file.chmod(0o600)
     with capture_logs() as lines:
         rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-        await rig.until("the password is set", lambda: record.exists() and "s3cret" in record.read_text())
-        await rig.until("the login is logged", lambda: "logged in" in repr(lines))
+        await until("the password is set", lambda: record.exists() and "s3cret" in record.read_text())
+        await until("the login is logged", lambda: "logged in" in repr(lines))
     logged = repr([*lines, *map(vars, caplog.records)])
     assert "iscsiadm" in logged and "s3cret" not in logged
 
@@ -598,7 +599,7 @@ async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
 async def test_a_requested_scan_does_not_wait_for_lvm_and_ignores_a_probe(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("the map is unused", lambda: rig.used_by() == [])
+    await until("the map is unused", lambda: rig.used_by() == [])
     hanging = asyncio.Event()
 
     async def hang(*_: object) -> None:
@@ -607,7 +608,7 @@ async def test_a_requested_scan_does_not_wait_for_lvm_and_ignores_a_probe(rig: R
 
     monkeypatch.setattr(rig.loop._volume_groups, "refresh", hang)
     monkeypatch.setattr(poll, "PROBE_SECONDS", 0.0)
-    await rig.until("LVM hangs", hanging.is_set)
+    await until("LVM hangs", hanging.is_set)
     rig.program("dmsetup", f"mkdir {rig.root}/probed && echo 253 0 1 || echo 253 0 0")
     await rig.loop.refresh_users()
     assert rig.used_by() == []
