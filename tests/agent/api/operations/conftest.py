@@ -57,3 +57,12 @@ def shown(api: Any, map_cell: Any) -> Any:
     )
     api.wwids = wwids
     return api
+
+
+@pytest.fixture
+def own_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveNode]:
+    """Yield a single-node cluster for a test that needs an empty history, or whose changes cannot be undone."""
+    settings = make_settings(tmp_path_factory.mktemp("own"))
+    init_cluster(settings, "n1", "san")
+    with LiveNode(settings) as node:
+        yield node

@@ -10,6 +10,7 @@ import pytest
 from agent.base.access.name_service import user_name
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, VISIBLE_LUNS, Cell
+from tests.support.nodes import LiveNode
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -71,7 +72,7 @@ def test_accepting_makes_the_current_paths_the_expected_ones(hosted: Any) -> Non
     wait_for("both are expected", lambda: hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]["paths"]["expected"] == 2)
 
 
-def test_an_nvme_subsystem_is_accepted_by_its_nqn(api: Any) -> None:
+def test_an_nvme_subsystem_is_accepted_by_its_nqn(own_node: LiveNode) -> None:
     nqn = "nqn.2010-06.com.purestorage:flasharray.1"
     there, dead, lost = "nvme:tcp:10.0.0.5>10.0.0.10:4420", "nvme:tcp:10.0.1.5>10.0.1.10:4420", "nvme:tcp:10.0.2.5>10.0.2.10:4420"
     detail = {
@@ -89,17 +90,17 @@ def test_an_nvme_subsystem_is_accepted_by_its_nqn(api: Any) -> None:
         "path_list": [{"id": there, "class": "active", "group": 0}, {"id": dead, "class": "failed", "group": 0}],
         "baseline": [there, dead, lost],
     }
-    api.observe(Cell(NVME_SUBSYSTEM, nqn, "degraded", ("path-lost",), detail))
-    [row] = api.get(f"/v1/matrix?kind=nvme.subsystem&resource={nqn}")["resources"]
+    own_node.observe(Cell(NVME_SUBSYSTEM, nqn, "degraded", ("path-lost",), detail))
+    [row] = own_node.get(f"/v1/matrix?kind=nvme.subsystem&resource={nqn}")["resources"]
     assert row["id"] == nqn and row["nodes"]["n1"]["missing_paths"] == [lost]
-    dry = api.ask("POST", f"/v1/luns/{nqn}/accept?dry_run=true", {})
+    dry = own_node.ask("POST", f"/v1/luns/{nqn}/accept?dry_run=true", {})
     [accepted] = dry.json["accepted"]
     assert dry.json["edit"] is None and accepted.pop("warning").endswith(f"remain expected: {dead}")
     assert accepted == {"node": "n1", "paths": [there, dead], "given_up": [lost], "failing": [dead]}
-    assert api.get("/v1/dump")["acks"] == {}
-    answer = api.ask("POST", f"/v1/luns/{nqn}/accept", {"reason": "two ports are enough", "expires_seconds": 3600})
+    assert own_node.get("/v1/dump")["acks"] == {}
+    answer = own_node.ask("POST", f"/v1/luns/{nqn}/accept", {"reason": "two ports are enough", "expires_seconds": 3600})
     assert answer.status == 200 and answer.json["edit"]
-    ack = api.get("/v1/dump")["acks"][f"ack/n1/{nqn}"]
+    ack = own_node.get("/v1/dump")["acks"][f"ack/n1/{nqn}"]
     assert (ack["paths"], ack["reason"], float(ack["expires"]) > time.time()) == (f"{there}\n{dead}", "two ports are enough", True)
     assert int(ack["expires"]) - int(ack["since"]) == 3600
 
@@ -217,17 +218,17 @@ def test_a_document_has_each_lun_once_and_under_its_wwid(api: Any) -> None:
     assert answer.status == 422 and "are the same LUN" in answer.json["detail"]
 
 
-def test_a_wwid_stored_as_typed_can_be_shown_and_removed(api: Any) -> None:
+def test_a_wwid_stored_as_typed_can_be_shown_and_removed(own_node: LiveNode) -> None:
     """Released versions stored a WWID as it was typed."""
-    api.run(api.node.writer.record({f"wwid/{COLONS}": {"alias": "old"}, f"wwid/{A[:-1]}": {}}))
-    assert api.write("POST", "/v1/config/wwids", {"wwid": A}).status == 200
-    assert api.get(f"/v1/luns/{segment(COLONS)}")["wwid"] == api.get(f"/v1/config/wwids/{segment(COLONS)}")["wwid"] == COLONS
-    text = api.ask("GET", "/v1/config", headers={"accept": "text/plain"}).body.decode()
-    same = api.ask("PUT", "/v1/config", text, {"if-match": api.digest(), "content-type": "text/plain"})
+    own_node.run(own_node.node.writer.record({f"wwid/{COLONS}": {"alias": "old"}, f"wwid/{A[:-1]}": {}}))
+    assert own_node.write("POST", "/v1/config/wwids", {"wwid": A}).status == 200
+    assert own_node.get(f"/v1/luns/{segment(COLONS)}")["wwid"] == own_node.get(f"/v1/config/wwids/{segment(COLONS)}")["wwid"] == COLONS
+    text = own_node.ask("GET", "/v1/config", headers={"accept": "text/plain"}).body.decode()
+    same = own_node.ask("PUT", "/v1/config", text, {"if-match": own_node.digest(), "content-type": "text/plain"})
     assert same.status == 200 and same.json["changed"] == []
     for literal in (COLONS, A[:-1]):
-        assert api.write("DELETE", f"/v1/config/wwids/{segment(literal)}").json["changed"] == [f"wwid/{literal}"]
-    assert [lun["wwid"] for lun in api.get("/v1/config/wwids")["wwids"]] == [A]
+        assert own_node.write("DELETE", f"/v1/config/wwids/{segment(literal)}").json["changed"] == [f"wwid/{literal}"]
+    assert [lun["wwid"] for lun in own_node.get("/v1/config/wwids")["wwids"]] == [A]
 
 
 def test_an_unknown_lun_comes_with_a_suggestion(api: Any) -> None:

@@ -8,6 +8,7 @@ import pytest
 from store.codes.finding import Finding
 from store.replica.auth.members import MemberState
 from store.replica.feature_level import MAX_LEVEL
+from tests.support.nodes import LiveNode
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 
@@ -103,42 +104,41 @@ def test_a_dry_run_of_leaving_changes_nothing(lone: Any) -> None:
         assert lone.ask("POST", "/v1/leave", body).status == 400
 
 
-def test_the_doctor_reports_a_problem_once_it_appears(lone: Any) -> None:
-    assert lone.get("/v1/doctor").items() >= {"node": "n1", "findings": []}.items()
-    lone.call(lambda: lone.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
+def test_the_doctor_reports_a_problem_once_it_appears(own_node: LiveNode) -> None:
+    assert own_node.get("/v1/doctor").items() >= {"node": "n1", "findings": []}.items()
+    own_node.call(lambda: own_node.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
     reported = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
-    assert lone.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"], "listed": True}]
+    assert own_node.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"], "listed": True}]
 
 
-def test_the_level_is_shown_and_raised_as_far_as_members_support(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_level_is_shown_and_raised_as_far_as_members_support(own_node: LiveNode, monkeypatch: pytest.MonkeyPatch) -> None:
     speaks = MAX_LEVEL
-    found = lone.get("/v1/cluster/level")
+    found = own_node.get("/v1/cluster/level")
     present, later = found["level"], speaks + 1
     assert found == {"level": present, "highest": speaks, "members": [{"name": "n1", "level": speaks}]}
-    answer = lone.ask("PUT", "/v1/cluster/level", {"level": later})
+    answer = own_node.ask("PUT", "/v1/cluster/level", {"level": later})
     assert answer.status == 422 and answer.json["code"] == "level-not-spoken" and "n1" in answer.json["detail"]
-    assert lone.ask("PUT", "/v1/cluster/level", {"level": present}).json["code"] == "exists"
+    assert own_node.ask("PUT", "/v1/cluster/level", {"level": present}).json["code"] == "exists"
     monkeypatch.setattr("store.replica.feature_level.MAX_LEVEL", later)
-    assert lone.ask("PUT", "/v1/cluster/level?dry_run=true", {"level": later}).json["level"] == present
-    answer = lone.ask("PUT", "/v1/cluster/level", {"level": later, "reason": "all new"})
+    assert own_node.ask("PUT", "/v1/cluster/level?dry_run=true", {"level": later}).json["level"] == present
+    answer = own_node.ask("PUT", "/v1/cluster/level", {"level": later, "reason": "all new"})
     assert answer.status == 200 and answer.json["level"] == later and answer.json["edit"]
     for body in ({"level": 0}, {"level": "2"}, {}):
-        assert lone.ask("PUT", "/v1/cluster/level", body).status == 400
-    codes = [finding["code"] for finding in lone.get("/v1/doctor")["findings"]]
+        assert own_node.ask("PUT", "/v1/cluster/level", body).status == 400
+    codes = [finding["code"] for finding in own_node.get("/v1/doctor")["findings"]]
     monkeypatch.undo()
     assert "level-above" not in codes
-    assert "level-above" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]], "the version was downgraded"
+    assert "level-above" in [finding["code"] for finding in own_node.get("/v1/doctor")["findings"]], "the version was downgraded"
 
 
-def test_a_lone_node_that_leaves_is_reported_as_left_everywhere(lone: Any) -> None:
-    """This test must run last, because the shared node leaves its cluster."""
-    answer = lone.ask("POST", "/v1/leave", {"reason": "the end"})
+def test_a_lone_node_that_leaves_is_reported_as_left_everywhere(own_node: LiveNode) -> None:
+    answer = own_node.ask("POST", "/v1/leave", {"reason": "the end"})
     assert answer.status == 200 and answer.json["left"] == "n1" and answer.json["warnings"]
-    assert lone.node.runner.engine.member.state is MemberState.LEFT
-    answer = lone.ask("GET", "/readyz")
+    assert own_node.node.runner.engine.member.state is MemberState.LEFT
+    answer = own_node.ask("GET", "/readyz")
     assert answer.status == 403 and answer.json["code"] == "left"
-    assert lone.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5}}).json["code"] == "left"
-    assert "left" in [problem["code"] for problem in lone.get("/v1/status")["config"]["problems"]]
-    assert "left" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]]
-    assert lone.ask("PUT", "/v1/cluster/level", {"level": MAX_LEVEL + 2}).status == 403
-    assert lone.ask("POST", "/v1/members/tokens", {}).status == 403
+    assert own_node.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5}}).json["code"] == "left"
+    assert "left" in [problem["code"] for problem in own_node.get("/v1/status")["config"]["problems"]]
+    assert "left" in [finding["code"] for finding in own_node.get("/v1/doctor")["findings"]]
+    assert own_node.ask("PUT", "/v1/cluster/level", {"level": MAX_LEVEL + 2}).status == 403
+    assert own_node.ask("POST", "/v1/members/tokens", {}).status == 403
