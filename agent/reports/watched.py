@@ -7,12 +7,13 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.affected import harmed_disks, lost_disks
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.queries.guests import running_guests
+from agent.cluster.view.queries.guests import RunningGuest, running_guests
 from agent.node import Node
 from agent.responses.headlines import WatchedJson
 from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
+from store.health.cells import MULTIPATH_MAP
 
 
 def watched_json(node: Node, evidence: Evidence, problems: Sequence[Problem]) -> WatchedJson:
@@ -52,6 +53,14 @@ def _guests(view: ClusterView, problems: Sequence[Problem]) -> Counter[str]:
             counts["unknown"] += 1
         elif not lost[guest.node].isdisjoint(guest.luns):
             counts["no-access"] += 1
+        elif not harmed[guest.node].isdisjoint(guest.luns) or _has_degraded_map(view, guest):
+            counts["affected"] += 1
         else:
-            counts["running" if harmed[guest.node].isdisjoint(guest.luns) else "affected"] += 1
+            counts["running"] += 1
     return counts
+
+
+def _has_degraded_map(view: ClusterView, guest: RunningGuest) -> bool:
+    """Check the maps themselves. A maintenance hides their problems, but the list of guests still shows their state."""
+    cells = (view.cell(guest.node, MULTIPATH_MAP, wwid) for wwid in guest.maps)
+    return any(cell is not None and cell.state == "degraded" for cell in cells)

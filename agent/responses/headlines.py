@@ -52,7 +52,7 @@ class WatchedJson(TypedDict):
     """The numbers of nodes, LUNs, paths and guests by state. A state that nothing has is omitted.
 
     A node has its state, or `maintenance`. An NVMe subsystem counts as one LUN. A path is `up`, `down` or `unknown`.
-    A guest has `no-access` to a LUN, is `affected` by another error or warning, is `unknown` with its node, or is just `running`.
+    A guest has `no-access` to a LUN, is `affected` by another problem or a degraded map, is `unknown` with its node, or is just `running`.
     """
 
     nodes: Mapping[str, int]

@@ -98,3 +98,10 @@ async def test_the_open_maintenances_are_those_of_the_status(memory_cluster: Any
     await san.maintain(A0)
     [window] = (await headlines_json(san.n1.shown()))["maintenance"]
     assert [window] == san.n1.status()["maintenance"]
+
+
+async def test_a_degraded_guest_is_counted_during_maintenance_as_in_the_list_of_guests(memory_cluster: Any) -> None:
+    san = San(memory_cluster("n1", "n2", "n3"))
+    await san.report(ports(A0))
+    await san.maintain(A0)
+    assert (await headlines_json(san.n1.shown()))["watched"]["guests"] == {"affected": 3}
