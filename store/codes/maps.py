@@ -414,7 +414,7 @@ NOT_REPORTED = NO_MAP_CODES.warning(
     "not-reported",
     "the node does not report this LUN or storage",
     "der Knoten meldet diese LUN oder diesen Storage nicht",
-    "Run `pathmesh doctor` on NODE",
+    "Run `pathmesh apply` on NODE to see whether it has applied the configuration. If it has, see `journalctl -u pathmesh` for errors",
     follows_restart=True,
 )
 

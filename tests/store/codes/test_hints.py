@@ -70,3 +70,7 @@ def test_a_host_command_names_its_hosts():
 
 def test_a_node_that_the_admin_must_choose_is_not_replaced_by_the_reporting_node():
     assert finding(DAEMON_DOWN, hint="`pathmesh node retire NODE`", nodes=["n1"]).instructions() == "`pathmesh node retire NODE`"
+
+
+def test_a_missing_report_does_not_lead_from_the_doctor_back_to_the_doctor():
+    assert "pathmesh doctor" not in CONDITIONS["not-reported"].hint
