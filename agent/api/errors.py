@@ -100,12 +100,13 @@ async def handle_unexpected_error(request: Request, error: Exception) -> Respons
     )
 
 
-async def handle_http_error(_: Request, error: Exception) -> Response:
+async def handle_http_error(request: Request, error: Exception) -> Response:
     """Convert Starlette's own errors (unknown path, method not allowed) to problem documents."""
     status = HTTPStatus(getattr(error, "status_code", 500))
     code = {404: "not-found", 405: "method-not-allowed"}.get(status.value, "refused")
-    response = problem_response(
-        status, code, status.description or status.phrase, "See GET /v1/openapi.json for the available routes and methods"
-    )
+    hint = "See GET /v1/openapi.json for the available routes and methods"
+    if request.scope["path"] in ("/health", "/status", "/v1/health"):
+        hint = f"For the cluster's health, read `verdict` in GET /v1/status. {hint}"
+    response = problem_response(status, code, status.description or status.phrase, hint)
     response.headers.update(getattr(error, "headers", None) or {})  # a 405 carries the Allow header
     return response

@@ -1,12 +1,14 @@
 """Corrections for a command line that has the right names in the wrong form. A corrected command is printed, and never run."""
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 import click
 
-from agent.cli.param_types import parse_seconds, with_bare_values
+from agent.cli.param_types import with_bare_values
 from agent.cli.suggestions import is_verb, suggest_commands
 from apply.options.lookup import canonical_name, describe_options
+from store.durations import parse_seconds
 from store.shell import shell_command
 
 _FILTERS = {"--node": "node", "--lun": "LUN"}
@@ -19,6 +21,14 @@ _COMMAND_FOR_NAME = {
     "apply": ("config", "apply", "--dry-run"),
 }
 """The command that accepts a name which follows each of these commands directly."""
+_OPTION_SYNONYMS = (
+    ("--expires", "--ttl", "--for", "--duration"),
+    ("--since", "--last", "--from", "--after"),
+    ("--output", "--format"),
+    ("--node", "--host"),
+    ("--reason", "--message"),
+)
+"""Groups of options that other programs use for the same value."""
 _WHOLE_AUDIT = "The audit covers all nodes and LUNs: run `pathmesh audit`. To check only this host, run `pathmesh audit --local`"
 
 
@@ -30,9 +40,24 @@ def correction(ctx: click.Context, words: Sequence[str]) -> str:
         return _for_unknown_option(ctx, words, error.option_name)
     except click.UsageError:
         return ""
+    if ctx.command.name == "set" and not extra:
+        return _for_missing_equals_sign(ctx, words)
     if len(extra) != 1 or extra[0].startswith("-"):
         return ""
     return _for_extra_word(ctx, words, extra[0])
+
+
+def _for_missing_equals_sign(ctx: click.Context, words: Sequence[str]) -> str:
+    for position, (name, value) in enumerate(pairwise(words)):
+        if name.startswith("-") or value.startswith("-"):
+            break
+        if _is_config_option(name) and "=" not in value:
+            return f"Run {_quoted(ctx, [*words[:position], f'{name}={value}', *words[position + 2 :]])}"
+    return ""
+
+
+def _is_config_option(name: str) -> bool:
+    return any(known.name == canonical_name(name) for known in describe_options())
 
 
 def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
@@ -72,13 +97,19 @@ def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -
     corrected = []
     if arguments and arguments[0] in _ARGUMENTS.get(option, ()):
         corrected = [value, *before, *after]
-    elif ctx.command.name in ("add", "set") and any(known.name == name for known in describe_options()):
+    elif ctx.command.name in ("add", "set") and _is_config_option(name):
         corrected = [*before, *after, f"{name}={value}"]
     if corrected and _is_well_formed(ctx, corrected):
         return f"Run {_quoted(ctx, corrected)}"
+    for synonym in next((names for names in _OPTION_SYNONYMS if option in names), ()):
+        corrected = [*before, synonym, value, *after]
+        if _is_well_formed(ctx, corrected):
+            return f"Run {_quoted(ctx, corrected)}"
+        if ctx.command.name == "maintenance" and synonym == "--expires" and _is_well_formed(ctx, [*corrected, "on"]):
+            return f"Run {_quoted(ctx, [*corrected, 'on'])}"
     if option in _FILTERS and ctx.command.name == "audit":
         return _WHOLE_AUDIT
-    if option in _FILTERS and ctx.command.name in ("dump", "export", "show", "doctor"):
+    if option in _FILTERS and ctx.command.name in ("dump", "export", "show", "doctor", "status"):
         return f"For the health of one {_FILTERS[option]}, run `{shell_command('pathmesh', 'status', option, value)}`"
     return ""
 

@@ -1,12 +1,13 @@
 """Types of command-line parameters that several commands use."""
 
 import math
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 import click
+
+from store.durations import parse_seconds
 
 if TYPE_CHECKING:
     _NumberType = click.ParamType[float]
@@ -14,21 +15,6 @@ else:
     _NumberType = click.ParamType  # generic only since click 8.4
 
 FOREVER = "forever"
-_WITH_UNITS = re.compile(r"(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
-_UNIT_SECONDS = (604800, 86400, 3600, 60, 1)
-
-
-def parse_seconds(text: str) -> float | None:
-    """Return the seconds in `90` or `1h30m`, or None. NaN passes every range check and no timer accepts infinity, so both give None."""
-    match = _WITH_UNITS.fullmatch(text)
-    try:
-        if text and match:
-            seconds = sum(float(count or 0) * unit for count, unit in zip(match.groups(), _UNIT_SECONDS, strict=True))
-        else:
-            seconds = float(text)
-    except ValueError:
-        return None
-    return seconds if math.isfinite(seconds) else None
 
 
 class Duration(_NumberType):

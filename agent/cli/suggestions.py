@@ -28,9 +28,12 @@ _EQUIVALENTS = {
     **{verb: shell_command("systemctl", verb, "pathmesh") for verb in ("start", "stop", "restart", "enable", "disable")},
     **dict.fromkeys(("log", "logs"), "journalctl -u pathmesh"),
     **dict.fromkeys(("reload", "reconfigure", "sync"), "pathmesh apply --now"),
-    **dict.fromkeys(("health", "cluster status", "node status"), "pathmesh status"),
+    **dict.fromkeys(("health", "problems", "errors", "alerts ls", "alerts status", "cluster status", "node status"), "pathmesh status"),
     **dict.fromkeys(("top", "watch", "monitor"), "pathmesh status --watch"),
-    **dict.fromkeys(("paths", "topology", "lun paths"), "pathmesh node maps"),
+    **dict.fromkeys(("path", "paths", "topology", "lun paths"), "pathmesh node maps"),
+    **dict.fromkeys(("hba", "port", "ports", "wwn", "wwpn", "fabric", "controller"), "pathmesh san ls"),
+    **dict.fromkeys(("drain", "node drain", "node cordon", "node reboot"), "pathmesh node maintenance NODE on"),
+    **dict.fromkeys(("node undrain", "node uncordon"), "pathmesh node maintenance NODE off"),
     **dict.fromkeys(("prometheus", "exporter", "stats"), "pathmesh metrics"),
     **dict.fromkeys(("nagios", "icinga"), "pathmesh check"),
     **dict.fromkeys(("web", "ui", "gui"), "pathmesh web-login"),
@@ -39,6 +42,10 @@ _EQUIVALENTS = {
     "fallen": "pathmesh node revoked",
     "anew": "pathmesh cluster force-new",
     "version": "pathmesh --version",
+    "wait": "pathmesh config rollout --wait",
+    "config status": "pathmesh config rollout",
+    "node paths": "pathmesh node maps NODE",
+    "lun rename": "pathmesh lun set LUN --alias NAME",
     "config log": "pathmesh config history",
     "node rm": "pathmesh node retire",
     "node show": "pathmesh status --node NODE",
@@ -63,7 +70,14 @@ def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = (
     synonyms = next((verbs for verbs in _SYNONYMS if word in verbs), (word,))
     if word == "help":
         return [f"{ctx.command_path} --help"]
-    if command_line := _EQUIVALENTS.get(synonyms[0] if ctx.parent is None else f"{ctx.command.name} {synonyms[0]}"):
+    if word in ("silence", "mute", "snooze"):
+        return ["pathmesh node maintenance", "pathmesh san maintenance", "pathmesh accept"]
+    if (ctx.command.name, word) == ("config", "set") and arguments and "=" in arguments[0]:
+        return [shell_command("pathmesh", "defaults", "set", *arguments)]
+    if command_line := _with_noun_first(ctx, (word, synonyms[0]), arguments):
+        return [command_line]
+    group = "" if ctx.parent is None else f"{ctx.command.name} "
+    if command_line := _EQUIVALENTS.get(group + word) or _EQUIVALENTS.get(group + synonyms[0]):
         return [_with_arguments(command_line, arguments)]
     if matches := [name for name in synonyms if name in commands]:
         return matches
@@ -74,11 +88,26 @@ def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = (
     return list(_search_all_groups(ctx, word)) or list(_search_all_groups(ctx, synonyms[0])) or get_close_matches(word, commands)
 
 
+def _with_noun_first(ctx: click.Context, verbs: Sequence[str], arguments: Sequence[str]) -> str | None:
+    """Return the command line for a guess that begins with its verb, such as `list luns`."""
+    if ctx.parent is not None or not arguments:
+        return None
+    assert isinstance(ctx.command, click.Group)
+    noun, *rest = arguments
+    for group in (noun, noun.removesuffix("s")):
+        for verb in verbs:
+            if verb in _subcommand_names(ctx, ctx.command.get_command(ctx, group)):
+                is_list = verb == "show" and group != noun and not rest
+                return shell_command("pathmesh", group, "ls" if is_list else verb, *rest)
+    return None
+
+
 def _with_arguments(command_line: str, arguments: Sequence[str]) -> str:
     """Fill the placeholders, in their order, with the arguments that the user typed before any option."""
     values = takewhile(lambda argument: not argument.startswith("-"), arguments)
     names = re.findall(r"[A-Z]+", command_line)
-    return fill_placeholders(f"`{command_line}`", dict(zip(names, values, strict=False))).strip("`")
+    filled = fill_placeholders(f"`{command_line}`", dict(zip(names, values, strict=False))).strip("`")
+    return f"{filled} --dry-run" if names and "--dry-run" in arguments else filled
 
 
 def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:

@@ -14,6 +14,7 @@ from apply.options.portals import PortalList
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
 from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Options
+from store.durations import parse_seconds
 from store.errors import UsageError, describe_bad_value, quote_for_message
 from store.section_config import MAX_VALUE_BYTES
 from store.shell import shell_command
@@ -76,7 +77,12 @@ def check_option(scope: Scope, name: str, value: str) -> str:
         return option.type.parse(value)
     except ValueError as error:
         message = f"{option.name} {describe_bad_value(value, option.type.text, error)}"
-        hint = f"Correct the value. `{shell_command('pathmesh', 'explain', option.name)}` describes the option"
+        step = "Correct the value"
+        if isinstance(option.type, Integer) and option.type.unit == "seconds":
+            seconds = parse_seconds(value)
+            if seconds is not None and seconds.is_integer() and option.type.low <= seconds <= option.type.high:
+                step = f"Write the number of seconds, which is {seconds:.0f}"
+        hint = f"{step}. `{shell_command('pathmesh', 'explain', option.name)}` describes the option"
         raise UsageError(message, code="bad-value", hint=hint) from None
 
 

@@ -42,6 +42,8 @@ def parse_time(text: str, now: float, *, is_end: bool = False) -> float:
         if (moment := datetime.fromisoformat(text)).tzinfo is not None:
             return moment.timestamp()
     text = text.lower()
+    if re.fullmatch(r"[0-9]{1,5}", text):  # as seconds, an hour of the day or a number of days would hide incidents
+        raise ValueError(f"expected a duration with a unit, such as {text}s, {text}m or {text}d, or a time such as 02:00")
     if text == "now":
         return now
     if re.fullmatch(rf"-?(?:{_AMOUNT})+(?:ago)?", text):

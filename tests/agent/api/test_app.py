@@ -66,3 +66,8 @@ def test_reads_need_no_write_permission_and_changes_do() -> None:
     reads, writes = {"/v1/overrides/check", "/v1/web/links"}, {"/v1/recording", "/v1/web/sessions"}
     reading = {o for o in OPERATIONS if (o.method == "GET" and o.path not in writes) or o.path in reads}
     assert {o for o in OPERATIONS if o.access is Access.READ} == reading
+
+
+def test_a_guessed_request_for_health_gets_the_right_route(api: Any) -> None:
+    for guess, route in {"/v1/health": "/v1/status", "/v1/status?node=n1": "/v1/nodes/", "/v1/matrix?lun=a": "/v1/luns/"}.items():
+        assert f"GET {route}" in api.ask("GET", guess).json["hint"]

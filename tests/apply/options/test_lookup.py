@@ -346,3 +346,13 @@ def test_only_0_8_8_gets_another_spelling_of_marginal_pathgroups() -> None:
     assert [spelling_for_version(option, word, (0, 8, 8)) for word in ("on", "off", "fpin")] == ["yes", "no", None]
     for version in ((0, 8, 4), (0, 8, 7), (0, 8, 9), (0, 11, 1), None):
         assert [spelling_for_version(option, word, version) for word in ("on", "off")] == ["on", "off"]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "hint"),
+    [("dev-loss-tmo", "2m", "which is 120"), ("no-path-retry", "2m", "Correct the value"), ("fast-io-fail-tmo", "1h", "Correct the value")],
+)
+def test_the_hint_converts_a_duration_only_to_valid_seconds(name: str, value: str, hint: str) -> None:
+    with pytest.raises(UsageError) as caught:
+        check_option(Scope.DEFAULTS, name, value)
+    assert hint in caught.value.hint

@@ -11,10 +11,11 @@ from agent.cli.commands.san.advised_options import without_wait_option
 from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
 from agent.cli.errors import EXIT_FAILED, ApiError
-from agent.cli.param_types import FOREVER, Duration, FlagWithValue, parse_seconds
+from agent.cli.param_types import FOREVER, Duration, FlagWithValue
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cluster.diagnosis.impact.text import describe_guests
+from store.durations import parse_seconds
 
 if TYPE_CHECKING:
     from agent.responses.ok_to_stop import OkToStopJson

@@ -52,7 +52,7 @@ def test_times_are_local(text, start, end):
         ("25:00", "hour"),
         ("0001-01-01", "range"),
         ("13pm", "expected a duration"),
-        ("5", "expected a duration"),
+        ("5", "such as 5s, 5m or 5d"),
         (" ", "empty"),
         ("2999-01-01", "in the future"),
         ("1m", "later than --until"),
