@@ -25,7 +25,7 @@ ChangeListener = Callable[[Publish], None]
 class ChangeDispatcher:
     """Dispatcher that calls the `immediate` listeners synchronously, and the `deferred` ones possibly later and in batches.
 
-    All listeners see the changes in the same order.
+    All listeners see the changes in the same order. `agent.wiring.subscriptions` registers them.
     """
 
     def __init__(self, in_conflict: Callable[[str], bool], local_name: str) -> None:

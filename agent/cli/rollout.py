@@ -1,4 +1,4 @@
-"""Waiting for the rollout of a change, and printing it."""
+"""Waiting for the rollout of a change, and printing it. A write without a trial does not wait."""
 
 import sys
 import time

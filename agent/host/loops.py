@@ -1,7 +1,7 @@
 """The facade that wires and runs this host's loops: apply, tasks, the polls and the slow readers.
 
-The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
-immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
+The apply loop waits for the first health poll, because rendering depends on the installed tools. An apply that changes the
+host is followed immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
 
 Each part receives the parts that were built before it. Five cycles remain, in which a part calls a later one through a method of `Host`:
 

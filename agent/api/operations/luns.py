@@ -1,4 +1,7 @@
-"""API operations on LUNs: scanning, showing a LUN and its paths, and accepting changed paths, serial numbers or sizes."""
+"""API operations on LUNs: scanning, showing a LUN and its paths, and accepting changed paths, serial numbers or sizes.
+
+The operations that add, change and remove a LUN's configuration are in `agent.api.operations.config_entries`.
+"""
 
 from collections.abc import Collection
 from typing import Annotated, Any

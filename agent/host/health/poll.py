@@ -90,7 +90,7 @@ class PollLoop:
         on_presumed_detach: Callable[[str], None] = lambda _wwid: None,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
-        """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
+        """Create the loop. `storages(cells)` is `SlowReaders.add_cells`, which adds the maps' users and the other readers' cells to a poll.
 
         `monitored()` returns the LUNs to check. The default is those of the configuration.
 
