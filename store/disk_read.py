@@ -1,4 +1,4 @@
-"""A repeated read of files whose caller must go on while the disk hangs."""
+"""A repeated read of files whose caller must continue while the disk hangs."""
 
 import asyncio
 from collections.abc import Callable

@@ -16,7 +16,7 @@ class EditRejected(UsageError):
         self.problems = problems
 
     def with_common_cause(self, hint: str) -> "EditRejected":
-        """Return a rejection with only the first error, for a `hint` that resolves all errors and that they would bury."""
+        """Return a rejection with only the first error. `hint` resolves all errors, and a long list would hide it."""
         return EditRejected([self.problems[0]._replace(advice=hint)])
 
 

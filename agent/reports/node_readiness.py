@@ -25,7 +25,7 @@ _MAX_LISTED = 3
 
 
 async def readiness_json(node: Node, name: str, request: int) -> ReadinessJson:
-    """Return what a node still lacks. If that is nothing, ask for a new report, or go on waiting for the one of an earlier `request`."""
+    """Return a node's obstacles. If it has none, request a new report, or keep waiting for the answer to an earlier `request`."""
     node.members.require_active(name)
     obstacles = await _obstacles(node, name)
     if not obstacles:

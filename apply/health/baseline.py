@@ -54,7 +54,7 @@ class DiskRecord(msgspec.Struct, frozen=True):
 
 
 class LastPath(StrEnum):
-    """What has become of the last working path of a map. One that was removed while the map was in use has `FAILED`."""
+    """The state of a map's last working path. A path that was removed while the map was in use has `FAILED`."""
 
     WORKS = "works"
     REMOVED = "removed"

@@ -117,7 +117,7 @@ class ReconcileSteps:
         await self.reload(attempt)
 
     async def withdraw_names(self, attempt: Attempt) -> None:
-        """Restore the verified files if multipathd has not read the new ones, so that nobody else's `reconfigure` renames a map."""
+        """Restore the verified files if multipathd has not read the new ones, so that no external `reconfigure` renames a map."""
         if not attempt.has_reconfigured and attempt.records.journal is None:
             await run_uninterrupted(self.dropins.restore, attempt.saved)
 

@@ -1,4 +1,4 @@
-"""The mounts and the LVM thin pools in a scan of the host, for a reader that no event tells of them. This module does no I/O."""
+"""The mounts and the LVM thin pools that a scan of the host finds, although no event announces them. This module does no I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -64,7 +64,7 @@ class Attempts:
         self._round[target] = reason
 
     def end_round(self, resolver: Resolver) -> None:
-        """Report the most telling outcome of a failed round. A round without attempts had no address."""
+        """Report the most informative outcome of a failed round. A round without attempts had no address."""
         outcomes = self._round
         self._round = {}
         failure = ConnectionFailure(FailureReason.UNRESOLVED, str(resolver.endpoint), lookup_error=resolver.error)

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 
 class FailureReason(StrEnum):
-    """What was observed, in the order of a connection's stages."""
+    """The observed failure, in the order of a connection's stages."""
 
     UNRESOLVED = "unresolved"
     NO_ANSWER = "no-answer"

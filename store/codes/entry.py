@@ -77,7 +77,7 @@ class CodeEntry(NamedTuple):
     """The view of the node that has this problem does not reflect the cluster."""
 
     follow_up: str = ""
-    """What to do after the problem has ended, because its damage remains. The alert that reports the end has this step."""
+    """The step to take after the problem has ended, because its damage remains. The alert that reports the end has this step."""
 
     # The origin of the problem.
     describes_map: bool = False

@@ -5,7 +5,7 @@ services above it, and unmounts or closes it. An entry with a UUID does not prot
 """
 
 RELEASE = "unmount its file systems and close its encrypted volumes"
-"""What must precede a step that renames a device or removes one of its links. The sentence must have named the device."""
+"""The precaution before a step that renames a device or removes one of its links. The sentence must have named the device."""
 
 CHECK_NAMES = "check that a new audit reports no map-not-persistent, because a rename can unmount a map"
 """That check compares the maps in use with the files on disk, so it covers the admin's last edit and all earlier ones."""

@@ -96,7 +96,7 @@ class Database:
     def __init__(self, path: Path, durable: Engine, unsynced: Engine, lock: IO[bytes], worker: WorkerThread, busy_ms: int) -> None:
         self.path = path
         self.is_in_service = False
-        """Whether the agent has started. Damage cannot be told from a read error then, because the connections stay open."""
+        """Whether the agent has started. Damage is then indistinguishable from a read error, because the connections stay open."""
         self.pending = PendingCalls(path.parent)
         self._reader = DatabaseReader(path, busy_ms)
         self._lock = lock

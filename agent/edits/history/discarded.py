@@ -73,7 +73,7 @@ def _keeps(edit: Edit, key: str, past: KeyHistory, result: Options | None) -> bo
 
 
 def _changed_options(edit: Edit, key: str, past: KeyHistory) -> list[str | None]:
-    """Return the options that the edit has changed. None stands for the whole section, where single options cannot be told."""
+    """Return the options that the edit has changed. None means the whole section, if the individual options are unknown."""
     before = past.value_before(edit, key)
     after = edit.changes[key]
     if after is None or not before.known or edit.kind != CHANGE:

@@ -207,7 +207,7 @@ class EditHistory:
                 raise UsageError(message, code="trial-aborted", hint="Run `pathmesh config history` to see the reason")
 
     async def effects_of(self, dot: Dot) -> EditEffects | None:
-        """Return the means to tell where an applied edit is not fully in effect, or None if no node reports such a case."""
+        """Return a lookup of the nodes on which an applied edit is not fully in effect, or None if no node reports such a case."""
         if not needs_history(self._view):
             return None
         async with self._lock:

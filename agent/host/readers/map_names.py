@@ -1,4 +1,4 @@
-"""The reader of the facts from which any node can tell what a new alias would do on this one."""
+"""The reader of the facts from which any node can predict the effect of a new alias on this host."""
 
 from itertools import islice
 

@@ -144,7 +144,7 @@ class Attachments:
             self.watches[wwid] = self._before[wwid]
 
     def _decide_by_usage(self, wwid: str, attachment: AttachmentRecord, since: float | None) -> None:
-        """Decide about a map that no failure has cut off. `since` is None if it disappeared while nobody was polling."""
+        """Decide about a map that no failure has cut off. `since` is None if it disappeared while no poll was running."""
         usage = self._view.usage
         if not attachment.in_use:
             self._forget(wwid)

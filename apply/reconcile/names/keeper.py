@@ -159,7 +159,7 @@ def _renames(present: Mapping[str, str], wanted: Mapping[str, str]) -> list[Rena
 
 
 def _keep_in_files(attempt: Attempt, kept: Mapping[str, KeptName]) -> None:
-    """Put the old names into the desired files, because anybody's `reconfigure` would otherwise rename the maps."""
+    """Put the old names into the desired files, because a `reconfigure` by any program would otherwise rename the maps."""
     configured = {wwid: item.name for wwid, item in kept.items() if wwid in attempt.names}
     others = {wwid: item.name for wwid, item in kept.items() if wwid not in configured}
     rendered = attempt.desired.rendered

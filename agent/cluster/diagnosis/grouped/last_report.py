@@ -1,6 +1,6 @@
 """The errors and guests in the last report of a node that no longer reports. This module does no I/O.
 
-They are no findings, because nobody knows whether they still apply. They change no ID. For the severity of the silence, see
+They are not findings, because it is unknown whether they still apply. They change no ID. For the severity of the silence, see
 `agent.cluster.diagnosis.last_outage`.
 """
 

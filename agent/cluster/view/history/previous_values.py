@@ -125,7 +125,10 @@ class KeyHistory:
         return _replay(relevant, key)
 
     def successors(self, dot: Dot, key: str) -> set[Dot]:
-        """Return the dot and the known edits that build on its value. A context does not tell: a late edit's also covers its rivals."""
+        """Return the dot and the known edits that build on its value.
+
+        A context is no evidence of that, because the context of a late edit also covers its rivals.
+        """
         dots = {dot}
         for later in self.edits_of(key):
             if any(replaces(later, key, earlier) for earlier in dots):

@@ -76,7 +76,7 @@ class PlanGaps:
         return fails(*_with_cause(obstacle, self._managers.started), INTERFACE_NOT_STARTED)
 
     def missing(self, obstacle: Obstacle, value: str, flows: Sequence[Flow], claim: Claim | None) -> Verdict:
-        """Return the verdict on something that the plans lack. A file that creates it all the same would mention `value`."""
+        """Return the verdict on something that the plans lack. A file that creates it anyway would mention `value`."""
         origins = self._possible_origins(value, claim)
         if any(self._managers.last_boot_vouches(plan, flows) for plan in self._plans_mentioning(value, origins, claim)):
             return returns(_BY_LAST_BOOT)
