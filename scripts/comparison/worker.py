@@ -68,7 +68,7 @@ def _seeded() -> Iterator[None]:
         frame = sys._getframe(1)
         while frame.f_back and frame.f_globals["__name__"] in (__name__, "random", "secrets"):
             frame = frame.f_back
-        caller = frame.f_code.co_name
+        caller = frame.f_code.co_name.lstrip("_")  # a function becomes public when it moves to a module of its own
         return sequences.setdefault(caller, random.Random(caller)).randbytes(count)
 
     def curve_keypair() -> tuple[bytes, bytes]:
