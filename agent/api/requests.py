@@ -195,11 +195,9 @@ def check_parameters(request: Request, parameters: Collection[QueryParam]) -> No
     for name, text in request.query_params.multi_items():
         if name not in kinds:
             expected = f"expected {' or '.join(kinds)}" if kinds else "this operation has no query parameters"
-            hint = (
-                f"For the health of one node or LUN, use GET /v1/{name}s/{{name}}"
-                if name in ("node", "lun") and request.method == "GET"
-                else ""
-            )
+            hint = ""
+            if name in ("node", "lun") and request.method == "GET":
+                hint = f"For the health of one node or LUN, use GET /v1/{name}s/{{name}}"
             raise UsageError(f"query parameter {name[:40]!r}: {expected}", code="malformed", hint=hint)
         if values.setdefault(name, text) != text:
             raise UsageError(f"{name}: specified twice, as {values[name][:40]!r} and {text[:40]!r}", code="malformed")
