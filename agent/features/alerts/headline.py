@@ -134,6 +134,9 @@ def _belonging_to(problem: Problem, alerted: Iterable[AlertProblem]) -> list[Ale
 def _current_news(label: str, problem: Problem, changed: Sequence[AlertProblem], origin: Origin) -> _News:
     if problem.outage is not None and problem.outage.parts:
         wwids = dict.fromkeys(item.finding.ids[0] for item in sorted(changed, key=alert_urgency) if item.paths is not None)
+        if wwids:  # the sentence counts the paths of the unchanged LUNs too
+            for harmed in problem.outage.harmed.values():
+                wwids.update(dict.fromkeys(harmed))
         luns = abbreviate_list([origin.short_name_of(wwid) for wwid in wwids], 1)
         return _News(label, _sentence(problem, origin), problem.id, luns)
     has_lead_changed = problem.outage is not None or any(item.finding.code == problem.code for item in changed)

@@ -18,6 +18,7 @@ from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.subject import Headline, subject_line, subject_mark
 from store.codes.entry import Code
 from store.codes.finding import Subject, finding
+from tests.agent.cluster.problems.site import running_site
 
 WWID = "3600140500000000a0000000000000001"
 
@@ -146,3 +147,11 @@ def test_a_subject_has_whole_words_and_never_repeats(sentence, more, lead_words)
         for title in (subject, fit(subject, "body", 32, 999)[0]):
             assert set(re.findall(r"[\w-]+", title)) <= set(whole)
         last = subject
+
+
+@pytest.mark.slow
+def test_the_one_changed_lun_does_not_stand_for_all_luns_of_a_failed_part():
+    with running_site() as site:
+        site.fail("CT0.FC0", "vm-02")
+        site.restore("vm-02")
+        assert site.inbox[-1]["subject"].endswith("Now: All 9 paths to array port 524a937c5a1e0000 are down")
