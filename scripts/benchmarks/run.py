@@ -45,7 +45,7 @@ BENCHMARKS = {
     "offline": Benchmark("offline"),
     "lab": Benchmark("lab"),
     "fabric": Benchmark("load.fabric"),
-    "fabric-64": Benchmark("load.fabric", function="measure_64"),
+    "fabric-64": Benchmark("load.fabric", alternates=True, function="measure_64"),
     "spread": Benchmark("spread"),
     "memory": Benchmark("memory"),
     "standalone": Benchmark("standalone"),

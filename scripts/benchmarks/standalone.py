@@ -2,16 +2,15 @@
 
 import resource
 import subprocess
-import sys
 from pathlib import Path
 
 from scripts.benchmarks.support.harness import scratch_directory
+from scripts.benchmarks.support.plain_install import install_with_pip
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.sample import write_luns
 from scripts.cluster.scenario import load_sample
 from scripts.debian.build import build_wheel
-from scripts.debian.libraries import LOCK
 from scripts.hostlab.cache import run
 from scripts.standalone.outputs import Outputs, build
 
@@ -33,7 +32,7 @@ def measure_outputs(outputs: Outputs, work: Path, rounds: int) -> list[ResultRow
         for name, file in (("file", outputs.file), ("archive", outputs.archive))
     ]
     run("tar", "-xzf", outputs.archive, "--one-top-level=archive", "--strip-components=1", cwd=work)
-    programs = {"pip": _install_with_pip(work), "archive": work / "archive/bin/pathmesh", "file": outputs.file}
+    programs = {"pip": install_with_pip(work, build_wheel(work)), "archive": work / "archive/bin/pathmesh", "file": outputs.file}
     cluster = Cluster(work, 3)
     for node in cluster.nodes:
         write_luns(node)
@@ -52,14 +51,6 @@ def measure_outputs(outputs: Outputs, work: Path, rounds: int) -> list[ResultRow
                 goal = Target(Statistic.MEDIAN, ratio * pip.median) if ratio else Target()
                 rows.append(ResultRow(f"standalone: {command}, CPU of the {name}", "ms", tuple(values[1:]), limit=pip.values, goal=goal))
     return rows
-
-
-def _install_with_pip(work: Path) -> Path:
-    run(sys.executable, "-m", "venv", "--without-pip", work / "pip")
-    install = (sys.executable, "-m", "pip", "--python", work / "pip/bin/python", "install", "--quiet", "--no-deps")
-    run(*install, "--require-hashes", "--requirement", LOCK)
-    run(*install, build_wheel(work))
-    return work / "pip/bin/pathmesh"
 
 
 def _cpu_milliseconds(*command: str | Path) -> float:

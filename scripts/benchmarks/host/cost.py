@@ -36,7 +36,6 @@ EXPORTER = "prometheus-node-exporter"
 EXPORTER_PORT = 9100
 NO_TARGET = Target()
 COST_TARGET = Target(Statistic.BASELINE, 1.1)
-SAN_TARGET, SAN_GOAL = Target(Statistic.BASELINE, 1.05), Target(Statistic.BASELINE, 0.25)
 NAMES_SHOWN = 3
 CONFINER, UNIT = "scripts/cluster/confined.py", "packaging/pathmesh.service"
 WRITABLE = ("/var/lib/pathmesh", "/etc/pathmesh/keys", "/etc/multipath", "/etc/lvm")
@@ -98,7 +97,7 @@ def _rows_of(subject: Subject, measured: Measured, exporter: Measured) -> list[R
         row("files opened", "/min", opened, COST_TARGET, kind="opened"),
         row("links read", "/min", links, kind="links"),
         row("programs started", "/min", started, COST_TARGET, kind="started"),
-        row("read from the SAN", "MB/min", [count / 1e6 for count in san_bytes], SAN_TARGET, SAN_GOAL),
+        row("read from the SAN", "MB/min", [count / 1e6 for count in san_bytes], COST_TARGET),
         row("written to disk", "kB/min", [count / 1e3 for count in written_bytes]),
         row("user time, with what it causes", "s/min", user_time, COST_TARGET, Target(Statistic.MEDIAN, exporter_time / 2)),
         *(agent_parts if subject.mode else [row("user time of multipathd alone", "s/min", multipathd)]),

@@ -3,13 +3,16 @@
 import contextlib
 import json
 import time
+from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
 from scripts.benchmarks.load.fabric_cluster import SETTLE_SECONDS, Scenario, healthy_cluster, stage_failure
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline, with_baseline
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TraceReader, cpu_seconds, require_ok, rss_mb
 from scripts.benchmarks.support.loop_probe import loop_probe
-from scripts.benchmarks.support.table import ResultRow
+from scripts.benchmarks.support.table import MIN_ROUNDS, ResultRow
 from scripts.cluster.nodes import Node, wait_for
 
 AFTERMATH_SECONDS = 5.0
@@ -34,14 +37,30 @@ def measure(quick: bool) -> list[ResultRow]:
     return _rows(Scenario(4, 1_000))
 
 
-def measure_64(quick: bool) -> list[ResultRow]:
-    """Run one agent among 64 x 2,000."""
-    return _rows(Scenario(64, 2_000, replayed=True))
+def measure_64(quick: bool, baseline: Baseline) -> list[ResultRow]:
+    """Run one agent among 64 x 2,000, with each version in turn."""
+    return _compared_rows(Scenario(64, 2_000, replayed=True), 1 if quick else MIN_ROUNDS, baseline)
 
 
 def attempt() -> list[ResultRow]:
     """Run both kinds of cluster with 4 LUNs, as a smoke test."""
     return [*_rows(Scenario(2, 4, poll_ms=500)), *_rows(Scenario(4, 4, replayed=True, poll_ms=500))]
+
+
+def _compared_rows(scenario: Scenario, rounds: int, baseline: Baseline) -> list[ResultRow]:
+    """Measure both versions. Each round starts a new cluster, because the LUNs need time to recover."""
+    current, earlier = baseline.alternate((scenario, scenario), _rows, rounds)
+    cpu, *others = with_baseline(_merge_rounds(current), _merge_rounds(earlier))
+    return [replace(cpu, target=NO_REGRESSION), *others]
+
+
+def _merge_rounds(rounds: Iterable[list[ResultRow]]) -> list[ResultRow]:
+    """Return each row with the values of all rounds."""
+    merged = []
+    for rows in zip(*rounds, strict=True):
+        values = tuple(value for row in rows for value in row.values)
+        merged.append(replace(rows[0], values=values))
+    return merged
 
 
 def _rows(scenario: Scenario) -> list[ResultRow]:

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from agent.demo.nodes import Launcher
+from scripts.cluster.nodes import PATHMESH, Cluster, Node, running, wait_for
 
 WAIT_SECONDS = 120.0
 """The timeout of all waits. It is generous so that other load on the machine does not abort a measurement."""
@@ -39,11 +40,15 @@ def scratch_directory() -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def hostless_cluster(count: int, *, relayed: bool = False) -> Iterator[Cluster]:
+def hostless_cluster(count: int, *, relayed: bool = False, program: Path = PATHMESH) -> Iterator[Cluster]:
     """Yield a running cluster of agents that have no multipathd and use the default intervals."""
     own = {"multipath": {"poll_interval_ms": 10_000, "debounce_ms": 2_000}}
-    with scratch_directory() as directory, running(Cluster(directory, count, relayed=relayed, settings=own), hosts=False) as cluster:
-        yield cluster
+    with scratch_directory() as directory:
+        cluster = Cluster(directory, count, relayed=relayed, settings=own)
+        for node in cluster.nodes:
+            node.launcher = Launcher((str(program),))
+        with running(cluster, hosts=False):
+            yield cluster
 
 
 # -- requests ---------------------------------------------------------------------------------------------------------

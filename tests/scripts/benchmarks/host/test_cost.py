@@ -18,7 +18,7 @@ def test_each_mode_is_compared_with_the_baseline_in_that_mode_and_with_node_expo
     measured = {
         Subject(): three_windows(500, 0, 0, 0.8, 0, 0.1),
         Subject("manage"): three_windows(1100, 12, 1e6, 0.2, 0.1, 0.25),
-        Subject("monitor"): three_windows(2400, 11, 11e6, 0.2, 0.1, 0.15),
+        Subject("monitor"): three_windows(2400, 11, 12e6, 0.2, 0.1, 0.15),
         Subject("manage", is_baseline=True): three_windows(1000, 10, 8e6, 0.5, 0.2, 0.25),
         Subject("monitor", is_baseline=True): three_windows(2000, 10, 10e6, 0.1, 0.1, 0.15),
     }
@@ -26,11 +26,11 @@ def test_each_mode_is_compared_with_the_baseline_in_that_mode_and_with_node_expo
     assert {name: (row.meets_target, row.meets(row.goal)) for name, row in by_name.items() if row.meets_target is not None} == {
         "host, manage: files opened": (True, None),
         "host, manage: programs started": (False, None),
-        "host, manage: read from the SAN": (True, True),
+        "host, manage: read from the SAN": (True, None),
         "host, manage: user time, with what it causes": (True, False),
         "host, monitor: files opened": (False, None),
         "host, monitor: programs started": (True, None),
-        "host, monitor: read from the SAN": (False, False),
+        "host, monitor: read from the SAN": (False, None),
         "host, monitor: user time, with what it causes": (False, True),
     }
     assert by_name["host, manage: user time, with what it causes"].median == pytest.approx(0.2 + 0.1 + 0.25 - 0.1)
