@@ -248,9 +248,10 @@ class PendingChanges:
     def _track_transient(self, worse: Iterable[AlertProblem], snapshot: ProblemSnapshot, flapping: Collection[ProblemLocation]) -> None:
         self._reported_flaps = {problem_id: problem for problem_id, problem in self._reported_flaps.items() if problem.location in flapping}
         for problem in worse:
-            before = self._unreported.get(problem.id) or self._reported_flaps.get(problem.id)
+            problem_id = problem.id
+            before = self._unreported.get(problem_id) or self._reported_flaps.get(problem_id)
             if is_milder(before, problem) if before is not None else len(self._unreported) < limit("alert_marks"):
-                self._unreported[problem.id] = problem
+                self._unreported[problem_id] = problem
         self._unreported = {
             problem_id: problem for problem_id, problem in self._unreported.items() if problem.node not in snapshot.maintenance
         }
