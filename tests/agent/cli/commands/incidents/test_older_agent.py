@@ -10,7 +10,7 @@ from tests.agent.features.incidents.night import running_night
 @pytest.mark.slow
 def test_the_error_names_the_option_and_the_remedy(monkeypatch):
     def check_older_query(request, parameters):
-        check_parameters(request, [(name, kind) for name, kind in parameters if name in ("since", "limit", "matrix")])
+        check_parameters(request, [parameter for parameter in parameters if parameter.name in ("since", "limit", "matrix")])
 
     with running_night() as night:
         monkeypatch.setattr(app, "check_parameters", check_older_query)
