@@ -3,6 +3,9 @@
 import asyncio
 import math
 
+from sqlalchemy import text
+
+from store.database.reader import DatabaseReader
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
 
 
@@ -21,3 +24,11 @@ def test_a_sleep_for_a_rounding_error_reaches_its_deadline_while_the_loop_is_bus
 
     with virtual_loop() as loop:
         assert loop.run_until_complete(time_left(loop.time)) <= 0
+
+
+def test_a_query_takes_no_time(tmp_path):
+    long_query = text("WITH numbers(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM numbers WHERE n < 100000) SELECT max(n) FROM numbers")
+    (tmp_path / "database").touch()
+    reader = DatabaseReader(tmp_path / "database", 100)
+    with virtual_loop() as loop:
+        assert loop.run_until_complete(asyncio.wait_for(reader.rows(long_query), 30)) == [(100_000,)]

@@ -12,7 +12,8 @@ from typing import Any
 from unittest.mock import patch
 
 from apply.host.run_command import HostProgramRunner, ProgramOutput
-from store.threads import WorkerThread
+from store.database.reader import DatabaseReader
+from store.threads import WorkerThread, start_daemon
 
 _active: list["_JumpingSelector"] = []
 _SHORTEST_DELAY = 1e-8
@@ -47,6 +48,14 @@ async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], 
         [runner._resolve(argv[0]), *argv[1:]], stdin=stdin or subprocess.DEVNULL, capture_output=True, text=True, check=False
     )
     return ProgramOutput(result.returncode, result.stdout, result.stderr)
+
+
+_execute_query = DatabaseReader._execute
+
+
+async def _run_query_inline(reader: DatabaseReader, query: Any) -> list[Any]:
+    """Run a query to its end on another loop. aiosqlite has its own thread, and a client's timeout would race ahead of it."""
+    return start_daemon("query", asyncio.run, _execute_query(reader, query)).result()
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -95,6 +104,7 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
         stack.enter_context(patch.multiple(time, **{real.__name__: virtual for real, virtual in _CLOCKS.items()}))
         stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
         stack.enter_context(patch.object(HostProgramRunner, "_run", _run_program_inline))
+        stack.enter_context(patch.object(DatabaseReader, "_execute", _run_query_inline))
         stack.enter_context(patch("apply.host.confinement.runner.needs_launcher", return_value=False))
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
