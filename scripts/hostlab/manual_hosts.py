@@ -45,7 +45,7 @@ class ManualHosts:
         def reset(node: Node) -> None:
             node.guest.run(
                 "set -e; systemctl disable --now pathmesh; rm -rf /var/lib/pathmesh /etc/pathmesh /etc/multipath/*;"
-                f"multipath -F; hostname pve{node.guest.number}"
+                f"mkdir -p /run/systemd/system; multipath -F; hostname pve{node.guest.number}"
             )
             node.guest.write(SETTINGS, _SETTINGS)
 
