@@ -47,11 +47,15 @@ def test_one_acceptance_covers_later_namespaces_and_swapped_roles_but_no_outage(
 
 @pytest.mark.slow
 @pytest.mark.nightly
-def test_a_gateway_that_serves_nothing_is_accepted_as_a_port_and_the_audit_passes():
+def test_a_gateway_that_serves_nothing_is_accepted_as_a_port_and_leaves_single_points_of_failure():
     with running_nvme_site(CT1=STANDBY) as site:
         assert site.problems()[0]["cause"]
         accept(site)
-        assert not site.problems() and site.json("audit")["answers"]["failover"]["answer"] == "yes"
+        report = site.json("audit")
+        assert not site.problems() and report["answers"]["failover"]["answer"] == "no"
+        [check] = [check for check in report["checks"] if check["warnings"]]
+        assert check["code"] == "single-point-of-failure", "no gateway takes over for a host's port"
+        assert all(warning["accept_command"] for warning in check["warnings"])
         site.set(10, CT0=STANDBY)
         assert severities(site) == ["error"]
 
