@@ -121,7 +121,13 @@ def _recovery(due: DueAlert, origin: Origin) -> _News | None:
 
 def _worst_part(changed: Sequence[AlertProblem], origin: Origin) -> Problem | None:
     """Return the worst problem of the status, reduced to the changed findings."""
-    return next(iter(origin.problem_list().select(item.finding for item in changed)), None)
+    parts = origin.problem_list().select(item.finding for item in changed)
+    return min(parts, key=_is_aftermath, default=None)
+
+
+def _is_aftermath(part: Problem) -> bool:
+    """Return whether only warnings have changed on a LUN that already had no path, as when the kernel removes its failed paths."""
+    return part.outage is not None and not part.outage.parts and part.severity is not Severity.ERROR
 
 
 def _belonging_to(problem: Problem, alerted: Iterable[AlertProblem]) -> list[AlertProblem]:
@@ -140,7 +146,7 @@ def _current_news(label: str, problem: Problem, changed: Sequence[AlertProblem],
         luns = abbreviate_list([origin.short_name_of(wwid) for wwid in wwids], 1)
         return _News(label, _sentence(problem, origin), problem.id, luns)
     has_lead_changed = problem.outage is not None or any(item.finding.code == problem.code for item in changed)
-    if has_lead_changed or not changed:
+    if not changed or (has_lead_changed and not _is_aftermath(problem)):
         return _News(label, _sentence(problem, origin), problem.id)
     return _News(label, _finding_sentence(changed, origin), problem.id, is_minor=True)
 

@@ -155,3 +155,15 @@ def test_the_one_changed_lun_does_not_stand_for_all_luns_of_a_failed_part():
         site.fail("CT0.FC0", "vm-02")
         site.restore("vm-02")
         assert site.inbox[-1]["subject"].endswith("Now: All 9 paths to array port 524a937c5a1e0000 are down")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("in_maintenance", "news"), [(False, "New warning: array port"), (True, "Warning: vm-02 on ")])
+def test_a_lun_without_paths_is_no_news_when_its_failed_paths_are_removed(in_maintenance, news):
+    with running_site() as site:
+        if in_maintenance:
+            site.cluster.run("san", "maintenance", "524a937c5a1e0000", "on")
+        site.fail("vm-02")
+        site.fail("CT0.FC0", vanish=True)
+        site.settle(150)
+        assert news in site.inbox[-1]["subject"]
