@@ -15,6 +15,7 @@ from agent.cli.process import EXIT_INTERRUPTED, run_command
 from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
+from store.errors import PathmeshError
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
@@ -94,7 +95,13 @@ class Command(click.Command):
 
             if refusal := demo_refusal(ctx, is_demo_on=console.demo_node is not None):
                 raise CliUsageError(refusal, ctx)
-        return super().invoke(ctx)
+        try:
+            return super().invoke(ctx)
+        except PathmeshError as error:
+            from agent.cli.corrections import step_for_name_list
+
+            error.hint = step_for_name_list(ctx, error.message) or error.hint
+            raise
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
         own = super().get_params(ctx)
@@ -281,8 +288,7 @@ class RootGroup(CommandGroup):
             click.echo(error.format_message(), err=True)
             return EXIT_USAGE
         except click.UsageError as error:
-            hint = "" if error.ctx is None else f"\n  step: {_usage_step(error.ctx)}"
-            click.echo(kwargs["obj"].pastable(f"pathmesh: {printable_line(_usage_message(error))}") + hint, err=True)
+            click.echo(_usage_text(error, kwargs["obj"]), err=True)
             return EXIT_USAGE
         except click.ClickException as error:
             click.echo(f"pathmesh: {printable_line(error.format_message())}", err=True)
@@ -299,16 +305,19 @@ def show_full_help(ctx: click.Context, param: click.Parameter, value: bool) -> N
         ctx.exit()
 
 
-def _usage_step(ctx: click.Context) -> str:
-    """Return the step after a usage error: the command that the user probably meant, or else the help."""
+def _usage_text(error: click.UsageError, console: Console) -> str:
+    """Return a usage error with its step: the command that the user probably meant, or else the help."""
     from agent.cli.corrections import correction
 
-    if step := correction(ctx, ctx.meta.get(_WORDS, ())):
-        return ctx.ensure_object(Console).pastable(printable_line(step))
-    return f"Run `{ctx.command_path} --help` for usage"
+    ctx = error.ctx
+    step = "" if ctx is None else correction(ctx, ctx.meta.get(_WORDS, ()))
+    text = console.pastable(f"pathmesh: {printable_line(_usage_message(error, is_corrected=bool(step)))}")
+    if step:
+        return f"{text}\n  step: {console.pastable(printable_line(step))}"
+    return text if ctx is None else f"{text}\n  step: Run `{ctx.command_path} --help` for usage"
 
 
-def _usage_message(error: click.UsageError) -> str:
+def _usage_message(error: click.UsageError, *, is_corrected: bool) -> str:
     """Return the message for a usage error.
 
     Sentences from click lose their initial capital and their full stop. Text that the user typed is never changed.
@@ -316,7 +325,8 @@ def _usage_message(error: click.UsageError) -> str:
     if isinstance(error, CliUsageError):
         return error.message
     if isinstance(error, click.NoSuchOption):
-        suggestions = " or ".join(error.possibilities or ())
+        # An option that is merely spelt alike would contradict the corrected command.
+        suggestions = "" if is_corrected else " or ".join(error.possibilities or ())
         return f"no such option {error.option_name}" + (f"; did you mean {suggestions}?" if suggestions else "")
     message = error.format_message()
     for suffix, replacement in _REWORDED_SUFFIXES.items():

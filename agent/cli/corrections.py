@@ -12,7 +12,7 @@ from store.durations import parse_seconds
 from store.shell import shell_command
 
 _FILTERS = {"--node": "node", "--lun": "LUN"}
-_ARGUMENTS = {"--lun": ("wwid", "wwids", "lun"), "--node": ("name",), "--guest": ("guest",), "--storage": ("storage_id", "storage_ids")}
+_ARGUMENTS = {"--lun": ("wwid", "wwids", "lun", "key"), "--node": ("name",), "--guest": ("guest",), "--storage": ("storage_id", "storage_ids")}
 """The names of the positional arguments that users try to pass with each option."""
 _COMMAND_FOR_NAME = {
     **{group: (group, "show") for group in ("lun", "guest", "task", "incidents")},
@@ -29,6 +29,9 @@ _OPTION_SYNONYMS = (
     ("--reason", "--message"),
 )
 """Groups of options that other programs use for the same value."""
+_LISTS = ("incidents", "events", "conflicts", "web-sessions")
+"""The commands that print a list without a verb."""
+_READS_WITHOUT_FILTERS = ("dump", "export", "show", "doctor", "status", "maps", "reach", "scan", "metrics")
 _WHOLE_AUDIT = "The audit covers all nodes and LUNs: run `pathmesh audit`. To check only this host, run `pathmesh audit --local`"
 
 
@@ -45,6 +48,21 @@ def correction(ctx: click.Context, words: Sequence[str]) -> str:
     if len(extra) != 1 or extra[0].startswith("-"):
         return ""
     return _for_extra_word(ctx, words, extra[0])
+
+
+def step_for_name_list(ctx: click.Context, message: str) -> str:
+    """Return the step for an error that quotes several names in one option, such as `--node n1,n2`, or an empty text."""
+    for param in ctx.command.params:
+        value = ctx.params.get(param.name or "")
+        is_repeatable = isinstance(value, tuple)
+        names = value if isinstance(value, tuple) else (value,)
+        option = param.opts[-1]
+        if option not in _FILTERS or not any(isinstance(name, str) and "," in name and name in message for name in names):
+            continue
+        if is_repeatable:
+            return f"Repeat {option} for each name, instead of separating the names with commas"
+        return f"{option} takes one name. Run the command once for each {_FILTERS[option]}, or omit the option"
+    return ""
 
 
 def _for_missing_equals_sign(ctx: click.Context, words: Sequence[str]) -> str:
@@ -65,7 +83,7 @@ def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
     position = len(words) - 1 - list(reversed(words)).index(word)
     before = list(words[:position])
     after = words[position + 1 :]
-    if word in ("ls", "list") and command in ("incidents", "events", "conflicts"):
+    if word in ("ls", "list") and command in _LISTS:
         return f"Run {_quoted(ctx, [*before, *after])}"
     if is_verb(word) or (isinstance(ctx.command, click.Group) and suggest_commands(ctx, word)):
         return ""
@@ -83,8 +101,22 @@ def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
     return ". ".join(steps)
 
 
+def _for_wait_after_change(ctx: click.Context, words: Sequence[str]) -> str:
+    """Return the change without --wait, followed by the command that waits for it."""
+    position = words.index("--wait")
+    after = list(words[position + 1 :])
+    wait = f"--wait={after.pop(0)}" if after and parse_seconds(after[0]) is not None else "--wait"
+    change = [*words[:position], *after]
+    if not _is_well_formed(ctx, change):
+        return ""
+    return f"Run {_quoted(ctx, change)}, and then `{shell_command('pathmesh', 'config', 'rollout', wait)}`"
+
+
 def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -> str:
     words = list(_with_value_apart(words, option))
+    has_rollout = any(param.name == "soak" for param in ctx.command.params)
+    if option == "--wait" and has_rollout:
+        return _for_wait_after_change(ctx, words)
     if option not in words[:-1]:
         return ""
     position = words.index(option)
@@ -107,9 +139,16 @@ def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -
             return f"Run {_quoted(ctx, corrected)}"
         if ctx.command.name == "maintenance" and synonym == "--expires" and _is_well_formed(ctx, [*corrected, "on"]):
             return f"Run {_quoted(ctx, [*corrected, 'on'])}"
+    return _other_command_for(ctx, option, value)
+
+
+def _other_command_for(ctx: click.Context, option: str, value: str) -> str:
+    """Return a step with the command that has a filter which this command lacks."""
+    if option == "--since" and ctx.command.name == "history":
+        return f"For the changes and other events of a period, run `{shell_command('pathmesh', 'events', option, value)}`"
     if option in _FILTERS and ctx.command.name == "audit":
         return _WHOLE_AUDIT
-    if option in _FILTERS and ctx.command.name in ("dump", "export", "show", "doctor", "status"):
+    if option in _FILTERS and ctx.command.name in _READS_WITHOUT_FILTERS:
         return f"For the health of one {_FILTERS[option]}, run `{shell_command('pathmesh', 'status', option, value)}`"
     return ""
 

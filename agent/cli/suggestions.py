@@ -47,7 +47,8 @@ _EQUIVALENTS = {
     "node paths": "pathmesh node maps NODE",
     "lun rename": "pathmesh lun set LUN --alias NAME",
     "config log": "pathmesh config history",
-    "node rm": "pathmesh node retire",
+    "node rm": "pathmesh node retire NODE --dry-run",
+    "node ok-to-stop": "pathmesh node maintenance NODE on --dry-run",
     "node show": "pathmesh status --node NODE",
     "storage show": "pathmesh storage status",
     "storage unset": "pathmesh storage set ID --delete OPTION",
@@ -85,7 +86,10 @@ def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = (
         return matches
     if ctx.parent is not None and len(synonyms) > 1:  # the same verb in another group would act on something else
         return []
-    return list(_search_all_groups(ctx, word)) or list(_search_all_groups(ctx, synonyms[0])) or get_close_matches(word, commands)
+    elsewhere = list(_search_all_groups(ctx, word)) or list(_search_all_groups(ctx, synonyms[0]))
+    if len(elsewhere) == 1 and ctx.parent is None:  # after another group's name, the arguments would name something else
+        return [shell_command(*elsewhere[0].split(), *arguments)]
+    return elsewhere or get_close_matches(word, commands)
 
 
 def _with_noun_first(ctx: click.Context, verbs: Sequence[str], arguments: Sequence[str]) -> str | None:
@@ -107,7 +111,8 @@ def _with_arguments(command_line: str, arguments: Sequence[str]) -> str:
     values = takewhile(lambda argument: not argument.startswith("-"), arguments)
     names = re.findall(r"[A-Z]+", command_line)
     filled = fill_placeholders(f"`{command_line}`", dict(zip(names, values, strict=False))).strip("`")
-    return f"{filled} --dry-run" if names and "--dry-run" in arguments else filled
+    lacks_dry_run = "--dry-run" in arguments and not filled.endswith(" --dry-run")
+    return f"{filled} --dry-run" if names and lacks_dry_run else filled
 
 
 def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:

@@ -104,9 +104,21 @@ def test_lists_have_both_filters_and_whole_documents_have_none() -> None:
         ("storage status --node n2", "status --node n2"),
         ("task remove", "task --help"),
         ("lun shwo", "lun --help"),
+        ("web-sessions ls", "web-sessions"),
+        ("config history --lun vm-01", "config history vm-01"),
+        ("config history --since 2m", "events --since 2m"),
+        ("node maps --lun vm-01 --node n2", "status --lun vm-01"),
     ],
 )
 def test_a_wrong_guess_prints_the_right_command_and_runs_nothing(run: Any, fake_agent: Any, guess: str, meant: str) -> None:
     result = run(*guess.split())
     assert (result.exit_code, fake_agent.requests) == (2, [])
     assert f"`pathmesh {meant}`" in result.stderr
+
+
+@pytest.mark.parametrize(("guess", "wait"), [("--wait", "--wait"), ("--wait=2m", "--wait=2m"), ("--wait 90", "--wait=90")])
+def test_a_change_that_should_wait_is_followed_by_its_rollout(run: Any, fake_agent: Any, guess: str, wait: str) -> None:
+    result = run("lun", "set", "vm-01", *guess.split(), "min-paths=1")
+    assert (result.exit_code, fake_agent.requests) == (2, [])
+    assert f"`pathmesh lun set vm-01 min-paths=1`, and then `pathmesh config rollout {wait}`" in result.stderr
+    assert "did you mean" not in result.stderr

@@ -38,6 +38,15 @@ def test_an_empty_or_repeated_lun_is_refused(node: VirtualNode) -> None:
             assert node.run(*command.split(), *options, check=False).returncode == 2
 
 
+def test_a_list_of_names_gets_the_rule(node: VirtualNode) -> None:
+    for command in (*LISTS, "status", "matrix"):
+        for option, names in (("--node", "n1,n2"), ("--lun", "vm-01,vm-02")):
+            result = node.run(*command.split(), option, names, check=False)
+            assert result.returncode == 1 and f"{option} takes one name" in result.stderr, (command, result.stderr)
+    assert "Repeat --node for each name" in node.run("lun", "rescan", "--node", "n1,n2", check=False).stderr
+    assert "one name" not in node.run("status", "--node", "n9", check=False).stderr
+
+
 def test_a_healthy_lun_does_not_change_the_verdict(node: VirtualNode) -> None:
     filtered = node.run("status", "--lun", "vm-01").stdout
     assert filtered.splitlines()[0] == node.run("status").stdout.splitlines()[0]
