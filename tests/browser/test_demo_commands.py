@@ -9,6 +9,7 @@ from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.web.page import page_files
 
 HINT = "Run `systemctl stop pathmesh && pathmesh node take-over` or `pathmesh status`, then `pathmesh demo restore`. pathmesh is a name"
+REMOTE_HINT = "Run `pathmesh audit --local` on n3"
 SHOW = """async ([hint, copy]) => {
   const { commandView } = await import("/static/widgets/command.js");
   return [...commandView(hint, {}, { copy }).childNodes].map((child) => child.textContent).join("`");
@@ -35,3 +36,5 @@ def test_commands_reach_the_agent_that_serves_the_page(browser: Any, monkeypatch
         assert page.wait_for_selector("#command").text_content() == f"pathmesh {option}web-login"
         expected = HINT.replace("pathmesh node", f"pathmesh {option}node").replace("pathmesh status", f"pathmesh {option}status")
         assert page.evaluate(SHOW, [HINT, True]) == page.evaluate(SHOW, [HINT, False]) == expected
+        remote = f"Run `pathmesh {'demo on n3 ' if option else ''}audit --local` on n3"
+        assert page.evaluate(SHOW, [REMOTE_HINT, True]) == page.evaluate(SHOW, [REMOTE_HINT, False]) == remote

@@ -24,10 +24,14 @@ const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*")(?!\w)|(?<![^\s(])`([^` ][^`]*)(?<![ (]
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
 
-/** Return a command as it must be typed. On the page of a demo, a pasted command would otherwise reach the host's real agent. */
-function pastable(line) {
+/**
+ * Return a command as it must be typed. On the page of a demo, a pasted command would otherwise reach the host's real agent.
+ * The text `after` the command may name the node on which to run it.
+ */
+function pastable(line, after = "") {
   if (!document.documentElement.hasAttribute("data-demo")) return line;
-  return line.replace(/(^|&& |\| )pathmesh (?!--demo |demo\b)/g, "$1pathmesh --demo ");
+  const node = /^ \(?on (n\d+)\b/.exec(after)?.[1];
+  return line.replace(/(^|&& |\| )pathmesh (?!--demo |demo\b)/g, node ? `$1pathmesh demo on ${node} ` : "$1pathmesh --demo ");
 }
 
 /** Create a command: its text as code, and a button that copies it. The button has no text, so that a selection contains only the command. */
@@ -41,16 +45,17 @@ export function command(written) {
 
 const quotedView = (quoted) => h("code", { class: "quoted" }, quoted);
 
-/** Return the children that show `words`. `render` returns the element for a part between backticks, or null to leave it as it is. */
+/** Return the children that show `words`. `render` gets a part between backticks and the text after it, and returns an element or null. */
 function replaceSpans(words, literals, render) {
   const children = [];
   let end = 0;
   for (const match of maskLiterals(words, [...literals, ...knownLiterals]).matchAll(SPANS)) {
     if (match[1] === undefined) continue;
-    const element = render(words.slice(match.index + 1, match.index + match[0].length - 1));
+    const spanEnd = match.index + match[0].length;
+    const element = render(words.slice(match.index + 1, spanEnd - 1), words.slice(spanEnd));
     if (element === null) continue;
     children.push(words.slice(end, match.index), element);
-    end = match.index + match[0].length;
+    end = spanEnd;
   }
   return [...children, words.slice(end)].filter((child) => child !== "");
 }
@@ -58,10 +63,11 @@ function replaceSpans(words, literals, render) {
 const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
 
 function stepChildren(step, { about, literals = [], copy = true }) {
-  return replaceSpans(step, literals, (quoted) => {
+  return replaceSpans(step, literals, (quoted, after) => {
     if (SETTING.test(quoted)) return quotedView(quoted);
     if (about?.includes(`\`${quoted}\``)) return null;
-    return copy && COMMAND.test(quoted) ? command(quoted) : quotedView(pastable(quoted));
+    const line = pastable(quoted, after);
+    return copy && COMMAND.test(quoted) ? command(line) : quotedView(line);
   });
 }
 
