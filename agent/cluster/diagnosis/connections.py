@@ -9,8 +9,8 @@ from typing import NamedTuple
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.failures import ConnectionFailure, FailureReason
-from store.codes.advice import Advice
-from store.codes.finding import Finding
+from store.codes.advice import Advice, as_advice
+from store.codes.finding import Finding, finding
 from store.shell import shell_command
 
 _JUMBO_MTU = 9000
@@ -75,8 +75,8 @@ def explain_failures(
 def _explain(own: str, peer: str, failure: ConnectionFailure, status: PeerStatus) -> ExplainedFailure:
     endpoint = parse_endpoint(failure.endpoint)
     details = ", ".join(filter(None, (failure.address, failure.error)))
-    is_ipv4 = endpoint.is_numeric and not endpoint.is_ipv6
-    header_bytes = 28 if is_ipv4 else 48  # of IP and ICMP; a name may resolve to either version
+    address = failure.address or endpoint.host  # ping could choose another address of a name
+    header_bytes = 48 if ":" in address else 28  # of IP and ICMP
     values = {
         "own": own,
         "peer": peer,
@@ -86,7 +86,7 @@ def _explain(own: str, peer: str, failure: ConnectionFailure, status: PeerStatus
         "lookup_error": failure.lookup_error,
         "lookup": shell_command("getent", "ahosts", endpoint.host),
         "listener": shell_command("ss", "-ltnp", f"sport = :{endpoint.port}"),
-        "ping": shell_command("ping", "-c", 3, "-M", "do", "-s", _JUMBO_MTU - header_bytes, endpoint.host),
+        "ping": shell_command("ping", "-c", 3, "-M", "do", "-s", _JUMBO_MTU - header_bytes, address),
         "standard_size": _STANDARD_MTU - header_bytes,
     }
     message, step = _WORDING[failure.reason]
@@ -106,6 +106,7 @@ def connection_advice(silence: Finding, nodes: Sequence[str], failures: Mapping[
     It replaces only general advice. Other advice, such as restoring the node's paths, still comes first.
     """
     failure = next(failures[node] for node in nodes if node in failures)
-    special = "" if silence.has_general_advice else silence.first_steps()
+    general_steps = as_advice(finding(silence.code).advice).steps
+    special = "" if silence.has_general_advice else silence.first_steps().only(lambda step: step not in general_steps)
     others = "Run `pathmesh node reach` for the other nodes" if len(nodes) > 1 else ""
     return Advice.of(special, failure.message, failure.step, others)

@@ -3,6 +3,7 @@
 import pytest
 
 from agent.cluster.diagnosis.connections import connection_advice, explain_failures
+from agent.cluster.diagnosis.last_outage import as_error
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
 from store.codes.advice import Advice
@@ -30,6 +31,12 @@ def test_the_ping_fills_a_jumbo_frame(endpoint, arguments):
     assert commands_in(explained(FailureReason.REPEATED_SILENCE, endpoint).step) == [f"ping -c 3 -M do -s {arguments}"]
 
 
+@pytest.mark.parametrize(("address", "size", "standard_size"), [("192.0.2.2", 8972, 1472), ("2001:db8::2", 8952, 1452)])
+def test_the_ping_for_a_host_name_tests_the_address_of_the_connection(address, size, standard_size):
+    step = explained(FailureReason.REPEATED_SILENCE, "tcp://n2.example:7946", address=address).step
+    assert commands_in(step) == [f"ping -c 3 -M do -s {size} {address}"] and f"size {standard_size} " in step
+
+
 def test_a_failure_at_a_remembered_address_also_shows_the_failed_lookup():
     failure = explained(FailureReason.REFUSED, "tcp://n2.example:7946", address="192.0.2.2", lookup_error="no answer in time")
     assert "192.0.2.2" in failure.message and "no answer in time" in failure.message
@@ -51,6 +58,12 @@ def test_a_reason_replaces_no_special_advice():
     failure = explained(FailureReason.SILENT)
     silence = finding(REPORTER_OFFLINE, hint=Advice.of("Restore the paths"), nodes=["n2"])
     assert connection_advice(silence, ["n2"], {"n2": failure}).text == f"Restore the paths. {failure.message}. {failure.step}"
+
+
+def test_a_reason_replaces_the_general_advice_after_an_outage_too():
+    failure = explained(FailureReason.HANDSHAKE_FAILED)
+    text = connection_advice(as_error(finding(REPORTER_OFFLINE, nodes=["n2"])), ["n2"], {"n2": failure}).text
+    assert text.startswith("Restore the paths") and text.endswith(failure.step) and "Start the host" not in text
 
 
 @pytest.mark.slow
