@@ -357,6 +357,8 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     verdict = "no disk" if has_lost_disks else status["cluster_state"].replace("partial", "partly down")
     if status["config"]["conflicts"] and status["cluster_state"] in ("healthy", "unused"):
         verdict = "1 open conflict"
+    elif verdict == "healthy" and any(problem["severity"] == "error" for problem in status["problems"]):
+        verdict = "1 error"
     elif verdict == "healthy" and any(problem["severity"] == "warning" for problem in status["problems"]):
         verdict = "healthy, but with 1 warning"
     headline, _, last_paths = screen.splitlines()[0].partition("; ")

@@ -123,10 +123,13 @@ def _header_lines(console: Console, document: Mapping[str, Any], selection: Stat
     # With --node, the problems have only the guests of that node.
     harm = "" if selection.node else describe_lost_disks(document.get("problems") or ())
     verdict = console.paint(harm, "failed") if harm else console.paint("partly down" if state == "partial" else state, state)
+    severities = [problem["severity"] for problem in document.get("problems") or ()]
     if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
         verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
-    elif state == "healthy" and (warnings := sum(problem["severity"] == "warning" for problem in document.get("problems") or ())):
-        verdict = console.paint(f"healthy, but with {amount(warnings, 'warning')}", "warning")
+    elif state == "healthy" and "error" in severities:
+        verdict = console.paint(amount(severities.count("error"), "error"), "failed")
+    elif state == "healthy" and "warning" in severities:
+        verdict = console.paint(f"healthy, but with {amount(severities.count('warning'), 'warning')}", "warning")
     if state == "degraded" and not harm and not selection.is_active:
         verdict += _last_path_warning(console, document.get("luns") or ())
     yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"

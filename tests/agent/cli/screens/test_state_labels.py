@@ -31,9 +31,12 @@ def test_a_row_with_healthy_paths_names_its_worst_problem(row, label):
     assert StateLabels(FINDINGS, "n2").of(row).text == row["state"]
 
 
-@pytest.mark.parametrize(("severity", "verdict"), [("info", "healthy"), ("warning", "healthy, but with 1 warning")])
-def test_the_headline_counts_the_warnings(severity, verdict):
-    status = {"cluster": "san", "cluster_state": "healthy", "problems": [{"severity": severity, "guests": []}]}
+@pytest.mark.parametrize(
+    ("severities", "verdict"),
+    [(["info"], "healthy"), (["warning"], "healthy, but with 1 warning"), (["error"], "1 error"), (["error", "warning"], "1 error")],
+)
+def test_the_headline_is_not_just_healthy_beside_a_problem(severities, verdict):
+    status = {"cluster": "san", "cluster_state": "healthy", "problems": [{"severity": severity, "guests": []} for severity in severities]}
     assert next(_header_lines(Console(), status, NO_FILTER)) == f"cluster san  {verdict}"
 
 
