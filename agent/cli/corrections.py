@@ -12,7 +12,12 @@ from store.durations import parse_seconds
 from store.shell import shell_command
 
 _FILTERS = {"--node": "node", "--lun": "LUN"}
-_ARGUMENTS = {"--lun": ("wwid", "wwids", "lun", "key"), "--node": ("name",), "--guest": ("guest",), "--storage": ("storage_id", "storage_ids")}
+_ARGUMENTS = {
+    "--lun": ("wwid", "wwids", "lun", "key"),
+    "--node": ("name",),
+    "--guest": ("guest",),
+    "--storage": ("storage_id", "storage_ids"),
+}
 """The names of the positional arguments that users try to pass with each option."""
 _COMMAND_FOR_NAME = {
     **{group: (group, "show") for group in ("lun", "guest", "task", "incidents")},
