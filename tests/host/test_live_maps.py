@@ -94,6 +94,31 @@ def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[lis
         wait_for("the array's handler is back", lambda: n1.guest.run(handler).out.strip() == "1 alua", 90)
 
 
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", ["trixie"])
+def test_queueing_that_a_restart_without_paths_has_lost_is_reported(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+    """multipathd does not configure a map that has no paths when it starts, and does not catch up when they return."""
+    with guests("n1") as nodes:
+        (n1,) = nodes
+        n1.san.up(1)
+        begin(nodes, ("lun", "add", MANAGED, "--alias", "data", "--set", "no-path-retry=queue"))
+        wait_cells(nodes, MANAGED, "healthy")
+        n1.guest.start(["sh", "-c", f"exec sleep 600 < {n1.disk(MANAGED, 'data')}"], "/var/log/user.log")
+        n1.run("node", "maintenance", "n1", "on")
+        for path in n1.san.paths(MANAGED):
+            n1.san.delete(path.device)
+        n1.guest.run("kill $(pidof multipathd) && while pidof multipathd; do sleep 0.1; done; multipathd")
+        wait_for("the lost queueing is reported", lambda: "map-differs" in n1.lun(MANAGED)["nodes"]["n1"]["flags"], 90)
+        n1.san.rescan()
+        waited = n1.run("node", "maintenance", "n1", "off", "--wait=20s", "--json", check=False)
+        assert features(n1, "data") == "0"
+        assert [obstacle["code"] for obstacle in waited.json()["waiting_for"]] == ["map-differs"]
+        assert "`pathmesh apply --now`" in waited.json()["waiting_for"][0]["hint"]
+        n1.run("apply", "--now")
+        assert features(n1, "data") == "1 queue_if_no_path"
+        n1.run("node", "maintenance", "n1", "off", "--wait=50s")
+
+
 def test_a_daemon_behind_its_socket_unit_is_not_started(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     """If `multipathd.socket` is enabled, systemd listens in place of a stopped daemon."""
     with guests("n1") as nodes:

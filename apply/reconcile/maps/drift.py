@@ -28,7 +28,7 @@ def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
         mpath = maps.get(wwid)
         if mpath is None or (_COMPARED.isdisjoint(wanted) and not has_stale_queueing(mpath)):
             continue
-        if mpath.dm_st == "suspend" or not mpath.path_groups:
+        if mpath.dm_st == "suspend":
             continue
         effective = live.luns.get(wwid, {})
         if wanted != effective:
@@ -65,11 +65,21 @@ def queued_io_message(name: str) -> str:
 
 
 def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
-    queueing = _queueing_drift(wanted.get("no_path_retry"), mpath)
-    if queueing:
+    retry = wanted.get("no_path_retry")
+    if _has_forgotten_queueing(retry, mpath):
+        yield f"it fails I/O when no path is usable, although no_path_retry is {retry!r}"
+    elif mpath.path_groups and (queueing := _queueing_drift(retry, mpath)):
         yield queueing
-    if not _TABLE_OPTIONS.isdisjoint(wanted):
+    if mpath.path_groups and not _TABLE_OPTIONS.isdisjoint(wanted):
         yield from _table_drift(wanted, mpath)
+
+
+def _has_forgotten_queueing(wanted: str | None, mpath: Map) -> bool:
+    """Return whether multipathd has no setting for a map that should queue, as after its start while the map had no paths.
+
+    Retries that have run out show as `off` instead, so this is drift even while no path is usable.
+    """
+    return wanted not in (None, "fail", "0") and mpath.queueing == "-" and not mpath.queues
 
 
 def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:

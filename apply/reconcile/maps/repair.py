@@ -16,6 +16,7 @@ import msgspec
 
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES_DROP_IN
+from apply.health.classify import is_usable
 from apply.health.observation import NOT_OBSERVED, MapView, observe_maps
 from apply.host.path_facts import PathFacts
 from apply.memo import PerKeyCache
@@ -64,7 +65,7 @@ class MapRepairer:
         self._before: Mapping[str, MapView] | None = None
         """The maps before the `reconfigure`. Cleared once they have been compared with the result."""
         self._waiting: frozenset[str] = frozenset()
-        """The LUNs that retain an option until a path is back."""
+        """The LUNs that retain an option or have drifted, until a path is back."""
 
     @property
     def awaiting_paths(self) -> frozenset[str]:
@@ -105,6 +106,7 @@ class MapRepairer:
             live = self._daemon.last or attempt.before
         drift = find_drift(attempt.desired.rendered.main, live) | self._abandoned_repairs(live)
         drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in attempt.queueing if wwid in live.names})
+        self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
         notes = [_drift_note(wwid, live.names[wwid], text) for wwid, text in sorted(drift.items())]
         return notes, frozenset(drift)
 
@@ -217,7 +219,10 @@ def _is_meant_to_queue(attempt: Attempt, live: DaemonSnapshot, wwid: str) -> boo
 
 def _drift_note(wwid: str, name: str, text: str) -> Finding:
     command = shell_command("multipathd", "reload", "map", name)
-    hint = f"When all paths work, run `{command}` on that node. If the kernel rejects the map's settings, `dmesg` shows why"
+    hint = (
+        f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
+        "If the kernel rejects the map's settings, `dmesg` shows why"
+    )
     return Finding(MAP_DIFFERS, f"map {name}: {text}", hint, ids=(wwid,))
 
 

@@ -54,6 +54,14 @@ def test_queueing_that_is_not_as_configured() -> None:
     assert "`multipathd disablequeueing map a` stops the queueing" in drift_message({}, 2, failed=2, **queues)
 
 
+@pytest.mark.parametrize("groups", [(), (2,)])
+def test_queueing_that_multipathd_has_forgotten_is_drift_without_a_usable_path(groups: tuple[int, ...]) -> None:
+    for wanted in ("queue", "5"):
+        assert "fails I/O when no path is usable" in drift_message({"no_path_retry": wanted}, *groups, failed=2)
+    assert drift_message({"no_path_retry": "5"}, *groups, failed=2, queueing="off") == ""
+    assert drift_message({"no_path_retry": "fail"}, *groups, failed=2) == ""
+
+
 def test_tables_that_are_not_as_configured() -> None:
     assert "path_selector is 'service-time 0' instead of 'round-robin 0'" in drift_message({"path_selector": "round-robin 0"}, 2)
     assert drift_message({"path_selector": "service-time 0"}, 1, 1) == ""

@@ -63,10 +63,10 @@ class Host:
         self.asked.clear()
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
         rendered = render_drop_ins(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
-        agent = Reconciler(
+        self.agent = Reconciler(
             self.paths, DaemonControl(self, DaemonTiming(5.0, 0.3, 0.005)), self.records, lambda: 1e6, host=ReconcileHost(in_use=self)
         )
-        return await agent.converge(
+        return await self.agent.converge(
             DesiredState(str((luns, defaults)), rendered, model.enabled_wwids, True, empty=model.empty), force=force
         )
 
@@ -224,6 +224,20 @@ async def test_io_queued_for_an_array_failover_is_never_failed(host: Host) -> No
     host.sees(standby=["sdaa"])
     await host.converge(Lun(MANAGED))
     assert await host.features(MANAGED) == "0"
+
+
+async def test_queueing_that_a_map_has_lost_without_paths_is_reported_and_checked_when_they_return(host: Host) -> None:
+    queue = Lun(MANAGED, options={"no_path_retry": "queue"})
+    await host.converge(queue)
+    host.sees(failed=DEVICES[MANAGED])
+    ask = host.ask
+
+    async def ask_restarted_daemon(command: str) -> str:
+        return (await ask(command)).replace('"queueing" : "on"', '"queueing" : "-"').replace('"1 queue_if_no_path"', '"0"')
+
+    host.ask = ask_restarted_daemon
+    outcome = await host.converge(queue)
+    assert (outcome.differing, host.agent.awaiting_paths, host.commands) == ({MANAGED}, {MANAGED}, [])
 
 
 async def test_foreign_maps_keep_queueing(host: Host) -> None:
