@@ -18,7 +18,8 @@ class Role(StrEnum):
     """The purpose of a step, which decides where it is shown."""
 
     FIRST = "first"  # a part of the next step
-    DETAILS = "details"  # the same, but its commands only show details, so they are not repeated for each node
+    GUESS = "guess"  # the same, but a known reason replaces it, although the rest of the advice is not general
+    DETAILS = "details"  # like FIRST, but its commands only show details, so they are not repeated for each node
     ACCEPT = "accept"  # offers `pathmesh accept ID`; it gets the problem's ID, or is left out if the command would refuse
     BY_HAND = "by-hand"  # another way to do the same; the next step ends before it
     LOSES_DATA = "loses-data"  # discards data or writes; the next step omits it

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.failures import ConnectionFailure, FailureReason
-from store.codes.advice import Advice, as_advice
-from store.codes.finding import Finding, finding
+from store.codes.advice import Advice, Role
+from store.codes.finding import Finding
 from store.shell import shell_command
 
 _JUMBO_MTU = 9000
@@ -106,7 +106,6 @@ def connection_advice(silence: Finding, nodes: Sequence[str], failures: Mapping[
     It replaces only general advice. Other advice, such as restoring the node's paths, still comes first.
     """
     failure = next(failures[node] for node in nodes if node in failures)
-    general_steps = as_advice(finding(silence.code).advice).steps
-    special = "" if silence.has_general_advice else silence.first_steps().only(lambda step: step not in general_steps)
+    special = "" if silence.has_general_advice else silence.first_steps().only(lambda step: step.role is not Role.GUESS)
     others = "Run `pathmesh node reach` for the other nodes" if len(nodes) > 1 else ""
     return Advice.of(special, failure.message, failure.step, others)

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from apply.cells.situations import split_cell
-from store.codes.advice import Advice
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.maps import IO_HANGS, RECOVERING
@@ -40,4 +40,5 @@ def is_used_without_path(cell: CellView) -> bool:
 
 def as_error(silence: Finding) -> Finding:
     """Return the finding about the silence of a node that had an outage."""
-    return silence._replace(severity=Severity.ERROR, advice=Advice.of(_RESTORE_PATHS, silence.advice))
+    advice = Step(silence.hint, Role.GUESS) if silence.has_general_advice else silence.advice
+    return silence._replace(severity=Severity.ERROR, advice=Advice.of(_RESTORE_PATHS, advice))
