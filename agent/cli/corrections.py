@@ -148,7 +148,7 @@ def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -
 
 
 def _other_command_for(ctx: click.Context, option: str, value: str) -> str:
-    """Return a step with the command that has a filter which this command lacks."""
+    """Return a step that suggests another command for an unsupported filter, or an empty text."""
     if option == "--since" and ctx.command.name == "history":
         return f"For the changes and other events of a period, run `{shell_command('pathmesh', 'events', option, value)}`"
     if option in _FILTERS and ctx.command.name == "audit":

@@ -67,7 +67,7 @@ def queued_io_message(name: str) -> str:
 def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
     retry = wanted.get("no_path_retry")
     if _has_forgotten_queueing(retry, mpath):
-        yield f"it fails I/O when no path is usable, although no_path_retry is {retry!r}"
+        yield _opposite_queueing_message(retry, mpath)
     elif mpath.path_groups and (queueing := _queueing_drift(retry, mpath)):
         yield queueing
     if mpath.path_groups and not _TABLE_OPTIONS.isdisjoint(wanted):
@@ -80,6 +80,10 @@ def _has_forgotten_queueing(wanted: str | None, mpath: Map) -> bool:
     Retries that have run out show as `off` instead, so this is drift even while no path is usable.
     """
     return wanted not in (None, "fail", "0") and mpath.queueing == "-" and not mpath.queues
+
+
+def _opposite_queueing_message(wanted: str | None, mpath: Map) -> str:
+    return f"it {'queues' if mpath.queues else 'fails'} I/O when no path is usable, although no_path_retry is {wanted!r}"
 
 
 def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
@@ -114,7 +118,7 @@ def _queueing_drift(wanted: str | None, mpath: Map) -> str:
     if not is_usable(mpath) and not (mpath.queues and wanted in ("fail", "0")):
         return ""  # the retries are counting down or have run out
     if mpath.queues is (wanted in ("fail", "0")):
-        return f"it {'queues' if mpath.queues else 'fails'} I/O when no path is usable, although no_path_retry is {wanted!r}"
+        return _opposite_queueing_message(wanted, mpath)
     retries = mpath.queueing.removesuffix(" chk")
     if retries.isdecimal() and wanted.isdecimal() and int(retries) != int(wanted):
         return f"it has {retries} retries instead of {wanted}"
