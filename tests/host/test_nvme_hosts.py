@@ -348,6 +348,8 @@ def test_the_audit_agrees_with_a_reboot(bench, boot):
     users = bench.audit()
     print(json.dumps({name: (user["result"], causes(user)) for name, user in users.items()}, indent=1))
 
+    if boot.ends_in is Boot.EMERGENCY:  # Without _netdev, the shutdown may stop the network first, and then hang in the unmount.
+        bench.host.guest.run("umount /srv/no-netdev")
     assert bench.host.reboot() is boot.ends_in
     sound = [setup.name for setup in boot.setups if setup.result == RETURNS]
     assert bench.works() == {setup.name: setup.name in sound for setup in boot.setups}

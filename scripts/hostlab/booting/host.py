@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
 
-from scripts.cluster.nodes import wait_for
+from scripts.cluster.nodes import NotReached, wait_for
 from scripts.hostlab.image import Image
 from scripts.hostlab.machine import BOOT_SECONDS, Guest
 from scripts.hostlab.network import Net
@@ -79,7 +79,10 @@ class BootingGuest(Guest):
     def _shut_down_for_reboot(self) -> None:
         earlier = self.console().count(_RESTART_MESSAGE)
         self.start(["systemctl", "--no-block", "reboot"], "/dev/console")
-        wait_for(f"{self.name} has shut down", lambda: self.console().count(_RESTART_MESSAGE) > earlier, SHUTDOWN_SECONDS, 0.1)
+        try:
+            wait_for(f"{self.name} has shut down", lambda: self.console().count(_RESTART_MESSAGE) > earlier, SHUTDOWN_SECONDS, 0.1)
+        except NotReached as error:
+            raise NotReached(f"{error}; its console ends with: {self._console_tail()}") from None
 
 
 def image_in(lab_directory: Path) -> Image:

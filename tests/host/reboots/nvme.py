@@ -129,7 +129,8 @@ class NvmeBench:
     def audit(self):
         """Return the audit's entry for the mount of each setup, by name."""
         self.host.wait_ready()
-        report = self.host.run("audit", "--refresh", "-o", "json", check=False).json()
+        # Right after a boot, all readers compete with the first audit for the emulated processor.
+        report = self.host.run("audit", "--refresh", "--timeout", "2m", "-o", "json", check=False).json()
         own = [user for user in report["layers"] if self.host.name in user["nodes"]]
         return {name: user for name in self.subsystems for user in own if f"/srv/{name}" in user["names"]}
 
