@@ -17,29 +17,37 @@ from store.codes.storages import COPIED_LUN
 from tests.host.reboots.bench import STEPS, Bench, codes_of
 from tests.host.reboots.setup import Kind
 from tests.host.reboots.table import BOOTS, EVERYDAY
+from tests.host.releases import on_both_releases
 from tests.host.writing_tool import audit_with_writing_tool
 
 SECONDS = 180
 
 
-def combinations():
-    for boot in BOOTS:
-        for release in RELEASES:
-            is_ordinary = boot is EVERYDAY and release == RELEASES[-1]
-            yield pytest.param(boot, release, id=f"{boot.name}-{release}", marks=() if is_ordinary else pytest.mark.nightly)
+def make_and_audit(bench, boot):
+    """Build the setups of a boot, check that the audit has exactly the expected warnings, and return them."""
+    bench.make()
+    expected_codes = {setup.name: {setup.code, *setup.also} for setup in boot.setups if setup.code}
+    warnings = bench.audit(expected_codes)
+    assert codes_of(warnings) == expected_codes
+    assert all(setup.blind_spot in bench.cannot_see() for setup in boot.setups if setup.blind_spot)
+    return warnings
 
 
-@pytest.mark.parametrize(("boot", "release"), list(combinations()))
+@on_both_releases(nightly="bookworm")
+def test_the_audit_has_the_expected_warnings_and_cannot_write(booting):
+    with booting("n1") as lab:
+        bench = Bench(lab, EVERYDAY)
+        make_and_audit(bench, EVERYDAY)
+        check_confinement(bench.host)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("boot", BOOTS, ids=lambda boot: boot.name)
 def test_the_audit_agrees_with_the_real_event(booting, boot):
     with booting("n1") as lab:
         bench = Bench(lab, boot)
-        bench.make()
-        expected_codes = {setup.name: {setup.code, *setup.also} for setup in boot.setups if setup.code}
-        warnings = bench.audit(expected_codes)
-        assert codes_of(warnings) == expected_codes
-        assert all(setup.blind_spot in bench.cannot_see() for setup in boot.setups if setup.blind_spot)
-        if boot is EVERYDAY:
-            check_confinement(bench.host)
+        warnings = make_and_audit(bench, boot)
 
         works = bench.probe_cut_links()
         assert bench.host.reboot() is boot.ends_in

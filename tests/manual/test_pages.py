@@ -197,6 +197,7 @@ def run_commands_in_sentences(terminals: Terminals) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.nightly
 def test_the_pages_on_the_demo_work() -> None:
     # pytest's own directories are too long for the demo's socket paths.
     with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
