@@ -195,7 +195,9 @@ class Bystanders:
     def _state(self) -> set[str]:
         """Return the active units, the runs of the users and the daemons, the mounts and the swap areas."""
         state = set()
-        units = self.shell("systemctl list-units --plain --no-legend --state=active -t service,socket,target,mount,automount,swap")
+        # multipathd's unit is `reloading` during a reconfigure. A restart would change the time at which the unit became active.
+        types = "service,socket,target,mount,automount,swap"
+        units = self.shell(f"systemctl list-units --plain --no-legend --state=active,reloading -t {types}")
         for line in units.splitlines():
             unit, _loaded, _active, _detail, job, *_ = line.split()
             # systemd lists a swap area once for each link to its device, and a rename changes these links.
