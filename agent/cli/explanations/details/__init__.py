@@ -1,0 +1,16 @@
+"""The exact conditions of codes, which the how-to pages leave out.
+
+`pathmesh explain` and `docs/reference/codes.md` show them. The agent must not import this module.
+"""
+
+from collections.abc import Mapping
+
+from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
+from agent.cli.explanations.details import apply, san, tasks
+
+CODE_DETAILS: Mapping[str, str] = {
+    **CHECK_CONDITIONS,
+    **apply.DETAILS,
+    **tasks.DETAILS,
+    **san.DETAILS,
+}
