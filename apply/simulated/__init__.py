@@ -15,6 +15,8 @@ host sees. A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest 
     rev = "4.0"
     size_bytes = 67108864           # a positive multiple of 512
     hwhandler = "1 alua"            # "0" if left out
+    rejected_checkers = "readsector0"  # the paths fail while one of these checkers (separated by spaces) is in effect;
+                                    # with "1 alua" and `detect_checker yes`, the checker is tur
     open = true                     # a process has the map open, so it cannot be removed; false if left out
     mount = "/srv/data"             # the map is mounted there
     volume_group = "vmdata"         # the volume group that contains the volumes of the LUN's guests

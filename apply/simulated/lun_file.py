@@ -181,6 +181,7 @@ class LunSpec:
     users: Users | None = None
     """None if the file does not mention any user of this LUN."""
     array: ArrayState = UNCHANGED
+    rejected_checkers: tuple[str, ...] = ()
 
 
 class LunFile:
@@ -256,7 +257,10 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[LunSpec, ...], Release
 
 _USER_FIELDS = ("open", "mount", "volume_group", "guest", "direct")
 _ARRAY_FIELDS = ("array_size_bytes", "needs_scan", "unmapped", "reused_by", "rescanned")
-_LUN_FIELDS = ("wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "removed", "path", *_USER_FIELDS, *_ARRAY_FIELDS)
+_LUN_FIELDS = (
+    "wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "rejected_checkers", "removed", "path", *_USER_FIELDS,
+    *_ARRAY_FIELDS,
+)  # fmt: skip
 _WWID_FORM = "1 to 127 bytes without a slash"
 _GUEST_FIELDS = ("type", "id", "name", "disk", "running")
 _PORT_FIELDS = ("wwpn", "address", "interface", "pci", "link", "fabric_name", "physical")
@@ -329,6 +333,7 @@ class _Table:
 def _parse_lun(table: _Table, index: int) -> LunSpec:
     wwid = table.text("wwid", None, _is_wwid, _WWID_FORM)
     hwhandler = table.text("hwhandler", "0")
+    rejected_checkers = table.text("rejected_checkers", "", _matches(r"[a-z0-9_ ]*"), "path checkers that are separated by spaces")
     users = _parse_users(table) if any(map(table.has, _USER_FIELDS)) else None
     return LunSpec(
         wwid=wwid,
@@ -338,6 +343,7 @@ def _parse_lun(table: _Table, index: int) -> LunSpec:
         serial=table.text("serial", ""),
         size_bytes=table.integer("size_bytes", None, SECTOR_BYTES, 2**63 - SECTOR_BYTES, SECTOR_BYTES),
         hwhandler=hwhandler,
+        rejected_checkers=tuple(rejected_checkers.split()),
         open=users is not None and users.keep_map_open,
         users=users,
         removed=table.boolean("removed"),

@@ -4,7 +4,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from math import ceil
 
-from apply.simulated.conf.model import QUEUE_IF_NO_PATH, MapOptions
+from apply.simulated.conf.devices import QUEUE_IF_NO_PATH
+from apply.simulated.conf.model import MapOptions
 from apply.simulated.lun_file import SECTOR_BYTES, LunSpec, PathCondition, PathSpec
 
 MAX_DM_NAME_BYTES = 127
@@ -44,6 +45,11 @@ class SimulatedPath:
     def usable(self) -> bool:
         """Whether the daemon counts the path as active. A path without a checker never counts."""
         return self.state.usable and self.checker is not None
+
+    @property
+    def fails_checks(self) -> bool:
+        """Whether the array rejects the command of the path's checker."""
+        return self.checker in self.lun.rejected_checkers
 
     @property
     def prio(self) -> int:
@@ -117,6 +123,8 @@ class SimulatedMap:
     failback_due: float | None = None
     table: tuple[object, ...] = ()
     isolates_failed_paths: bool = False
+    is_bio_based: bool = False
+    """Whether the map was created with `queue_mode bio`. A map keeps its mode, whatever the configuration asks for later."""
     registered: bool = False
     """Whether the daemon has the map's reservation key marked as registered. The keys themselves are not simulated."""
     rejected: bool = False
@@ -137,13 +145,15 @@ class SimulatedMap:
 
     @property
     def features(self) -> str:
-        """The features as the kernel reports them: with a leading count, and in its own order."""
+        """The features as the kernel reports them: with a leading count, in its own order, and without the modes `rq` and `mq`."""
         words = list(self.options.features)
         ordered = [QUEUE_IF_NO_PATH] if self.queueing else []
-        for name in ("pg_init_retries", "pg_init_delay_msecs", "queue_mode"):
+        for name in ("pg_init_retries", "pg_init_delay_msecs"):
             if name in words:
                 index = words.index(name)
                 ordered += words[index : index + 2]
+        if self.is_bio_based:
+            ordered += ["queue_mode", "bio"]
         return " ".join([str(len(ordered)), *ordered])
 
     def best_group(self) -> int:

@@ -179,7 +179,7 @@ class SimulatedDaemon:
         touched: dict[str, tuple[SimulatedMap, list[SimulatedPath]]] = {}
         for path in paths:
             before, was_usable = path.state, path.usable
-            path.state = self._state(path.spec)
+            path.state = self._state(path)
             m = path.map
             if path.state is before or m is None:
                 continue
@@ -196,8 +196,15 @@ class SimulatedDaemon:
                 transitions.on_path_restored(m, self.now)
             transitions.fail_over_and_back(m, recovered, self.now)
 
-    def _state(self, spec: PathSpec) -> PathCondition:
-        return PathCondition.FAULTY if spec.dev in self._failed_by_command else spec.state
+    def _state(self, path: SimulatedPath) -> PathCondition:
+        is_rejected = path.fails_checks and path.spec.state.alive
+        return PathCondition.FAULTY if is_rejected or path.spec.dev in self._failed_by_command else path.spec.state
+
+    def _new_path(self, lun: LunSpec, spec: PathSpec) -> SimulatedPath:
+        path = SimulatedPath(lun, spec, spec.state)
+        self._choose_path_options(path)
+        path.state = self._state(path)
+        return path
 
     def _unplug(self, path: SimulatedPath) -> None:
         """Remove a path device. An unused map is removed with its last path. A map in use remains without groups."""
@@ -218,14 +225,13 @@ class SimulatedDaemon:
         """Add new path devices to their maps, and create maps for the LUNs that qualify."""
         arrivals: dict[str, list[SimulatedPath]] = {}
         for dev, (lun, spec) in new.items():
-            path = SimulatedPath(lun, spec, self._state(spec))
+            path = self._new_path(lun, spec)
             m = self.maps.get(lun.wwid)
             if m is not None and path.sectors not in (0, m.sectors) and all(p.lun is lun for p in m.paths):
                 self._size_mismatched.add(dev)
                 continue
             self._size_mismatched.discard(dev)
             self.paths[dev] = path
-            self._choose_path_options(path)
             arrivals.setdefault(lun.wwid, []).append(path)
         allowed = self._allowed_wwids() if arrivals else frozenset()
         for wwid, paths in arrivals.items():
@@ -305,12 +311,12 @@ class SimulatedDaemon:
         old, self.paths = self.paths, {}
         self._size_mismatched.clear()
         for dev, (lun, spec) in self._visible_paths().items():
-            path = old.get(dev) or SimulatedPath(lun, spec, self._state(spec))
+            path = old.get(dev) or self._new_path(lun, spec)
             self._choose_path_options(path)
             if dev in old and self.release.resets_marginal:
                 path.marginal = False
             if self.config.checks_paths:
-                path.state = self._state(spec)
+                path.state = self._state(path)
             self.paths[dev] = path
         for m in self.maps.values():
             m.groups = [SimulatedGroup(remaining) for g in m.groups if (remaining := [p for p in g.paths if p.spec.dev in self.paths])]
@@ -346,6 +352,7 @@ class SimulatedDaemon:
         self._minors.add(minor)
         self._names[name] = wwid
         m = SimulatedMap(wwid, name, minor, options, size, action="create", isolates_failed_paths=self.release.isolates_failed_paths)
+        m.is_bio_based = "bio" in options.features
         m.queueing = m.retry == "queue" or m.retry.isdigit()
         transitions.load_table(m, paths)
         transitions.apply_retry(m, self.now, self.config.polling_interval)

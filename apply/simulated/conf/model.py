@@ -6,6 +6,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from apply.options.posix_regex import Regex, try_compile_regex
+from apply.simulated.conf.devices import QUEUE_IF_NO_PATH, RETAIN_HANDLER, Device, device_key, matching_devices, merge_devices
 from apply.simulated.conf.keywords import (
     C_UINT_MAX,
     DEFAULTS_KEYWORDS,
@@ -25,7 +26,6 @@ from apply.simulated.lun_file import LunSpec, PathSpec
 ConfOptions = Mapping[str, ConfValue]
 
 DEFAULT_INTERVAL = 5  # seconds between path checks; max_polling_interval defaults to four times this
-QUEUE_IF_NO_PATH = "queue_if_no_path"
 
 _BUILT_IN_DEVNODE = "!^(sd[a-z]|dasd[a-z]|nvme[0-9])"
 _BUILT_IN_PROPERTY = "(SCSI_IDENT_|ID_WWN)"
@@ -38,13 +38,14 @@ _BUILT_IN_DEVICES = tuple(
     )
 )  # fmt: skip
 FILTER_ATTRIBUTES = ("devnode", "wwid", "property", "protocol")
+DeviceRule = tuple[str | None, str | None]
 
 
 class Filter(NamedTuple):
-    """A blacklist or its exceptions: rules by attribute, and (vendor, product) pairs in which one element may be empty."""
+    """A blacklist or its exceptions: rules by attribute, and (vendor, product) pairs in which one element may be missing."""
 
     rules: Mapping[str, tuple[str, ...]]
-    devices: tuple[tuple[str, str], ...]
+    devices: tuple[DeviceRule, ...]
 
     def matches(self, attribute: str, subject: str) -> bool:
         return any(_rule(r).matches(subject) for r in self.rules[attribute])
@@ -120,15 +121,19 @@ class SimulatedConfig:
             friendly_prefix=pick("alias_prefix") if pick("user_friendly_names") == "yes" else None,
             selector=pick("path_selector"),
             policy=pick("path_grouping_policy"),
-            features=tuple(w for w in features if w not in (QUEUE_IF_NO_PATH, "retain_attached_hw_handler")),
+            features=tuple(w for w in features if w not in (QUEUE_IF_NO_PATH, RETAIN_HANDLER)),
             no_path_retry=retry,
             failback=pick("failback"),
         )
 
     def for_path(self, lun: LunSpec) -> PathOptions:
         layers = (self.overrides, *self._devices(lun), self.defaults)
-        checker, prio = (next(layer[k].text for layer in layers if k in layer) for k in ("path_checker", "prio"))
-        return PathOptions(checker, prio)
+
+        def pick(keyword: str) -> str:
+            return next(layer[keyword].text for layer in layers if keyword in layer)
+
+        is_detected = "alua" in lun.hwhandler and pick("detect_checker") == "yes"
+        return PathOptions(checker="tur" if is_detected else pick("path_checker"), prio=pick("prio"))
 
     def is_blacklisted(self, lun: LunSpec, path: PathSpec) -> bool:
         """Return whether the daemon ignores the path. An exception overrides only blacklist rules on the same attribute."""
@@ -138,13 +143,7 @@ class SimulatedConfig:
         return self.blacklist.matches_device(lun.vendor, lun.product) and not self.exceptions.matches_device(lun.vendor, lun.product)
 
     def _devices(self, lun: LunSpec) -> list[ConfOptions]:
-        return [d for d in reversed(self.devices) if device_matches(d, lun)]
-
-
-def device_matches(device: ConfOptions, lun: LunSpec) -> bool:
-    """Return whether a `device` section matches the LUN. Vendor, product and revision are regexes, and a missing one matches."""
-    subjects = (("vendor", lun.vendor), ("product", lun.product), ("revision", lun.rev))
-    return all(_rule(device[k].text).matches(s) for k, s in subjects if k in device)
+        return matching_devices(self.devices, lun)[::-1]
 
 
 @lru_cache(maxsize=4096)
@@ -169,10 +168,10 @@ class _ConfigBuilder:
     def __init__(self) -> None:
         self.warnings: list[str] = []
         self._defaults: dict[str, ConfValue] = {}
-        self._filters: dict[str, tuple[dict[str, list[str]], list[tuple[str, str]]]] = {
+        self._filters: dict[str, tuple[dict[str, list[str]], list[DeviceRule]]] = {
             name: ({w: [] for w in FILTER_ATTRIBUTES}, []) for name in ("blacklist", "blacklist_exceptions")
         }
-        self._devices: list[dict[str, ConfValue]] = []
+        self._devices: dict[tuple[str | None, ...], Device] = {}
         self._overrides: dict[str, ConfValue] = {}
         self._protocols: dict[str, dict[str, ConfValue]] = {}
         self._multipaths: list[dict[str, ConfValue]] = []
@@ -207,7 +206,7 @@ class _ConfigBuilder:
             defaults=self._final_defaults(),
             blacklist=self._final_filter("blacklist", _BUILT_IN_DEVNODE, "", _BUILT_IN_DEVICES),
             exceptions=self._final_filter("blacklist_exceptions", "", _BUILT_IN_PROPERTY, ()),
-            devices=tuple(self._devices),
+            devices=tuple(self._devices.values()),
             overrides=self._overrides,
             protocols=tuple(self._protocols.values()),
             multipaths=self._final_multipaths(),
@@ -247,12 +246,9 @@ class _ConfigBuilder:
         if "vendor" not in options or "product" not in options:
             self._warn(self._end, f"device config in {self._file.rpartition('/')[2]} missing vendor or product parameter")
             return
-        identifying = ("vendor", "product", "revision")
-        earlier = next((d for d in self._devices if all(d.get(k) == options.get(k) for k in identifying)), None)
-        if earlier is None:
-            self._devices.append(options)
-        else:
-            earlier.update(options)
+        key = device_key(options)
+        earlier = self._devices.pop(key, None)
+        self._devices[key] = options if earlier is None else merge_devices(earlier, options)
 
     def _add_filter(self, block: Block) -> None:
         rules, devices = self._filters[block.name]
@@ -264,7 +260,7 @@ class _ConfigBuilder:
             else:
                 pair = self._read(item, {"vendor": FILTER_KEYWORDS["wwid"], "product": FILTER_KEYWORDS["wwid"]}, {})
                 if pair:
-                    devices.append((pair["vendor"].text if "vendor" in pair else "", pair["product"].text if "product" in pair else ""))
+                    devices.append((pair["vendor"].text if "vendor" in pair else None, pair["product"].text if "product" in pair else None))
 
     def _final_defaults(self) -> ConfOptions:
         given = self._defaults

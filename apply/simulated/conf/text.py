@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from apply.simulated.conf.devices import used_devices
 from apply.simulated.conf.keywords import (
     DEFAULTS_KEYWORDS,
     DEVICE_KEYWORDS,
@@ -11,13 +12,13 @@ from apply.simulated.conf.keywords import (
     PROTOCOL_KEYWORDS,
     ConfValue,
 )
-from apply.simulated.conf.model import FILTER_ATTRIBUTES, ConfOptions, Filter, SimulatedConfig, device_matches
+from apply.simulated.conf.model import FILTER_ATTRIBUTES, ConfOptions, Filter, SimulatedConfig
 from apply.simulated.lun_file import LunSpec
 
 
 @dataclass(frozen=True, slots=True)
 class LocalView:
-    """The inputs that restrict `show config local`: the maps as (WWID, name) in listing order, and the LUNs that are present."""
+    """The inputs that restrict `show config local`: the maps as (WWID, name) in listing order, and the LUNs in the order of their paths."""
 
     maps: Sequence[tuple[str, str]]
     luns: Sequence[LunSpec]
@@ -25,7 +26,7 @@ class LocalView:
 
 def show_config(config: SimulatedConfig, local: LocalView | None = None) -> str:
     """Return the output of `show config`, or of `show config local` if `local` is given."""
-    devices = config.devices if local is None else [d for d in config.devices if any(device_matches(d, lun) for lun in local.luns)]
+    devices = config.devices if local is None else used_devices(config.devices, local.luns)
     lines = ["defaults {", *_options(config.defaults, DEFAULTS_KEYWORDS, 1), "}"]
     lines += _filter_lines("blacklist", config.blacklist) + _filter_lines("blacklist_exceptions", config.exceptions)
     lines += ["devices {"]
@@ -48,8 +49,11 @@ def _filter_lines(name: str, rules: Filter) -> list[str]:
     for word in FILTER_ATTRIBUTES:
         lines += [f"\t{word} {ConfValue(text)}" for text in rules.rules[word]]
     for vendor, product in rules.devices:
-        pair = {"vendor": ConfValue(vendor), "product": ConfValue(product)}
-        lines += ["\tdevice {", *_options({k: v for k, v in pair.items() if v.text}, ("vendor", "product"), 2), "\t}"]
+        # The daemon prints the opening line as a part of the vendor, and the closing brace as a part of the product.
+        if vendor is not None:
+            lines += ["\tdevice {", f"\t\tvendor {ConfValue(vendor)}"]
+        if product is not None:
+            lines += [f"\t\tproduct {ConfValue(product)}", "\t}"]
     return [*lines, "}"]
 
 

@@ -3,6 +3,7 @@
 import difflib
 import json
 import logging
+import re
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -64,6 +65,36 @@ def test_device_sections_merge_by_vendor_product_and_revision_and_print_in_order
     assert f"devices {{\n{section}}}\n" in show_config(config)
     assert f"devices {{\n{section}}}\n" in show_config(config, LocalView([], [a_lun("x", product="SAN7")]))
     assert "devices {\n}\n" in show_config(config, LocalView([], [a_lun("x", product="OTHER")]))
+
+
+def devices(*entries: str) -> str:
+    """Return a `devices` section. The lines of an entry are separated by semicolons."""
+    return "devices {\n" + "".join("device {\n" + entry.replace(";", "\n") + "\n}\n" for entry in entries) + "}\n"
+
+
+def listed_vendors(reply: str) -> list[str]:
+    return re.findall(r'vendor "(LAB|OTHER|\.\*)"', reply.partition("\ndevices {")[2])
+
+
+def test_a_merged_device_section_moves_to_the_later_place() -> None:
+    first = devices("vendor LAB; product SAN; no_path_retry 1", 'vendor ".*"; product ".*"; no_path_retry 2')
+    assert load(first).for_map(a_lun("w")).no_path_retry == "2"
+    config = load(first, devices("vendor LAB; product SAN; failback manual"))
+    assert listed_vendors(show_config(config)) == [".*", "LAB"]
+    assert config.for_map(a_lun("w")).no_path_retry == "1"
+
+
+def test_the_local_listing_has_device_sections_by_first_use() -> None:
+    config = load(devices("vendor LAB; product SAN", "vendor OTHER; product SAN", 'vendor ".*"; product ".*"'))
+    luns = [a_lun("boot", vendor="OTHER"), a_lun("w")]
+    assert listed_vendors(show_config(config)) == ["LAB", "OTHER", ".*"]
+    assert listed_vendors(show_config(config, LocalView([("w", "w")], luns))) == ["OTHER", ".*", "LAB"]
+
+
+@pytest.mark.parametrize("section", ["blacklist", "blacklist_exceptions"])
+def test_a_rule_with_only_a_vendor_or_a_product_is_printed_unbalanced(section: str) -> None:
+    reply = show_config(load(section + " {\ndevice {\nproduct P\n}\ndevice {\nvendor V\n}\ndevice {\nvendor W\n}\n}\n"))
+    assert '"\n\t\tproduct "P"\n\t}\n\tdevice {\n\t\tvendor "V"\n\tdevice {\n\t\tvendor "W"\n' in reply
 
 
 def a_lun(wwid: str, vendor: str = "LAB", product: str = "SAN") -> LunSpec:
