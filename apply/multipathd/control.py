@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from apply.multipathd.client import CommandFailed, DaemonTimeout, MalformedReply
+from apply.multipathd.config_reply import read_config_reply, with_devices_by_precedence
 from apply.multipathd.facts import CommandClient, DaemonVersion, read_version
 from apply.multipathd.map_states import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot, parse_topology
-from apply.syntax.incremental_reader import read_incrementally
-from apply.syntax.reader import Statement, read_conf
+from apply.syntax.reader import EMPTY_CONF, Statement
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -71,27 +71,29 @@ class DaemonControl:
         """Whether `reconfigure` was sent after `last` was read."""
 
     async def read(self) -> DaemonSnapshot:
-        """Read the state that a reconcile needs. Raises MultipathdError, including `MalformedReply` for a truncated map list."""
+        """Read the state that a reconcile needs. Raises MultipathdError, including `UnreadableConfig` and other `MalformedReply`."""
         with self._conversation() as daemon:
-            pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
-            if pid is None:
-                raise MalformedReply("multipathd's reply to `show daemon` cannot be parsed")
-            config, maps, paths = [await daemon.ask(command) for command in ("show config local", "show maps json", PATHS_COMMAND)]
-        replies = (int(pid[1]), config, maps, paths)
+            pid = await _ask_pid(daemon)
+            config = await read_local_config(daemon)
+            maps, paths = await daemon.ask("show maps json"), await daemon.ask(PATHS_COMMAND)
+        replies = (pid, config, maps, paths)
         if self.last is None or replies != self._last_replies:  # otherwise keep the snapshot and everything derived from it
             self.last, self._last_replies = await run_in_thread(self._parse_replies, *replies), replies
         self.reconfigure_sent = False
         return self.last
 
-    def _parse_replies(self, pid: int, config_text: str, maps: str, paths: str) -> DaemonSnapshot:
-        config = read_incrementally(config_text)
-        if not any(config.sections()):
-            raise MalformedReply("multipathd's reply to `show config local` cannot be parsed")
+    async def read_without_config(self) -> DaemonSnapshot:
+        """Return a snapshot whose configuration is empty, for a caller that looks only at maps and paths. Raises MultipathdError."""
+        with self._conversation() as daemon:
+            replies = (await _ask_pid(daemon), EMPTY_CONF, await daemon.ask("show maps json"), await daemon.ask(PATHS_COMMAND))
+        return await run_in_thread(self._parse_replies, *replies)
+
+    def _parse_replies(self, pid: int, config: Statement, maps: str, paths: str) -> DaemonSnapshot:
         topology = self._reply_cache.read_maps(maps)
         if not topology.complete or topology.unreadable:
             raise MalformedReply(f"multipathd's list of maps cannot be read completely: {'; '.join(topology.issues[:3])}")
         snapshot = DaemonSnapshot(pid, config, topology, self._reply_cache.read_paths(paths))
-        return self.last if self.last is not None and self.last.config is config and self.last == snapshot else snapshot
+        return self.last if self.last is not None and self.last == snapshot else snapshot
 
     async def read_map_states(self) -> MapStates:
         """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
@@ -105,7 +107,7 @@ class DaemonControl:
 
     async def config(self) -> Statement:
         """Return the effective configuration with all built-in device entries. Raises MultipathdError."""
-        return await run_in_thread(read_conf, await self._client.ask("show config"))
+        return await run_in_thread(read_config_reply, await self._client.ask("show config"))
 
     async def ask(self, command: str) -> str:
         """Send one command and return the reply. Raises MultipathdError."""
@@ -181,15 +183,21 @@ class DaemonControl:
         raise ReconfigurePending(f"multipathd has been reloading its configuration for more than {self._timing.reconfigure:g} s")
 
     async def poll_until(
-        self, check: Callable[[DaemonSnapshot], _Result], acceptable: Callable[[_Result], bool], *, patience: float = 1.0
+        self,
+        check: Callable[[DaemonSnapshot], _Result],
+        acceptable: Callable[[_Result], bool],
+        *,
+        patience: float = 1.0,
+        with_config: bool = True,
     ) -> _Result:
         """Poll until the result of `check` is `acceptable` or the settle time (times `patience`) ends. Return the last result."""
-        result = check(await self.read())
+        read = self.read if with_config else self.read_without_config
+        result = check(await read())
         for pause in self._poll_delays(self._timing.settle * patience):
             if acceptable(result):
                 break
             await self._sleep(pause)
-            result = check(await self.read())
+            result = check(await read())
         return result
 
     def _poll_delays(self, seconds: float) -> Iterator[float]:
@@ -199,3 +207,18 @@ class DaemonControl:
         while (left := deadline - clock()) > 0:
             yield min(pause, left)
             pause = min(1.0, pause * 2)
+
+
+async def _ask_pid(daemon: CommandClient) -> int:
+    pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
+    if pid is None:
+        raise MalformedReply("multipathd's reply to `show daemon` cannot be parsed")
+    return int(pid[1])
+
+
+async def read_local_config(daemon: CommandClient) -> Statement:
+    """Return the configuration that concerns this host's paths and maps. Raises MultipathdError, including `UnreadableConfig`."""
+    config = await run_in_thread(read_config_reply, await daemon.ask("show config local"))
+    if len(config.devices()) < 2:
+        return config
+    return await run_in_thread(with_devices_by_precedence, config, await daemon.ask("show config"))

@@ -7,6 +7,7 @@ finds the remaining work in the journal or on disk.
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 import msgspec
 
@@ -25,7 +26,7 @@ from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_alia
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
 from apply.reconcile.names.keeper import NameKeeper
-from apply.reconcile.verify import VerifyResult, WantedState, verify_host, working_maps
+from apply.reconcile.verify import VerifyResult, WantedState, broken_maps, verify_host, working_maps
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
@@ -154,8 +155,24 @@ class ReconcileSteps:
 
         `untouched` is a snapshot from this attempt after which nothing was changed. If it has no errors, the daemon is not queried again.
         """
+        wanted = await self._wanted_state(attempt)
+
+        def verify(live: DaemonSnapshot) -> VerifyResult:
+            # The health poll learns of new disks a moment after the kernel lists them.
+            return verify_host(replace(wanted, arriving=self.arriving()), live, self._usable_cache)
+
+        if untouched is not None and not (findings := verify(untouched)).errors:
+            return findings
+        return await self.daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
+
+    async def broken_maps(self, attempt: Attempt) -> list[Finding]:
+        """Return the errors that need a rollback, without reading the daemon's configuration. Raises MultipathdError."""
+        check = partial(broken_maps, await self._wanted_state(attempt))
+        return await self.daemon.poll_until(check, lambda errors: not errors, with_config=False)
+
+    async def _wanted_state(self, attempt: Attempt) -> WantedState:
         rendered = attempt.desired.rendered
-        wanted = WantedState(
+        return WantedState(
             main=rendered.main,
             names=attempt.names,
             overrides=rendered.overrides,
@@ -165,14 +182,6 @@ class ReconcileSteps:
             local_files=await run_in_thread(self.paths.later_files),
             others=_preserved_names(attempt),
         )
-
-        def verify(live: DaemonSnapshot) -> VerifyResult:
-            # The health poll learns of new disks a moment after the kernel lists them.
-            return verify_host(replace(wanted, arriving=self.arriving()), live, self._usable_cache)
-
-        if untouched is not None and not (findings := verify(untouched)).errors:
-            return findings
-        return await self.daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 

@@ -16,6 +16,7 @@ from apply.files.dropins import FailpointHook, WriteFailed
 from apply.files.host_paths import HostPaths
 from apply.files.render import RenderedFile, hashes_of
 from apply.multipathd.client import DaemonTimeout, MultipathdError
+from apply.multipathd.config_reply import UnreadableConfig
 from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, final_outcome, to_finding, verified_outcome
@@ -128,6 +129,10 @@ class ApplyTransaction:
             findings = await self._with_missing_maps(attempt, await self.steps.read_back(attempt))
         except DaemonTimeout as error:
             raise ReconfigurePending(error.message) from error
+        except UnreadableConfig:
+            if broken := await self.steps.broken_maps(attempt):
+                return await self._roll_back(attempt, broken)
+            raise  # the journal stays open, so that a later attempt verifies the files
         except WriteFailed as error:
             await self.steps.withdraw(attempt)
             return await self._roll_back(attempt, [to_finding(error)])

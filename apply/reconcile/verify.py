@@ -85,11 +85,16 @@ class WantedState:
 def verify_host(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> VerifyResult:
     """Compare the wanted state with the daemon's effective state. See `working_maps` for `usable_cache`."""
     return VerifyResult(
-        tuple(truncate_errors([*_lost_maps(wanted, live, working_maps(live, usable_cache)), *_lost_names(wanted, live)])),
+        tuple(broken_maps(wanted, live, usable_cache)),
         tuple(truncate_errors([*_overridden(wanted, live), *_shadowed_overrides(wanted, live)])),
         tuple(truncate_errors([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
         (*_not_visible(wanted, live), *([RESTART_NOTE] if _awaits_restart(wanted, live) else [])),
     )
+
+
+def broken_maps(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> list[Finding]:
+    """Return the errors that need a rollback. They do not depend on the configuration in `live`."""
+    return truncate_errors([*_lost_maps(wanted, live, working_maps(live, usable_cache)), *_lost_names(wanted, live)])
 
 
 def needs_restart(main: MainFile, live: DaemonSnapshot) -> bool:

@@ -7,6 +7,7 @@ multipath-tools 0.9.4.
 """
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from apply.options.posix_regex import try_compile_regex
 from apply.options.tables import OPTIONS_BY_KEYWORD
@@ -25,18 +26,54 @@ _VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "produc
 """Keywords whose values are compared verbatim."""
 
 
-def array_settings(config: Statement, vendor: str, product: str) -> dict[str, str]:
-    """Return the values that `devices` sets for this kind of array, by keyword. Later matching sections take precedence."""
+class DeviceKey(NamedTuple):
+    """The patterns of a `device` section. Each is None if the section lacks it."""
+
+    vendor: str | None
+    product: str | None
+    revision: str | None
+
+    def matches(self, vendor: str, product: str, revision: str = "") -> bool:
+        """Return whether the section applies to a disk. An unknown `revision` matches, as it does for multipathd."""
+        has_revision = self.revision is None or not revision or _matches(self.revision, revision)
+        return has_revision and _matches(self.vendor, vendor) and _matches(self.product, product)
+
+
+def device_key(device: Statement) -> DeviceKey:
+    """Return the patterns of a `device` section."""
+    return DeviceKey(*map(device.values(*DeviceKey._fields).get, DeviceKey._fields))
+
+
+def device_entries(config: Statement) -> dict[DeviceKey, dict[str, str]]:
+    """Return the values of each device entry, by keyword. Later entries take precedence.
+
+    Sections with equal patterns form one entry, at the place of the last (`factorize_hwtable` in libmultipath/config.c).
+    """
+    entries: dict[DeviceKey, dict[str, str]] = {}
+    for device in config.devices():
+        key = device_key(device)
+        entries[key] = entries.pop(key, {}) | printed_values(device)
+    return entries
+
+
+def printed_values(*sections: Statement) -> dict[str, str]:
+    """Return the values of these sections under the keywords that multipathd prints. Later ones take precedence."""
+    statements = (child for section in sections for child in section.children)
+    return {SYNONYMS.get(child.keyword, child.keyword): child.value for child in statements if child.value is not None}
+
+
+def array_settings(config: Statement, vendor: str, product: str, revision: str = "") -> dict[str, str]:
+    """Return the values that `devices` sets for this kind of array, by keyword."""
     settings: dict[str, str] = {}
-    for values in (device.values() for device in config.devices()):
-        if _matches(values.get("vendor"), vendor) and _matches(values.get("product"), product):
-            settings.update({SYNONYMS.get(keyword, keyword): value for keyword, value in values.items()})
-    return {keyword: value for keyword, value in settings.items() if keyword not in ("vendor", "product", "revision", "product_blacklist")}
+    for key, values in device_entries(config).items():
+        if key.matches(vendor, product, revision):
+            settings.update(values)
+    return {keyword: value for keyword, value in settings.items() if keyword not in (*DeviceKey._fields, "product_blacklist")}
 
 
 def effective_lun_settings(config: Statement, array: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
     """Return the effective settings of a LUN, given the settings for its `array` and its `own` section in `multipaths`."""
-    return {**config.merged("defaults"), **array, **config.merged("overrides"), **own}
+    return {**printed_values(*config.sections("defaults")), **array, **printed_values(*config.sections("overrides")), **own}
 
 
 def _matches(pattern: str | None, text: str) -> bool:
