@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 
 from agent.cli.explanations.details import CODE_DETAILS
+from agent.cli.explanations.path_reasons import REASON_DETAILS, REASON_EVIDENCE
 from agent.cli.explanations.terms import CELL_STATES
+from agent.cluster.diagnosis.reasons.wording import NAMES
 from scripts.reference.effects import effects_section
 from scripts.reference.markdown import escape_cell
 from store.codes.entry import CodeGroup
@@ -42,6 +44,15 @@ A deterioration is shown immediately.
 The cluster's state is the worst state of its LUNs, storages and NVMe subsystems. Any other problem that needs action can lower it further.
 See [Situations](situations.md) for examples.
 """
+_REASONS_HEAD = """\
+## Reasons of down paths
+
+While a path is down, its node looks for the [reason](../how-to/problems.md#why-a-path-is-down) in the kernel's state. It sends nothing, and
+reads no logs. The first row that matches applies. A reason chooses the problem's step, but triggers no action and no further alert, and
+`san ok-to-stop` ignores it. If a code has the same name as a reason, `pathmesh explain` shows both.
+
+| reason | on the screen | evidence |
+|--|--|--|"""
 
 
 def reference() -> str:
@@ -59,12 +70,23 @@ def _groups() -> Iterator[str]:
             yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
         yield ""
         yield from _details(group)
+    yield from _reasons()
     yield effects_section()
     for group in (*REJECTION_GROUPS, *VALIDATION_GROUPS):
         yield f"## {group.title}\n\n| code | meaning |\n|--|--|"
         yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in group.entries.items())
         yield ""
         yield from _details(group)
+
+
+def _reasons() -> Iterator[str]:
+    yield _REASONS_HEAD
+    for reason, evidence in REASON_EVIDENCE.items():
+        yield f"| `{reason}` | {escape_cell(NAMES[reason])} | {escape_cell(evidence)} |"
+    yield "\nThe exact conditions are:\n"
+    for reason, details in REASON_DETAILS.items():
+        yield f"- `{reason}`: {details}"
+    yield ""
 
 
 def _details(group: CodeGroup) -> Iterator[str]:

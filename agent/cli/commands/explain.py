@@ -1,4 +1,4 @@
-"""The `pathmesh explain` command, which describes a problem code, a state or an option. It needs no agent."""
+"""The `pathmesh explain` command, which describes a problem code, a reason, a state or an option. It needs no agent."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,6 +9,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
+from agent.cli.explanations.path_reasons import REASON_DETAILS
 from agent.cli.explanations.terms import TERM_FIELDS, meanings_of, term_names
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from agent.cli.screens.layout import wrap_lines
@@ -27,24 +28,27 @@ _SEE_MESSAGE = "See the message and the step that were shown with this code. The
 
 
 @click.command(cls=Command)
-@click.argument("code", metavar="CODE|STATE|OPTION")
+@click.argument("code", metavar="CODE|REASON|STATE|OPTION")
 @click.pass_context
 def explain(ctx: click.Context, code: str) -> None:
-    """Explain a problem code, a state or an option.
+    """Explain a problem code, a reason, a state or an option.
 
     Codes appear in the output of `status` and `doctor`, in alerts and in API errors. This command does not need a running agent.
 
     For a code, the output has the usual causes, what to do, and the manual's troubleshooting page. For the ID of a problem, use
     `pathmesh status ID`.
 
+    For the reason why a path is down, give its name in JSON, or its words on the screen in quotes.
+
     \b
     Examples:
       pathmesh explain path-failed
+      pathmesh explain "the portal does not answer"
       pathmesh explain degraded
       pathmesh explain no-path-retry
     """
     console = ctx.ensure_object(Console)
-    name = Code(code.strip().removesuffix(":").lower().replace("_", "-"))
+    name = Code(code.strip().rstrip(":.").lower().replace("_", "-"))
     if re.fullmatch(r"[0-9a-f]{8}", name):
         raise CliUsageError(f"{name} is an ID and not a code: run `{shell_command('pathmesh', 'status', name)}`", ctx)
     meanings = meanings_of(name)
@@ -64,7 +68,7 @@ def explain(ctx: click.Context, code: str) -> None:
         "causes": USUAL_CAUSES.get(name, ""),
     }
     if console.output == "json":
-        console.json(body)
+        console.json({**body, "meanings": meanings} if meanings else body)
     elif console.output == "tsv":
         console.records(list(body), [body])
     else:
@@ -87,11 +91,13 @@ def _meaning_lines(console: Console, meanings: Sequence[Mapping[str, str]]) -> I
         yield from _field(console, "Meaning:", meaning["description"])
         yield from _field(console, "Values:", meaning["values"])
         yield from _field(console, "Default:", meaning["default"])
+        if meaning["kind"] == "reason":
+            yield from _field(console, "Details:", REASON_DETAILS.get(meaning["name"], ""))
         yield ""
 
 
 def _similar_codes(word: str) -> list[str]:
-    """Return the codes that contain `word`, followed by the codes, states and options that are spelled similarly."""
+    """Return the codes that contain `word`, followed by the codes, reasons, states and options that are spelled similarly."""
     containing = [code for code in CODE_TABLE if word and word in code]
     return list(dict.fromkeys([*containing, *get_close_matches(word, [*CODE_TABLE, *term_names()])]))[:MAX_SUGGESTIONS]
 

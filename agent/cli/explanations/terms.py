@@ -1,5 +1,7 @@
-"""The meanings of states and of configuration options, for `pathmesh explain`."""
+"""The meanings of states, reasons of down paths and configuration options, for `pathmesh explain`."""
 
+from agent.cli.explanations.path_reasons import REASON_EVIDENCE
+from agent.cluster.diagnosis.reasons.wording import NAMES
 from apply.options.lookup import describe_options
 
 CELL_STATES = {
@@ -43,14 +45,20 @@ TERM_FIELDS = ("kind", "name", "applies_to", "description", "values", "default")
 
 
 def term_names() -> list[str]:
-    """Return the names of all states and options."""
+    """Return the names of all states, reasons and options."""
     states = {state for meanings in _STATES.values() for state in meanings}
-    return sorted(states | {option.name for option in describe_options()})
+    return sorted(states | set(map(str, REASON_EVIDENCE)) | {option.name for option in describe_options()})
 
 
 def meanings_of(name: str) -> list[dict[str, str]]:
-    """Return a record with `TERM_FIELDS` for each meaning of a state or an option. Sections with the same meaning share a record."""
+    """Return a record with `TERM_FIELDS` for each meaning of a term. Sections with the same meaning of an option share a record.
+
+    `name` is in lower case. A reason is also found by the words that the screens have for it.
+    """
     rows = [("state", name, subject, meanings[name], "", "") for subject, meanings in _STATES.items() if name in meanings]
+    for reason, evidence in REASON_EVIDENCE.items():
+        if name in (reason, NAMES[reason].lower()):
+            rows.append(("reason", str(reason), "a down path", f"{NAMES[reason]}: {evidence}", "", ""))
     sections: dict[tuple[str, str, str], list[str]] = {}
     for option in describe_options():
         if option.name != name:

@@ -10,8 +10,12 @@ import pytest
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
 from agent.cli.explanations.details import CODE_DETAILS
 from agent.cli.explanations.manual_pages import CODES_BY_PAGE, MANUAL_ROOTS, troubleshooting_page
+from agent.cli.explanations.path_reasons import REASON_DETAILS, REASON_EVIDENCE
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from agent.cli.screens.filters import LUN_STATES, NODE_STATES
+from agent.cluster.diagnosis.reasons.wording import NAMES
+from apply.cells.path_reasons import Reason
+from scripts.reference.codes import reference
 from store.codes.entry import Severity
 from store.codes.maps import PATH_FAILED
 from store.codes.table import CODE_TABLE, CONDITIONS
@@ -124,3 +128,29 @@ def test_an_option_is_explained_with_its_values_or_its_refusal(run: Any) -> None
 
 def test_an_id_is_sent_to_status(run: Any) -> None:
     assert "`pathmesh status 3f2a91c0`" in run("explain", "3f2a91c0").stderr
+
+
+@pytest.mark.parametrize("reason", Reason)
+def test_a_reason_is_explained_under_its_name_in_json_and_on_the_screen(run: Any, reason: Reason) -> None:
+    for name in (reason.value, NAMES[reason], f" {NAMES[reason].upper()}. "):
+        text = " ".join(run("explain", name).stdout.split())
+        assert text.startswith(f"Reason: {reason} (of a down path) Meaning: {NAMES[reason]}: {REASON_EVIDENCE[reason]}")
+        assert REASON_DETAILS.get(reason, "") in text
+        [meaning] = json.loads(run("explain", name, "--json").stdout)["meanings"]
+        assert (meaning["kind"], meaning["name"]) == ("reason", reason)
+    assert f"| `{reason}` | {NAMES[reason]} |" in reference()
+
+
+def test_a_code_with_the_name_of_a_reason_is_still_explained(run: Any) -> None:
+    shared = CODE_TABLE.keys() & set(Reason)
+    assert "not-connected" in shared
+    for code in shared:
+        text = " ".join(run("explain", code).stdout.split())
+        assert f"Code: {code} Severity: warning Meaning: {CODE_TABLE[code].description}" in text
+        assert json.loads(run("explain", code, "--json").stdout)["description"] == CODE_TABLE[code].description
+        assert run("explain", code, "-o", "tsv").stdout.startswith("code\tseverity\tdescription\thint\tpage\tcauses\n")
+        assert "Code:" not in run("explain", NAMES[code]).stdout, "the words on the screen mean only the reason"
+
+
+def test_a_misspelled_reason_is_suggested(run: Any) -> None:
+    assert "did you mean 'left-fabric'" in run("explain", "left-fabrik").stderr
