@@ -15,7 +15,11 @@ class LossJson(TypedDict):
 
 
 class UncheckedJson(TypedDict):
-    """A fact that the answer takes on trust."""
+    """A fact that the answer takes on trust.
+
+    The known topics are `local-disks`, `proxmox-nodes`, `link-state`, `mtu-probe`, `large-pings`, `iscsid`, `controller-labels`,
+    `array-labels`, `fabric-labels`, `array-ports`, `moved-ports` and `recent-changes`.
+    """
 
     topic: str
     message: str

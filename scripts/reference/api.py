@@ -129,6 +129,15 @@ The status also has them [grouped by cause](../how-to/problems.md#json). `cluste
 
 For an unreachable node, `daemon` and `apply.state` are `unknown`, and `last` contains their last known values.
 
+## Stopping a part of the SAN
+
+`GET /v1/san/ok-to-stop` answers `yes`, `no` or `unknown` from the latest reports, which can be one poll interval old. Before you
+[stop a part](../how-to/san.md), add `confirm=true`. All nodes then poll again within 10 seconds, and `confirmed` shows whether they did.
+
+The request does not wait for a restart. With `after`, a yes needs `returned=true`, and all working links of that part must have changed
+and settled. `since=SECONDS` limits the age of that change. If the part's ports move to its partner, also add `verified=true` once the array
+has confirmed the return.
+
 ## NVMe subsystems
 
 `subsystems` in `GET /v1/status` lists the [native NVMe](../how-to/nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.

@@ -48,7 +48,8 @@ def test_the_dump_matches_its_schema_and_contains_no_secret(node: Node, check_fa
     text = node.run("dump").stdout
     dump = msgspec.json.decode(text, type=DumpJson)
     assert {*json.loads(text), "unavailable"} == set(DumpJson.__annotations__)
-    assert all(f"`{section}`" in HOW_TO for section in DumpJson.__annotations__)
+    published = json.loads((DOCS / "reference/dump.schema.json").read_text())["$defs"]["Dump"]["properties"]
+    assert all(published[section]["description"] for section in DumpJson.__annotations__)
     assert all(dump[section] for section in ("events", "history", "rollout", "storages", "findings")) and dump["maps"]["nodes"][1]["maps"]
     secrets = [re.findall(r"secret = (.+)", file.read_text())[0] for file in (node.directory / "keys").iterdir()]
     assert not [secret for secret in (*secrets, token) if secret in text]

@@ -32,6 +32,9 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
     present remains expected. The change is permanent unless you specify --expires. If you have replaced an adapter, use `pathmesh lun
     accept-adapter`, which handles all LUNs of a node.
 
+    The acceptance also clears `no-optimized`, for example at the far site of a stretched array. A number in `expected-paths` stays in
+    effect. An iSCSI portal that you configure later is not reported as missing until the node has learned another path.
+
     The command is rejected for a node whose current state is unknown, and for a node that has paths but no usable path. Without --node, it
     skips nodes whose state is unknown and nodes that have no path at all. To accept that a node has lost the whole LUN, specify that node
     with --node.
@@ -94,8 +97,9 @@ def accept_adapter(console: Console, write: WriteOptions) -> None:
     Run this command on the node whose adapter you replaced. Pathmesh permanently stops expecting paths through ports that the node no
     longer has. The command first lists the paths of each LUN. On a terminal, it asks for confirmation.
 
-    A LUN is skipped if it has fewer new, usable paths than the paths that they replace. Paths that are lost or failed for another reason
-    remain expected.
+    A LUN is skipped if it has fewer new, usable paths than the paths that they replace, or if the change would hide another problem.
+    A new path must use a new port, and have appeared after the loss. Paths that are lost or failed for another reason remain expected.
+    That includes paths through a port that only has no link.
 
     \b
     Example:

@@ -32,7 +32,10 @@ def independent(console: Console, parts: tuple[str, ...], write: WriteOptions) -
 
     Controllers are independent if their array serves all LUNs while they are down together. Virtual ports are independent if they are
     on different physical ports. A group address is independent of a fabric if it has a physical port in the other fabric too.
-    The option --reason is required.
+    For a group address, first label the host ports with their fabrics.
+
+    The confirmation ends when a port joins or leaves one of the parts. For a group address, it ends when you rename the fabric, or give
+    the address a fabric label. The option --reason is required.
 
     \b
     Example:
@@ -47,6 +50,9 @@ def independent(console: Console, parts: tuple[str, ...], write: WriteOptions) -
 @click.pass_obj
 def labels(console: Console, array: str, write: WriteOptions) -> None:
     """State that labels which contradict the hosts are right.
+
+    Labels contradict the hosts if they split one ALUA port group or one identified controller between controllers. They also do if they
+    split ports that share LUNs and a target name between arrays.
 
     The confirmation ends when these labels change. The option --reason is required.
 

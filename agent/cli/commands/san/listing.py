@@ -24,6 +24,11 @@ def list_parts(console: Console, node: str | None, lun: str | None) -> None:
     Each part is shown with its state and with the numbers of paths, LUNs and nodes that depend on it. The controller of an array port
     comes from a label or from a rule for the array's family. If it is unknown, set it with `pathmesh san label`.
 
+    A part is degraded if some of its paths are down, and unknown if no reachable node can check one. The counts include lost paths until
+    you accept their loss. On a narrow terminal, add -v for the columns ID and FABRIC.
+
+    Other commands accept these names and IDs. You can write a WWPN in any usual notation, and omit a portal's TCP port or a port's node.
+
     \b
     Example:
       pathmesh san ls

@@ -75,6 +75,11 @@ def ok_to_stop(
     PART is a port, an adapter, a controller, a fabric or an array, as shown by `pathmesh san ls`. Several parts are checked as if they
     were stopped together. The answer is yes, no or cannot tell. Before a yes, every node polls its paths again.
 
+    A yes has a warning if a LUN would keep fewer paths than its `min-paths` or only standby paths, or if it does not queue I/O.
+
+    The command of --check runs as you, without a terminal, once the paths allow a yes. A wait repeats it every 10 seconds, and a timeout
+    counts as a failure. A wait continues if the agent restarts.
+
     The exit status is 0 only if the answer is yes.
 
     Warning: The answer covers only the hosts' paths. Hosts cannot see a takeover inside the array, so also run the array's own check.

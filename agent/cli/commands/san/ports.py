@@ -36,7 +36,11 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
     """Name ports, controllers, fabrics and arrays.
 
     Specify each port by its WWPN, address or name, as shown by `pathmesh san ls`. Labels apply on all nodes and change no host. An empty
-    value removes a label.
+    value removes a label. Labels have a history, and you can revert a change.
+
+    If a rule has identified a controller, a label on one of its ports renames all of it. One labelled port also names its whole array. To
+    split ports that share LUNs into two arrays, label all of them. To rename an array, specify its name as PORT. If two arrays have a
+    controller with the same label, these are called NAME@ARRAY, and controller:NAME means both.
 
     Warning: `pathmesh san ok-to-stop` trusts the labels. Check each port's controller on the array before you label it.
 
@@ -88,8 +92,11 @@ def forget(console: Console, ports: tuple[str, ...], write: WriteOptions) -> Non
     The change is permanent. It applies to all LUNs on all nodes, including maps that are not configured. The command first lists the
     paths. On a terminal, it asks for confirmation.
 
-    The command is rejected while a path to the port works. A LUN is skipped if it still has failed paths to the port, or if the change
-    would hide another problem. A node whose state is unknown is skipped too. Paths that are lost for another reason remain expected.
+    The command is rejected while a path to the port works. A node whose state is unknown is skipped. Paths that are lost for another
+    reason remain expected.
+
+    A LUN is skipped if it has no usable path, failed paths to the port, or a temporary acceptance. It is also skipped if the change would
+    hide another problem, such as a single path or the lack of an optimized path. If its paths are correct, use `pathmesh lun accept`.
 
     \b
     Example:

@@ -26,7 +26,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "OpenStack are exempt. They are recognized by a mount below `kubelet`, or by a guest with a name such as `instance-0000002a`."
     ),
     "path-counts-differ": (
-        "NVMe subsystems and namespaces are compared too. Failed and lost paths count as present, and accepted paths pass."
+        "NVMe subsystems and namespaces are compared too. Failed and lost paths count as present, and accepted paths pass. So does a "
+        "volume that Kubernetes or OpenStack uses on another node."
     ),
     "alua-ignored": (
         "The check warns if all paths have priority 1 while another node has ALUA priorities, or if `prio const` and `detect_prio no` "
@@ -39,7 +40,7 @@ CHECK_CONDITIONS: Mapping[str, str] = {
     ),
     "path-groups-differ": (
         "The paths of the highest priority share a group on some nodes, but not on others. Both groupings fail over, and differ in "
-        "throughput."
+        "throughput. The sites of a stretched cluster may prefer different paths. A map is not checked while one of its paths is down."
     ),
     "map-settings-differ": (
         "The check compares `no_path_retry`, `failback`, `path_selector`, `path_checker`, `hardware_handler`, `fast_io_fail_tmo` and "
@@ -108,6 +109,17 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         f"{_PHYSICAL_LINKS} If a session to the same target on another interface lacks the LUN, a rescan is enough. An older agent "
         "examines just the routes."
     ),
+    "outage-tolerance": (
+        "The times are those of each LUN's slowest path. They come from sysfs, because multipathd overwrites iSCSI's "
+        "`replacement_timeout` with `fast_io_fail_tmo`. When one iSCSI path fails, I/O stalls for `recv_tmo` + `ping_tmo` + "
+        "`recovery_tmo`, which is 15 seconds by default. Without pings, it stalls for at least the disk's `timeout` + `abort_tmo` + "
+        "`recovery_tmo`. With Fibre Channel, it stalls for `fast_io_fail_tmo`, or for `dev_loss_tmo` if that is off. With SAS, or if the "
+        "fabric reports no loss, it stalls for at least the disk's `timeout`. With native NVMe, it stalls for 1.5 times `kato`, or for "
+        "`io_timeout` if that is shorter. The array's time to move the LUN is not included. When all paths fail, a map queues I/O for "
+        "`no_path_retry` times `polling_interval`. Add `recovery_tmo` for iSCSI, and the stall for Fibre Channel. Native NVMe waits for "
+        "the shorter of `fast_io_fail_tmo` and `ctrl_loss_tmo`, and over Fibre Channel for at most `dev_loss_tmo`. A login and a path "
+        "check must also fit into that time."
+    ),
     "sessions-without-iscsid": (
         "This is also a problem in the status and in alerts, within two minutes. Sessions of `qla4xxx` adapters do not need iscsid."
     ),
@@ -123,6 +135,18 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "The running kernel's initramfs has outdated multipath files (`initramfs-stale`) or lacks the root device's alias (`boot-name`). "
         "If the next kernel's image is missing, empty or has such a fault, the host is not checked. The next kernel is the newest one, "
         "unless GRUB's default or a pin of Proxmox VE names another."
+    ),
+    "layer-not-persistent": (
+        "The audit follows each mount, swap area, guest and storage on a LUN down to the wire, and each unused map and session. The "
+        "layers on the way include logical volumes, LUKS, md, partitions, maps, sessions, the network, and the services that create them. "
+        "A layer returns if a tool such as LVM confirms that, or if it came up at the last boot and its files are unchanged. Without "
+        "evidence either way, it is not checked. Hypervisors, Kubernetes, OpenStack, oVirt and container runtimes are trusted to restore "
+        "what they attach on demand. After any edit of /etc/fstab, an unusual option that the running mount does not show is not checked "
+        "until the next reboot, or until you accept it. A local entry without `nofail` can stop the boot. It is therefore not checked if "
+        "its source is missing, or if it has an unusual option and is not mounted. Mount a new entry once to prove its options. A "
+        "writable mount does not return if its entry has `ro`, except for /, /usr, bind mounts, automounts, and file systems with another "
+        "writable mount. The partition of a mount must still be in its table. The audit reads the table through the page cache, so it can "
+        "miss a change by another host."
     ),
     "mount-without-netdev": (
         f"{_ENTRIES} On iSCSI, NVMe/TCP or NVMe/RDMA, the boot waits for an entry without `_netdev` before it starts the network. That "
@@ -152,17 +176,30 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "a filter accepts a map by one of its links alone."
     ),
     "lun-missing-after-boot": (
-        "The error is omitted if the status already reports the loss. While the check waits for LUNs after a boot, no alert reports the "
-        "node's problems as resolved."
+        "A host needs a LUN that the agent has seen in one of three uses: in /etc/fstab, /etc/crypttab or an enabled mount unit; as the "
+        "disk of a guest that starts at boot; or below one of the host's own mounts until the shutdown. Volumes of plugins, such as those "
+        "below `kubelet`, do not count. The error begins 150 seconds after the boot, or after up to 10 minutes if udev or remote file "
+        "systems are still busy. It ends when the LUN returns or is retired, when its entry or guest is removed, or when another node "
+        "takes over a mount that has no entry. An acceptance does not cover a later loss. The error is omitted if the status already "
+        "reports the loss. While the check waits for LUNs after a boot, no alert reports the node's problems as resolved."
     ),
     "mount-missing-after-boot": (
-        "The agent must have seen the entry in an earlier boot, and the error waits for a running `fsck`. An automount, `noauto`, a "
-        "mount without an entry and a file system that you unmount are no error, even if you remove its device afterwards. After an "
-        "outage, the error begins when the LUN's own error has ended. A mount that ended while the agent was stopped counts as lost if "
-        "its disk or map was removed in that time."
+        "The agent must have seen the entry in an earlier boot, and the error waits for a running `fsck`. An automount, `noauto`, a mount "
+        "without an entry and a file system that you unmount are no error, even if you remove its device afterwards. After an outage, the "
+        "error begins when the LUN's own error has ended. A mount that ended while the agent was stopped counts as lost if its disk or "
+        "map was removed in that time. The step has a command to mount if the file system has no copy, every node has answered, and no "
+        "other node uses the LUN or waits for it. Other nodes may use a cluster file system. The error ends when you mount the file "
+        "system, remove its entry or accept it. After the agent's start, the status can lack the error until the first check has "
+        "finished. For up to a minute, no alert reports it as resolved."
     ),
+    "running-on-copy": (
+        "Each node remembers the LUN of each physical volume, and of each file system that it mounts or has an entry for. If it first "
+        "sees both LUNs within 10 minutes of one boot, the original may stay unknown. An acceptance makes the LUN in use the original."
+    ),
+    "data-on-other-lun": "A move with `pvmove` does not cause this warning.",
     "file-system-copied": (
-        "udev's database has the UUID of one of the host's file systems for two LUNs. The members of one md, Btrfs or ZFS do not count."
+        "udev's database has the UUID of one of the host's file systems for two LUNs. The members of one md, Btrfs or ZFS do not count. "
+        "It is also a problem in the status if an entry names the file system by its UUID or label."
     ),
     "lun-with-one-path": (
         "The LUN need not have a map, and failed and lost paths count as present. One path is correct for local disks, targets on the "
@@ -200,19 +237,27 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "passthrough do not count. `--local` watches the counters for 5 seconds, and does not check a LUN without writes in that time. "
         "When the problem begins, or the agent restarts during it, the node asks one running path for its WWID with a SCSI INQUIRY, also "
         "in monitor mode. An answer within 5 seconds shows whether the array has unmapped the LUN or put another disk in its place, as "
-        "LIO does for LUN 0."
+        "LIO does for LUN 0. The problem usually appears within 30 seconds. On a host with more than 8 maps, that can take up to 10 "
+        "minutes. It ends when I/O of the same direction succeeds, the map is removed, or the host reboots. After a day without such I/O, "
+        "the LUN is not checked. An acceptance does not hide a LUN that is unmapped or replaced later. In a failover cluster, accept the "
+        "other node's warning too after the first failover. Native NVMe multipath is not covered."
     ),
     "file-system-errors": (
         "The check covers ext4 on maps, partitions, logical volumes and other stacked devices, in any mount namespace, but not inside "
         "virtual machines. ext4 may record an error as late as the first write after an outage, and records none when a program stops it "
-        "deliberately. Errors of an earlier mount do not count. Errors that Pathmesh did not see happen are not checked if it cannot "
-        "date them, because the file system has no journal or they are within a second of the mount."
+        "deliberately. Errors of an earlier mount do not count. Errors that Pathmesh did not see happen are not checked if it cannot date "
+        "them, because the file system has no journal or they are within a second of the mount. The problem appears as quickly as "
+        "`io-failing`. It ends when the file system is unmounted in all namespaces, and not with a remount. Native NVMe multipath is not "
+        "covered."
     ),
     "single-point-of-failure": (
-        "Nodes are compared on the same LUNs. A LUN that one node has alone is compared with the other nodes' LUNs on the same array, "
-        "leaving out nodes that have the same weakness there. With unknown controllers, a node depends on one controller if its paths "
-        "have one ALUA priority and another node's have two. Labels that contradict the hosts do not hide a dependence. The ID changes "
-        "with the nodes or the widest part that they depend on. A LUN in use through one of several paths has two entries: the "
-        "dependence and the direct use. No part is named for a local disk, or for a LUN that has more paths than its node reports."
+        "The audit lists each part that carries all expected paths of a LUN on a node, including failed and lost paths. A dependence on "
+        "one controller or fabric that another node does not have is also a problem in the status. A dependence on one adapter, or one "
+        "that all nodes share, is only information. Nodes are compared on the same LUNs. A LUN that one node has alone is compared with "
+        "the other nodes' LUNs on the same array, leaving out nodes that have the same weakness there. With unknown controllers, a node "
+        "depends on one controller if its paths have one ALUA priority and another node's have two. Labels that contradict the hosts do "
+        "not hide a dependence. The ID changes with the nodes or the widest part that they depend on. A LUN in use through one of several "
+        "paths has two entries: the dependence and the direct use. No part is named for a local disk, or for a LUN that has more paths "
+        "than its node reports."
     ),
 }

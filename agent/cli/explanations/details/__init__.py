@@ -6,11 +6,12 @@
 from collections.abc import Mapping
 
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
-from agent.cli.explanations.details import apply, san, tasks
+from agent.cli.explanations.details import apply, recovery, san, tasks
 
 CODE_DETAILS: Mapping[str, str] = {
     **CHECK_CONDITIONS,
     **apply.DETAILS,
     **tasks.DETAILS,
     **san.DETAILS,
+    **recovery.DETAILS,
 }

@@ -1,7 +1,10 @@
-"""The families of arrays, and what their names reveal. docs/how-to/san.md#rules-for-array-families lists the evidence for each rule.
+"""The families of arrays, and what their names reveal. Keep docs/how-to/san.md#rules-for-array-families in step.
 
 A wrong rule can lead to a wrong "yes". Therefore a rule applies only if the vendor, the product and the form of the name all fit, and
 if all nodes that describe the port agree.
+
+The rules come from vendors' documents and public samples, and none was checked on a real array. The comments name the samples of each
+rule for controllers, and what is only assumed.
 """
 
 import re
@@ -42,6 +45,7 @@ class Family(NamedTuple):
 
 _3PAR_PORT = r"2(?P<unit>[0-7])[0-9a-f]{2}0002ac(?P<system>[0-9a-f]{6})"
 FAMILIES = (
+    # Samples: alias databases of Cisco switches, with names such as `CT1_FC2`. Assumed: the target name identifies the array.
     Family(
         "PURE FlashArray|.*Pure Storage FlashArray",
         (
@@ -50,6 +54,7 @@ FAMILIES = (
         ),
         wwid_prefix=r"3624a9370[0-9a-f]{16}",
     ),
+    # Samples: `showport`, and the port lists of HPE OneView and of the array's API. Assumed: node names are unique.
     Family(
         "3PARdata VV",
         (
@@ -59,6 +64,7 @@ FAMILIES = (
         unique_node_names=True,
         moves_ports=True,
     ),
+    # Samples: `lsnode` of an SVC node, and iSCSI discovery.
     Family(
         "IBM +(IBM +)?2145",
         (
@@ -70,6 +76,8 @@ FAMILIES = (
         moves_ports=True,
         virtual_ports=True,
     ),
+    # Samples: iSCSI discovery, and test data of storage drivers with an `-a-` and a `-b-` target for one appliance.
+    # Assumed: the ports are virtual, and do not move.
     Family(
         "DellEMC PowerStore|.*dellemc-powerstore",
         (
@@ -81,6 +89,7 @@ FAMILIES = (
         ),
         virtual_ports=True,
     ),
+    # Assumed: the node name identifies the array.
     Family(
         "DellEMC ME[45]|HPE? MSA.*",
         (

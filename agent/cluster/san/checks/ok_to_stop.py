@@ -3,6 +3,9 @@
 A yes needs proof for every LUN on every node: enough paths that work now, have settled, and are known to avoid the parts. A no needs
 proof too: a current report in which the parts carry the paths that a LUN needs. Everything else is unknown, so missing knowledge can
 never lead to a yes.
+
+`path_doubts.py` decides whether a remaining path counts, and `exposure.py` whether it avoids the parts. `not_checked.py` lists what a
+yes takes on trust.
 """
 
 from collections import defaultdict
