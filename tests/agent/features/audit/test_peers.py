@@ -123,6 +123,39 @@ def test_the_audit_does_not_warn_after_a_change_that_all_nodes_apply():
         assert all("24" in {entry.values["no_path_retry"] for entry in own.settings} for own in facts)
 
 
+def without_alua(*paths, **first_path):
+    """Return a map whose paths have priority 1. Each is given as its class and its group."""
+    cell = lun((1,) * len(paths))
+    for listed, (path_class, group) in zip(cell.detail["path_list"], paths, strict=True):
+        listed.update({"class": path_class, "group": group})
+    cell.detail["path_list"][0].update(first_path)
+    return cell
+
+
+ACTIVE, STANDBY = ("active", 1), ("standby", 1)
+
+
+@pytest.mark.parametrize(
+    ("cell", "kind"),
+    [
+        (without_alua(ACTIVE, ACTIVE, STANDBY, STANDBY), Warn),
+        (without_alua(ACTIVE, ("active", 2), ("standby", 2)), Warn),
+        (without_alua(ACTIVE, ("active", 2), ("standby", 3), ("standby", 4)), None),
+        (without_alua(ACTIVE, ACTIVE, ("standby", 2), ("standby", 2)), None),
+        (without_alua(STANDBY, STANDBY), None),
+        (without_alua(("active", 0), ("standby", 0)), None),
+        (without_alua(("failed", 1), ACTIVE, STANDBY), NotChecked),
+        (without_alua(("transient", 1), ACTIVE, STANDBY), NotChecked),
+        (without_alua(STANDBY, ACTIVE, access_state="transitioning"), NotChecked),
+    ],
+)
+def test_standby_paths_in_a_group_with_active_ones_are_reported_outside_a_takeover(cell, kind):
+    [check] = (check for check in CHECKS if check.code == "mixed-path-group")
+    objections = [result for result in check.run(evidence_of(n1=[cell])) if not isinstance(result, Examined)]
+    assert [type(result) for result in objections] == ([kind] if kind else [])
+    assert all("`path_grouping_policy failover`" in result.cure for result in objections if kind is Warn)
+
+
 def test_without_a_majority_both_nodes_are_named():
     found = results(n1=[SOUND, settings()], n2=[SOUND, settings(handler="0")])
     assert found == {("map-settings-differ", "n1"), ("map-settings-differ", "n2")}

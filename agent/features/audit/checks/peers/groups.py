@@ -22,12 +22,18 @@ from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.situations import Situation
-from apply.health.classify import PathClass
+from apply.health.classify import USABLE, PathClass
 from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
+from store.codes.precautions import RECONFIGURE
 
 NO_PRIORITY = "a path is down or has no priority"
 _CONSTANT = frozenset({1})
 """The priorities of `prio const`."""
+_SEPARATE_STANDBY = (
+    "If the array is in a takeover, repeat the audit afterwards. Otherwise set the `prio` that its vendor recommends together with "
+    f"`path_grouping_policy group_by_prio`, or set `path_grouping_policy failover`. Then {RECONFIGURE}"
+)
+"""With one priority for all paths, the code's own step would form the same group again."""
 
 
 def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
@@ -70,7 +76,7 @@ def _constant_despite_alua(evidence: AuditEvidence, columns: Mapping[str, Mappin
 
 
 def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the path groups in which optimized paths share the I/O with non-optimized or standby paths."""
+    """Find the path groups in which optimized paths share the I/O with non-optimized paths, or any active paths with standby paths."""
     yield from _unknown_priorities(evidence)
     for node, situation, luns in situations(evidence):
         if not has_map(situation):
@@ -86,6 +92,22 @@ def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
                 others.add(path.group)
         if optimized & others:
             yield Warn(node, "one path group contains both optimized and non-optimized paths", luns=luns)
+        elif not _groups_with(situation, PathClass.ACTIVE) & _groups_with(situation, PathClass.STANDBY):
+            continue
+        elif not _may_be_in_takeover(situation):
+            yield Warn(node, "one path group contains both active and standby paths", _SEPARATE_STANDBY, luns)
+        elif _has_priorities(situation):  # otherwise it is already listed as not checked
+            yield NotChecked(node, "the array seems to be in a takeover", luns, settle=steps.WAIT_FOR_STATE)
+
+
+def _groups_with(situation: Situation, path_class: PathClass) -> set[int]:
+    """Return the groups that have a path of this class. The number 0 means that the node does not report the group."""
+    return {path.group for path in situation.detail.path_list if path.cls == path_class.value} - {0}
+
+
+def _may_be_in_takeover(situation: Situation) -> bool:
+    """Return whether a path is down, being checked or in a transition. The other paths then change their states one by one."""
+    return any(path.cls not in USABLE or path.access_state for path in situation.detail.path_list)
 
 
 def different_groups(evidence: AuditEvidence) -> Iterator[Result]:
