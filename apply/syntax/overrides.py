@@ -12,6 +12,7 @@ from functools import lru_cache
 from apply.options.lookup import canonical_name
 from apply.options.posix_regex import compile_regex
 from apply.options.tables import PINNED, REFUSED_OPTIONS
+from apply.syntax.corrections import placement_hint
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, Expression, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.reader import Statement, parse_conf
 from store.codes.entry import Severity
@@ -210,10 +211,8 @@ class _Checker:
 
     def _suggest(self, keyword: str, grammar: SectionGrammar) -> str:
         """Return a hint for an unknown keyword: the section that it belongs in, or a similar keyword."""
-        places = [name for name, section in FILE_GRAMMAR.sections.items() if name != "multipaths" and keyword in section.keywords]
-        places += ["devices { device { } }"] if keyword in FILE_GRAMMAR.sections["devices"].sections["device"].keywords else []
-        if places:
-            return f"Move the keyword to {' or '.join(places)}"
+        if hint := placement_hint(keyword, allows_luns=False):
+            return hint
         self._guesses += 1
         similar = closest_keyword(keyword, tuple(grammar.keywords)) if self._guesses <= _MAX_GUESSES else None
         return f"Did you mean {similar}?" if similar else ""

@@ -180,6 +180,7 @@ VALIDATION_NOTES = described_codes(
         "import-row": "a row of an imported list is skipped, because it identifies no LUN to add",
         "import-base": "a storage is imported without its `base`, which does not identify a LUN",
         "import-exception": "a blacklist exception alone does not add its LUN to the configuration",
+        "import-activates": "multipathd does not apply a part of the file as it is written, but the import puts it into effect",
         "import-loose": "a misplaced subsection is imported as if it were in its proper section",
     },
 )

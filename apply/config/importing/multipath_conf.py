@@ -2,7 +2,7 @@
 
 `defaults` and the `multipath` sections become options, and the other sections become overrides. A setting is skipped if multipathd
 would ignore or change it, if Pathmesh pins it, or if no option or rule can express it. Each skipped setting gets a note with its
-line and the reason.
+line and the reason. A setting that takes effect only through the import gets a warning (`apply.config.importing.activated`).
 """
 
 import re
@@ -14,18 +14,20 @@ from msgspec.structs import replace
 from apply.config.checks.lint import KEY_PER_NODE_HINT, SHARED_KEY_REASON
 from apply.config.checks.validate import check_edit
 from apply.config.host_facts import HostFacts
+from apply.config.importing.activated import Imported, activated_statements
 from apply.config.importing.merging import merge_sections, missing_statements, render_statements
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
-from apply.options.lookup import conf_value, find_option
+from apply.options.lookup import find_option
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
 from apply.options.tables import INEFFECTIVE_OPTIONS, OPTION_TABLES, PINNED
 from apply.options.wwid import check_wwid, parse_wwid
+from apply.syntax.corrections import OLD_SECTIONS, PARENT_SECTIONS, corrected_keyword, corrected_value, placement_hint
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.lexer import is_brace, split_conf_lines, tokenise
 from apply.syntax.overrides import check_overrides_text, limit_problems
-from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
+from apply.syntax.reader import EMPTY_CONF, ConfSyntaxError, Statement, parse_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options, parse_bool
@@ -34,9 +36,6 @@ from store.shell import shell_command
 
 OVERRIDE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")
 """Sections that become overrides."""
-PARENT_SECTIONS = {"device": "devices", "multipath": "multipaths"}
-"""Subsections that array manuals often show on their own, and the sections that they belong in."""
-_OLD_SECTIONS = {"devnode_blacklist": "blacklist"}
 
 _SECTION_CONFIG = re.compile(r"[a-z][a-z0-9-]*:")
 _TOLERATED_CODES = frozenset({"overrides-queueing", "overrides-duplicate", "overrides-more"})
@@ -49,6 +48,7 @@ _FIND_MULTIPATHS_HINT = (
     "LUN has no map until you run `pathmesh lun add WWID`. If a storage plugin or CSI driver needs the host's value, keep the line in "
     'the host\'s file and set multipath.find_multipaths = "host" on that node'
 )
+_ACTIVATED_HINT = "If you do not want that, remove it from the file before the import, or undo the import with `pathmesh config revert`"
 _PINNED_HINTS = {"user-friendly-names": _FRIENDLY_NAMES_HINT, "find-multipaths": _FIND_MULTIPATHS_HINT}
 
 
@@ -66,6 +66,10 @@ class ImportedFile:
     """The sections that become overrides, one for each name."""
     notes: list[Finding] = field(default_factory=list)
     positions: dict[tuple[str, str], Statement] = field(default_factory=dict)
+    wwid_lines: list[tuple[str, Statement]] = field(default_factory=list)
+    """The `wwid` statements, each with the key of its section."""
+    root: Statement = EMPTY_CONF
+    """The file as it was written."""
 
     @property
     def overrides(self) -> str:
@@ -101,15 +105,16 @@ def is_multipath_conf(text: str) -> bool:
 
 def read_multipath_conf(text: str) -> ImportedFile:
     """Parse the parts of a multipath.conf that Pathmesh can represent. This never raises."""
-    imported = ImportedFile()
     root, errors = parse_conf(text)
+    imported = ImportedFile(root=root)
     for error in errors:
         imported.note("overrides-syntax", "", error, error.message)
     override_sections: dict[str, list[Statement]] = {}
     for statement in root.children:
-        statement = replace(statement, keyword=_OLD_SECTIONS.get(statement.keyword, statement.keyword))
+        statement = replace(statement, keyword=OLD_SECTIONS.get(statement.keyword, statement.keyword))
         if statement.value is not None:
-            imported.note("import-syntax", "", statement, f"{statement.keyword[:60]} is outside of a section")
+            message = f"{statement.keyword[:60]} is outside of a section"
+            imported.note("import-syntax", "", statement, message, placement_hint(corrected_keyword(statement.keyword)))
         elif statement.keyword == "defaults":
             _import_options(imported, Scope.DEFAULTS, DEFAULTS, statement.children)
         elif statement.keyword == "multipaths":
@@ -147,7 +152,7 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
     overrides are extended and never replaced.
     """
     sections = {key: dict(options) for key, options in imported.sections.items()}
-    draft = ImportedFile(sections, imported.override_sections, list(imported.notes), imported.positions)
+    draft = ImportedFile(sections, imported.override_sections, list(imported.notes), imported.positions, imported.wwid_lines, imported.root)
     present = document.get(OVERRIDES, {}).get("text", "")
     if draft.override_sections and parse_conf(present)[1]:
         message = "the overrides in the file are skipped, because the existing overrides have errors"
@@ -170,7 +175,21 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
         errors = [problem for problem in check_edit(document, after, hosts, models) if problem.severity is Severity.ERROR]
         if not [problem for problem in errors if _drop_cause(draft, document, problem)]:
             break
-    return changes, limit_problems(draft.notes)
+    # These warnings come first, so that many other notes cannot displace them.
+    return changes, limit_problems([*_activation_notes(draft, hosts), *draft.notes])
+
+
+def _activation_notes(draft: ImportedFile, hosts: HostFacts) -> list[Finding]:
+    """Return a warning for each part of the draft that multipathd does not apply when it reads the file itself."""
+    statements = [statement for _, statement in render_statements(draft.override_sections, "") if statement and statement.value is not None]
+    statements += [statement for (key, name), statement in draft.positions.items() if name in draft.sections.get(key, {})]
+    statements += [statement for key, statement in draft.wwid_lines if key in draft.sections]
+    positions = {(statement.line, statement.column) for statement in statements}
+    versions = {tools.version for tools in hosts.node_tools() if tools.version is not None}
+    warnings = ImportedFile()
+    for statement, reason in activated_statements(draft.root, Imported(positions, versions)):
+        warnings.note("import-activates", "", statement, f"{reason}. The import puts it into effect on all nodes", _ACTIVATED_HINT)
+    return warnings.notes
 
 
 def _changes(draft: ImportedFile, document: Document) -> dict[str, Options | None]:
@@ -207,6 +226,7 @@ def _import_lun(imported: ImportedFile, block: Statement) -> None:
     if key in imported.sections:
         message = f"LUN {wwid} appears more than once, so the last value of a repeated option applies"
         imported.note("import-duplicate", key, block, message, severity=Severity.INFO)
+    imported.wwid_lines.append((key, wwid_statements[wwid]))
     _import_options(imported, Scope.WWID, key, [child for child in block.children if child.keyword != "wwid"])
 
 
@@ -250,7 +270,8 @@ def _refusal(scope: Scope, setting: Statement) -> tuple[str, str, str] | None:
             return "bad-value", f"{keyword} {outcome.reason}", ""
         normalize_option_value(scope, name, value)
     except UsageError as error:
-        return error.code, error.message, _PINNED_HINTS.get(name, error.hint)
+        place = placement_hint(corrected_keyword(keyword)) if error.code == "unknown-option" and spec is None else ""
+        return error.code, error.message, place or _PINNED_HINTS.get(name, error.hint)
     if spec is None:
         return "import-unknown", "multipathd has no such keyword in this section", ""
     return None
@@ -264,15 +285,8 @@ def _fix_spelling(statement: Statement, grammar: SectionGrammar) -> Statement:
     if statement.value is None:
         subgrammar = grammar.sections.get(statement.keyword)
         return replace(statement, children=[_fix_spelling(child, subgrammar) for child in statement.children]) if subgrammar else statement
-    spec, name = grammar.keywords.get(statement.keyword), normalize_option_name(statement.keyword)
-    if spec is None or spec.reader.read(statement.value).effect not in (ValueEffect.IGNORED, ValueEffect.BREAKS):
-        return statement
-    try:
-        option = conf_value(find_option(Scope.DEFAULTS, name), normalize_option_value(Scope.DEFAULTS, name, statement.value))
-    except UsageError:
-        return statement
-    accepted = (value for value in (statement.value.lower(), option) if spec.reader.read(value).effect is ValueEffect.ACCEPTED)
-    return replace(statement, value=next(accepted, statement.value))
+    spec = grammar.keywords.get(statement.keyword)
+    return replace(statement, value=corrected_value(spec, statement.keyword, statement.value)) if spec else statement
 
 
 def _drop_invalid_overrides(imported: ImportedFile) -> None:

@@ -11,7 +11,7 @@ from functools import partial
 from apply.config.importing.bindings_wwids import read_bindings, read_wwids
 from apply.config.importing.lsvdisk import is_lsvdisk
 from apply.config.importing.lun_lists import is_table_not_bindings, is_topology, read_table, read_topology
-from apply.config.importing.multipath_conf import PARENT_SECTIONS, Importer, is_multipath_conf, plan_import, read_multipath_conf
+from apply.config.importing.multipath_conf import Importer, is_multipath_conf, plan_import, read_multipath_conf
 from apply.config.importing.own_format import ImportedSections, read_json, read_section_config
 from apply.config.importing.proxmox import read_proxmox
 from apply.config.importing.proxmox_luns import read_proxmox_luns
@@ -22,6 +22,7 @@ from apply.options.normalize import normalize_option_name
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
 from apply.syntax import lexer
+from apply.syntax.corrections import OLD_SECTIONS, PARENT_SECTIONS
 from apply.syntax.keywords import FILE_GRAMMAR
 from apply.syntax.multipath_cfg import LUN_PROPERTIES
 from apply.syntax.reader import Statement, read_conf
@@ -60,7 +61,7 @@ _COMMENT_FINDERS: Mapping[FileFormat, FreeTextLocator] = {
     FileFormat.LUN_TABLE: lambda _: 0,  # spreadsheets save titles and descriptions in Windows-1252
     FileFormat.MULTIPATH_CFG: section_config.free_text_start,
 }
-_TOP_LEVEL_SECTIONS = frozenset({*FILE_GRAMMAR.sections, "devnode_blacklist", *PARENT_SECTIONS})
+_TOP_LEVEL_SECTIONS = frozenset({*FILE_GRAMMAR.sections, *OLD_SECTIONS, *PARENT_SECTIONS})
 _JSON = re.compile(r"\s*(?:\{|\[\s*[\[{\]])")
 _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
 _OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
