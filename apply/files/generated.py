@@ -1,11 +1,21 @@
-"""Hints about foreign configuration files. Proxmox VE overwrites the drop-ins that it generates, so no hint may ask to edit them."""
+"""The owners of a host's files. An edit is lost when the owner next writes the file.
 
+Proxmox VE's drop-ins are known by name, and no hint may ask to edit them. Any other owner is known from the file's header, and
+`agent.cluster.diagnosis.file_owners` adds it to each step that edits the file.
+"""
+
+import re
 from fnmatch import fnmatchcase
 from pathlib import PurePath
 
+from apply.files.other_managers import manager_of
 from store.codes.precautions import RELEASE
 from store.shell import in_sentence
 
+_INSTALLER = re.compile(r"anaconda|curtin|subiquity|installer", re.IGNORECASE)
+"""The programs that write a file only once."""
+_RELEASED_BY_VDSM = re.compile(r"[^\n]*\n# VDSM PRIVATE")
+"""With this second line, VDSM leaves the file to the admin."""
 _LUN_ENTRIES = "pve-aliases.conf"
 _FIXED_DEFAULTS = "pve-defaults.conf"
 _NAMING_KEYWORDS = ("alias", "user_friendly_names")
@@ -14,6 +24,14 @@ _NAMING_KEYWORDS = ("alias", "user_friendly_names")
 def is_generated_by_proxmox(path: str) -> bool:
     """Return whether the path is that of a drop-in that Proxmox VE generates."""
     return fnmatchcase(PurePath(path).name, "pve-*.conf")
+
+
+def owner_of(path: str, text: str) -> str:
+    """Return the program that may overwrite a file, or "" if none is known. The start of the file's text is enough."""
+    if is_generated_by_proxmox(path):
+        return "Proxmox VE"
+    owner = manager_of(text).partition(". ")[0]
+    return "" if _RELEASED_BY_VDSM.match(text) or _INSTALLER.search(owner) else owner
 
 
 def removal_hint(path: str, keyword: str) -> str:

@@ -64,7 +64,7 @@ from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.activity import activity_files
 from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
 from scripts.golden.host.attachments import attachment_files, last_path_files, namespace_attachment_files
-from scripts.golden.host.audit import audit_files, fault_files
+from scripts.golden.host.audit import audit_files, fault_files, owner_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.audit_failover import failover_fact_files
 from scripts.golden.host.audit_layers import layer_fact_files
@@ -193,7 +193,7 @@ def main(arguments: Sequence[str]) -> None:
                 directory,
                 {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},
             )
-            create_files(directory, {"path_reasons-1": path_reason_files, "audit_faults-1": fault_files})
+            create_files(directory, {"path_reasons-1": path_reason_files, "audit_faults-1": fault_files, "audit_owners-1": owner_files})
         case ["usable"] | ["usable", _]:
             create_files(
                 directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files, "repairs-1": repair_files}

@@ -13,6 +13,7 @@ from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.cluster.diagnosis.connections import ExplainedFailure
 from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
 from agent.cluster.diagnosis.distributions import with_host_commands
+from agent.cluster.diagnosis.file_owners import FileOwners
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.impact.namespaces import LunRows
@@ -88,6 +89,7 @@ class Evidence:
     """The findings of features in the last reports of nodes that no longer report. They are shown, but do not count."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
+    file_owners: FileOwners = field(default_factory=dict)
     san_errors: Sequence[SanError] = ()
     setups: Setups = NO_SETUPS
     """The warnings that an admin can accept. `rows` already lack the accepted ones."""

@@ -95,6 +95,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         setups=evidence.setups,
         outages=evidence.outages,
         distributions=evidence.distributions,
+        file_owners=evidence.file_owners,
         excused_nodes=evidence.excused_nodes,
         learning_nodes=evidence.learning_nodes,
         whole=evidence.whole,

@@ -34,6 +34,7 @@ from agent.cluster.problems.starts import ProblemStarts
 from agent.cluster.problems.stranded_guests import StrandedGuests
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import command_aliases, display_names
+from agent.cluster.view.queries.file_owners import reported_owners
 from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.cluster.view.queries.trials import overdue_trials
@@ -273,6 +274,7 @@ class Problems:
             last_findings=[item for contribution in found.contributions for item in contribution.last_findings],
             san_errors=san_errors(view, _fresh(found.reporters), found.reporting_in_maintenance),
             distributions=other_distributions(view),
+            file_owners=reported_owners(view, found.reporters),
             excused_nodes=_excused_nodes(view),
             learning_nodes=_learning_nodes(view),
             undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},

@@ -1,6 +1,8 @@
 """The faults in a host's multipath files. The host finds them itself, so the files are never sent."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+
+from msgspec import UNSET, UnsetType
 
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
@@ -26,3 +28,5 @@ class FileFacts(Facts, frozen=True):
     """The reasons why files were not checked."""
     daemon_error: str = ""
     """The reason why multipathd's version, settings and LUNs are unknown."""
+    owners: Mapping[str, str] | UnsetType = UNSET
+    """The programs that may overwrite a file that a step may edit, by path. It is UNSET if none is known."""

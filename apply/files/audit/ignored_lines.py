@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Set
 from typing import NamedTuple
 
 from apply.options.option import ToolsVersion, format_release
+from apply.syntax.corrections import correction
 from apply.syntax.keywords import SectionGrammar, closest_keyword, first_release
 from apply.syntax.reader import ConfSyntaxError, Statement
 from store.errors import quote_for_message
@@ -35,6 +36,17 @@ def ignored_lines(grammar: SectionGrammar, section: Statement, dialect: Dialect)
             yield ConfSyntaxError(statement.line, statement.column, reason)
         elif statement.value is None and statement.keyword in grammar.sections:
             yield from ignored_lines(grammar.sections[statement.keyword], statement, dialect)
+
+
+def corrections_by_line(grammar: SectionGrammar, section: Statement) -> dict[int, str]:
+    """Return the known corrections of a section and of its subsections, which are those of the import."""
+    corrections = {}
+    for statement in section.children:
+        if hint := correction(grammar, statement):
+            corrections[statement.line] = hint
+        elif statement.value is None and statement.keyword in grammar.sections:
+            corrections |= corrections_by_line(grammar.sections[statement.keyword], statement)
+    return corrections
 
 
 def _why_ignored(grammar: SectionGrammar, parent: str, statement: Statement, dialect: Dialect) -> str:

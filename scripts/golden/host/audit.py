@@ -17,6 +17,7 @@ from store.codes.audit.files import HOST_PROBLEM
 
 _FAULTS = [FileFault("key", "evidence", "Cure")]
 FILE_FACTS = FileFacts(_FAULTS, _FAULTS, _FAULTS, ["cannot read a file"], "multipathd is not running")
+OWNER_FACTS = FileFacts(owners={"/etc/fstab": "Ansible"})
 WARNING = Warn("n2", "a path has failed", luns=["36001405a"], key="path-failed", broken=True)
 PREFIX = Warn("n1", "another prefix", key="address 10.0.1.11", faults="other-prefix")
 LOST_ADDRESS = PREFIX._replace(evidence="no address", faults="address-missing")
@@ -31,6 +32,11 @@ def audit_files() -> Iterator[tuple[str, bytes]]:
     yield "files.cell", msgspec.msgpack.encode(facts_cell(FILE_FACTS.SUBJECT, FILE_FACTS))
     folded = (HOST_PROBLEM, WARNING._replace(faults=None), [Place(("n1", "n2"), ("36001405a",)), Place(("n3",), ("36001405b",))])
     yield "accepted.json", json.dumps({ACCEPTED_PREFIX + warning_id(*folded): acceptance_value(*folded, "test nodes")}).encode()
+
+
+def owner_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of the cell with the owners of a host's files."""
+    yield "files.cell", msgspec.msgpack.encode(facts_cell(OWNER_FACTS.SUBJECT, OWNER_FACTS))
 
 
 def fault_files() -> Iterator[tuple[str, bytes]]:

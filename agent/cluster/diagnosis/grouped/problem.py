@@ -4,6 +4,7 @@ from functools import cached_property
 
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, CONNECTIONS_WORK, OTHER_LUNS_WORK, PLANNED_HINT, STANDBY_BY_DESIGN
 from agent.cluster.diagnosis.connections import connection_advice
+from agent.cluster.diagnosis.file_owners import owner_warning
 from agent.cluster.diagnosis.grouped.affected import lost_disks, problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
@@ -109,6 +110,13 @@ class Problem(ProblemExtent):
         return self._advice(self.reason_step.text_in_details if self.reason_step else "").text
 
     def _advice(self, of_reason: str) -> Advice:
+        advice = self._advice_for_any_host(of_reason)
+        if not self.evidence.file_owners:  # this saves building the message
+            return advice
+        warning = owner_warning(advice.text, self.message, self.nodes, self.evidence.file_owners)
+        return Advice.of(warning, advice) if warning else advice
+
+    def _advice_for_any_host(self, of_reason: str) -> Advice:
         if self.standby_candidates:
             return Advice.of(self._repair(of_reason), STANDBY_BY_DESIGN.with_problem_ids([self.id]))
         if not self._quickest_repair:

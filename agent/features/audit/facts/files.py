@@ -1,17 +1,22 @@
 """The reader for the checks that the host's own files work."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from pathlib import PurePath
+from pathlib import Path, PurePath
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from agent.cluster.diagnosis.file_owners import EDITED_FILES
 from agent.cluster.view.queries.host_facts import parse_tools_version
-from agent.host.readers.source import AuditHost, Source
+from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.config.checks.missed_luns import missed_models, missed_wwids
 from apply.files.audit.claimed_disks import claimed_disks
-from apply.files.audit.ignored_lines import Dialect, ignored_lines, printed_settings
+from apply.files.audit.ignored_lines import Dialect, corrections_by_line, ignored_lines, printed_settings
 from apply.files.audit.unused_settings import hidden_defaults, unloaded_settings
-from apply.files.generated import correction_hint, is_generated_by_proxmox
+from apply.files.generated import correction_hint, is_generated_by_proxmox, owner_of
 from apply.files.host_paths import HostPaths
+from apply.files.other_managers import HEAD_BYTES
 from apply.files.render import DROP_IN_NAMES
 from apply.multipathd.topology import DaemonSnapshot
 from apply.options.option import ToolsVersion
@@ -26,6 +31,8 @@ from store.threads import run_in_thread
 MAX_FAULTS = 12
 """How many faults a host reports for each check. With `_MAX_TEXT_CHARS`, this keeps the facts within one cell."""
 _MAX_TEXT_CHARS = 500
+_MAX_OWNERS = 32
+_MAX_PATH_CHARS = 150
 _EDIT_OVERRIDES = "For that, edit the output of `pathmesh overrides show`, and save it with `pathmesh overrides set`"
 _RELOAD = f"Then {RECONFIGURE}, while all paths are up"
 
@@ -43,7 +50,30 @@ class FileReader:
         except PathmeshError as error:
             daemon_error = error.message
         version = parse_tools_version(host.cells.node_facts(host.node).tools_version)
-        return await run_in_thread(check_files, host.access.paths, daemon, version, daemon_error)
+        facts = await run_in_thread(check_files, host.access.paths, daemon, version, daemon_error)
+        owners = await run_in_thread(file_owners, host.access.paths, root_of(host))
+        return replace(facts, owners=owners or UNSET)
+
+
+def file_owners(paths: HostPaths, root: Path) -> dict[str, str]:
+    """Return the known owners of the files that steps edit, by path. This call blocks."""
+    heads = paths.foreign_files()
+    for kind in EDITED_FILES:
+        for pattern in kind.patterns:
+            heads |= {f"/{file.relative_to(root)}": _head(file) for file in sorted(root.glob(pattern))}
+    owners = [(path, owner_of(path, head)) for path, head in heads.items() if len(path) <= _MAX_PATH_CHARS]
+    known = [(_clean(path), _clean(owner)) for path, owner in owners if owner]
+    return dict(known[:_MAX_OWNERS])
+
+
+def _head(file: Path) -> str:
+    try:
+        if not file.is_file():  # a masked unit is a link to /dev/null
+            return ""
+        with file.open(encoding="utf-8", errors="replace") as stream:
+            return stream.read(HEAD_BYTES)
+    except OSError:
+        return ""
 
 
 def check_files(paths: HostPaths, daemon: DaemonSnapshot | None, version: ToolsVersion | None, daemon_error: str = "") -> FileFacts:
@@ -65,8 +95,11 @@ def _is_managed(path: str) -> bool:
 
 def _errors(texts: Mapping[str, str], dialect: Dialect) -> Iterator[FileFault]:
     for path, text in texts.items():
-        cure = correction_hint(path) or f"Correct or remove the line. {_RELOAD}"
-        for error in sorted([*file_errors(text), *ignored_lines(FILE_GRAMMAR, read_conf(text), dialect)]):
+        root = read_conf(text)
+        corrections = corrections_by_line(FILE_GRAMMAR, root)
+        for error in sorted([*file_errors(text), *ignored_lines(FILE_GRAMMAR, root, dialect)]):
+            step = corrections.get(error.line, "Correct or remove the line")
+            cure = correction_hint(path) or f"{step}. {_RELOAD}"
             yield FileFault(f"{PurePath(path).name} {error.message}", f"{path}, line {error.line}: {error.message}", cure)
 
 

@@ -1,14 +1,16 @@
 """The input of all checks of the audit."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from agent.cluster.diagnosis.file_owners import FileOwners, owner_warning
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.file_owners import reported_owners
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.index import san_of_cells
@@ -97,6 +99,16 @@ class AuditEvidence:
     def namespaces(self) -> Mapping[str, NodeNamespaces]:
         """The native NVMe namespaces of each checked node."""
         return {node: NodeNamespaces(self.cells, node) for node in self.nodes}
+
+    @cached_property
+    def file_owners(self) -> FileOwners:
+        """The owners of the checked nodes' files."""
+        return reported_owners(self.cells, self.nodes)
+
+    def with_owners(self, step: str, finding: str, nodes: Iterable[str]) -> str:
+        """Return the step for a finding on these nodes, preceded by the owner of each file that it edits."""
+        warning = owner_warning(step, finding, nodes, self.file_owners)
+        return f"{warning}. {step}" if warning else step
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

@@ -135,7 +135,8 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     """Return one warning with its completed texts."""
     nodes = [node for place in item.places for node in place.nodes]
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
-    cure = advice.with_problem_ids([item.id]).instructions()
+    # The list of problems has completed its own hints.
+    cure = text_of(item.warning.cure) if check.code == HOST_PROBLEM else advice.with_problem_ids([item.id]).instructions()
     entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
     title, german = _DOUBT_TITLES if item.is_doubt else check.fault or (entry.description, entry.german)
     place = _place_json(item.places, evidence)
@@ -150,7 +151,7 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
         "luns": place["luns"],
         "where": place["where"],
         "consequence": item.warning.consequence or check.consequence,
-        "cure": text_of(item.warning.cure) if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
+        "cure": evidence.with_owners(cure, item.warning.evidence, nodes),
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
         "problems": [],
@@ -162,7 +163,8 @@ def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJs
     for text, places in outcome.not_checked.items():
         place = _place_json(places, evidence)
         gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
-        gaps[text]["cure"] = fill_place(outcome.steps[text], abbreviate_list(place["nodes"], _MAX_LISTED_NODES))
+        step = fill_place(outcome.steps[text], abbreviate_list(place["nodes"], _MAX_LISTED_NODES))
+        gaps[text]["cure"] = evidence.with_owners(step, text, place["nodes"])
         if text in outcome.limits:
             gaps[text]["is_limit"] = True
     if NEEDS_CLUSTER in gaps:

@@ -87,7 +87,7 @@ def layers_json(outcomes: Iterable[Outcome], evidence: AuditEvidence) -> list[Au
             for members, (_, positions) in zip(stacks.setdefault(key, [_Members() for _ in rows]), rows, strict=True):
                 for position in positions:
                     members.add(node, position, layers.groups[position])
-    documents = [_stack_json(rows, members, luns[rows]) for rows, members in stacks.items()]
+    documents = [_stack_json(rows, members, luns[rows], evidence) for rows, members in stacks.items()]
     return sorted(documents, key=lambda stack: (_WORST_FIRST.index(stack["result"]), _rank(stack["kind"])))
 
 
@@ -151,7 +151,7 @@ def _from_result(kind: str, code: Code, result: Warn | NotChecked, is_accepted: 
     return _Judged(kind, NOT_CHECKED, result.reason, result.settle, code, is_accepted)
 
 
-def _stack_json(rows: Sequence[_Judged], members: Sequence[_Members], luns: Iterable[str]) -> AuditStackJson:
+def _stack_json(rows: Sequence[_Judged], members: Sequence[_Members], luns: Iterable[str], evidence: AuditEvidence) -> AuditStackJson:
     layers: list[AuditLayerJson] = [
         {
             "kind": row.kind,
@@ -159,7 +159,7 @@ def _stack_json(rows: Sequence[_Judged], members: Sequence[_Members], luns: Iter
             "count": of_row.count,
             "result": row.result,
             "evidence": row.evidence,
-            "cure": row.cure,
+            "cure": evidence.with_owners(row.cure, row.evidence, (node for node, _ in of_row.places)),
             "code": row.code,
             "accepted": row.accepted,
         }

@@ -80,6 +80,7 @@ def status_evidence(evidence: AuditEvidence, direct: Sequence[DirectDisk], reaso
         notes={node: notes},
         name_of=evidence.name_of,
         node_count=1,
+        file_owners=evidence.file_owners,
         contributed=list(direct_use_findings(single_path_uses({node: direct}), NO_ROWS)),  # no later poll reports a pending map
         outages=build_outages(san, find_causes(san, evidence.name_of), (), rows),
         reasons=Reasons(san, {node: reasons}),

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from agent.features.audit.facts.files import MAX_FAULTS, check_files
+from apply.config.importing.multipath_conf import read_multipath_conf
 from apply.files.audit.claimed_disks import claimed_disks
 from apply.files.audit.ignored_lines import Dialect, ignored_lines
 from apply.files.host_paths import HostPaths
@@ -148,3 +149,33 @@ def test_the_rule_for_a_claimed_disk_excludes_no_other_lun():
     assert 'vendor "^IET$"' in next(claimed_disks([longhorn])).cure
     assert 'wwid "^a$"' in next(claimed_disks([longhorn, san])).cure
     assert 'devnode "^rbd[0-9]"' in next(claimed_disks([tgt_map("c", dev="rbd0")])).cure
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        (device("A", "B", "polling_interval 5"), "Move the keyword to defaults"),
+        (section("defaults", "devnode sdb"), "Move the keyword to blacklist or blacklist_exceptions"),
+        (section("defaults", "alias data"), "Move the keyword to multipaths { multipath { } }"),
+        ("verbosity 3\n", "Move the keyword to defaults"),
+    ],
+)
+def test_the_audit_and_the_import_name_the_same_place_for_a_keyword(check, text, hint):
+    [error] = check(text, loaded="").errors
+    [note] = read_multipath_conf(text).notes
+    assert note.hint == hint and error.cure.startswith(f"{hint}. ")
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        (section("devnode_blacklist", "devnode sdb"), "rename the section to `blacklist`"),
+        (section("device", "vendor A", "product B"), "Move the section into devices { }"),
+        (section("defaults", "default_no_path_retry 3"), "Write the keyword as `no_path_retry`"),
+        (section("defaults", "path_selector round-robin"), 'Write the line as `path_selector "round-robin 0"`'),
+        (section("defaults", "failback soon"), "Correct or remove the line"),
+    ],
+)
+def test_the_audit_suggests_the_correction_that_the_import_makes(check, text, hint):
+    [error] = check(text, loaded="").errors
+    assert hint in error.cure
