@@ -12,6 +12,7 @@ from apply.cells.audit.boot import Start
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.host.kernel.mounts import unescaped
 from apply.multipathd.topology import sanitize
+from apply.volumes.boot.systemd_syntax import unit_settings
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.model import BlockDevice
 
@@ -19,7 +20,8 @@ FSTAB, CRYPTTAB = "/etc/fstab", "/etc/crypttab"
 INITRAMFS_MOUNTS = ("/", "/usr")
 _KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
 _UNIT_DIRECTORY = "etc/systemd/system"
-_UNIT_SETTING = re.compile(r"^[ \t]*(What|Where|Type|Options|DefaultDependencies)[ \t]*=(.*)", re.MULTILINE)
+_MAY_START = (Start.ENABLED, Start.NEEDS_FILE)
+"""The file that a unit's condition asks for can appear at any time."""
 _FALSE = frozenset({"0", "no", "false", "off"})
 _AUTOMOUNT = "x-systemd.automount"
 _TAG_DIRECTORIES = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
@@ -128,24 +130,25 @@ def _unit_entries(files: KernelFiles) -> Iterator[BootEntry]:
             continue
         file = f"{_UNIT_DIRECTORY}/{name}"
         settings = _unit_settings(files, file)
-        source, where = settings.get("What", ""), settings.get("Where", "")
+        source = settings.get("Mount.What", "")
+        where = settings.get("Mount.Where", "")
         if not where or not device_path(source).startswith("/dev/"):
             continue
         # In a unit, these two options have no effect.
-        options = frozenset(settings.get("Options", "").split(",")) - {"noauto", _AUTOMOUNT}
-        if units.service(name).start is not Start.ENABLED:
-            if units.service(f"{name.removesuffix('.mount')}.automount").start is not Start.ENABLED:
+        options = frozenset(settings.get("Mount.Options", "").split(",")) - {"noauto", _AUTOMOUNT}
+        if units.service(name).start not in _MAY_START:
+            if units.service(f"{name.removesuffix('.mount')}.automount").start not in _MAY_START:
                 continue
             options |= {_AUTOMOUNT}
-        has_own_order = settings.get("DefaultDependencies", "").lower() in _FALSE
-        yield BootEntry(f"/{file}", source, where.rstrip("/") or "/", settings.get("Type", ""), options, has_own_order)
+        has_own_order = settings.get("Unit.DefaultDependencies", "").lower() in _FALSE
+        yield BootEntry(f"/{file}", source, where.rstrip("/") or "/", settings.get("Mount.Type", ""), options, has_own_order)
 
 
 def _unit_settings(files: KernelFiles, file: str) -> dict[str, str]:
-    """Return the settings of a unit after its drop-ins."""
+    """Return the last value of each setting of a unit, after its drop-ins."""
     drop_ins = [f"{file}.d/{name}" for name in files.names(f"{file}.d") if name.endswith(".conf")]
-    text = "\n".join(map(files.text, (file, *drop_ins)))
-    return {name: value.strip() for name, value in _UNIT_SETTING.findall(text.replace("\\\n", " "))}
+    settings = unit_settings(map(files.text, (file, *drop_ins)))
+    return {name: values[-1] for name, values in settings.items()}
 
 
 def _lines(files: KernelFiles, file: str) -> list[list[str]]:

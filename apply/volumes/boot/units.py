@@ -5,7 +5,6 @@ Units in /run are ignored, because they do not survive a reboot.
 
 import os
 import re
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path, PurePosixPath
@@ -14,16 +13,13 @@ from typing import NamedTuple
 from apply.cells.audit.boot import Service, Start
 from apply.host.kernel.files import read_or_empty
 from apply.host.unit_escapes import escape, unescape
+from apply.volumes.boot.systemd_syntax import unit_settings
 
 _DIRECTORIES = ("etc/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system", "lib/systemd/system")
 """In order of precedence."""
 _USUAL_TARGETS = ("sysinit", "sockets", "multi-user")
 """The targets that are tried first, which saves listing all units on a sound host."""
-_DEPENDENCIES = re.compile(r"^(?:Wants|Requires|BindsTo) *=(.*)", re.MULTILINE)
-_REQUIRED_FILE = re.compile(r"^ConditionPathExists *= *(/.*)", re.MULTILINE)
 _STRONG = ("Unit.Requires", "Unit.BindsTo", "Unit.Requisite")
-_ONLY_ADDED = frozenset({"After", "Before", "BindsTo", "Requires", "RequiresMountsFor", "Requisite", "Wants", "WantsMountsFor"})
-"""The settings that an empty value does not reset."""
 _WITHOUT_FILE = (".device", ".slice", ".scope", ".mount")
 """The kinds of unit that can be active without a file."""
 _EARLY_TARGETS = ("local-fs.target", "swap.target", "cryptsetup.target")
@@ -57,8 +53,9 @@ class Units:
         usual_links = (f"{self._directories[0]}/{target}.target.wants/{name}" for target in _USUAL_TARGETS for name in starters)
         if not any(map(os.path.lexists, usual_links)) and starters.isdisjoint(self._enabled) and starters.isdisjoint(self._pulled_in):
             return Service(unit, Start.DISABLED)
-        for required in _REQUIRED_FILE.findall(read_or_empty(file)):
-            if _is_absent(self._root / required.lstrip("/")):
+        for required in self.values(unit, "Unit.ConditionPathExists"):
+            is_plain_path = required.startswith("/") and "%" not in required
+            if is_plain_path and _is_absent(self._root / required.lstrip("/")):
                 return Service(unit, Start.NEEDS_FILE, required)
         return Service(unit, Start.ENABLED)
 
@@ -99,7 +96,7 @@ class Units:
         """Return all values of a setting such as `Service.ExecStart`."""
         if unit not in self._settings:
             generated = [self._generated.texts[unit]] if self.is_generated(unit) else []
-            self._settings[unit] = _parse([*generated, *map(read_or_empty, self.files(unit))])
+            self._settings[unit] = unit_settings([*generated, *map(read_or_empty, self.files(unit))])
         return self._settings[unit].get(setting, [])
 
     def value(self, unit: str, setting: str) -> str:
@@ -204,8 +201,7 @@ class Units:
             file = self._file(unit)
             if file is None or file.is_char_device():
                 continue
-            text = "\n".join(map(read_or_empty, (file, *(entry for entry in self._entries(f"{unit}.d") if entry.suffix == ".conf"))))
-            wanted = set(" ".join(_DEPENDENCIES.findall(text)).split())
+            wanted = self.words(unit, "Unit.Wants", "Unit.Requires", "Unit.BindsTo")
             wanted.update(link.name for link in self._entries(f"{unit}.wants", f"{unit}.requires"))
             pending += wanted - units
             units |= wanted
@@ -237,22 +233,6 @@ def mounts_for(paths: Iterable[str]) -> Iterator[str]:
 
 def _template(unit: str) -> str:
     return re.sub(r"@.*\.", "@.", unit)
-
-
-def _parse(texts: Collection[str]) -> dict[str, list[str]]:
-    """Return the values of each setting as `Section.Name`. An empty value removes the earlier ones (systemd.syntax(7))."""
-    settings: dict[str, list[str]] = defaultdict(list)
-    for text in texts:
-        section = ""
-        for line in map(str.strip, text.replace("\\\n", " ").splitlines()):
-            name, equals, value = map(str.strip, line.partition("="))
-            if line.startswith("["):
-                section = line.strip("[]")
-            elif equals and value:
-                settings[f"{section}.{name}"].append(value)
-            elif equals and name not in _ONLY_ADDED:
-                settings.pop(f"{section}.{name}", None)
-    return dict(settings)
 
 
 def _is_absent(file: Path) -> bool:

@@ -8,6 +8,7 @@ from pathlib import Path
 from apply.host.kernel.files import KernelFiles
 from apply.host.udev_database import record_links
 from apply.volumes.boot.entries import device_path, present_device, read_entries
+from apply.volumes.boot.systemd_syntax import logical_lines
 from apply.volumes.boot.units import path_of
 from apply.volumes.in_use import refers_to_name
 from apply.volumes.inventory.device_cache import DeviceCache
@@ -21,7 +22,7 @@ _UNIT_SUFFIXES = (".mount", ".automount", ".swap", ".service", ".socket", ".targ
 _NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
 _DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
 _STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
-_COMMENT = re.compile(r"^\s*(?:[#;]|Description\s*=).*", re.MULTILINE)
+_DESCRIPTION = re.compile(r"Description\s*=")
 
 
 class NameUsers:
@@ -139,7 +140,8 @@ class NameUsers:
         for entry in self._entries:  # such as `x-systemd.requires=` and `header=`
             written += [(path, entry.file) for path in _devices_in(" ".join(sorted(entry.options)))]
         for file in self._unit_files():
-            written += [(path, f"/{file}") for path in _devices_in(_COMMENT.sub("", self._files.text(file)))]
+            lines = [line for line in logical_lines(self._files.text(file)) if not _DESCRIPTION.match(line)]
+            written += [(path, f"/{file}") for path in _devices_in("\n".join(lines))]
         return written
 
     def _unit_files(self) -> Iterator[str]:

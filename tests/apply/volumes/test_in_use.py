@@ -176,7 +176,10 @@ def guard(request: pytest.FixtureRequest, root: Path) -> UsageCheck:
         ({"etc/crypttab": "secret UUID=abc none luks"}, "listed in crypttab for secret"),
         ({"etc/crypttab": "pool UUID=other none luks\n#secret UUID=abc"}, ""),
         (UNIT | ENABLED, "listed in srv.mount for /srv"),
-        (UNIT | ENABLED | {f"{UNITS}/srv.mount.d/disk.conf": "What=/dev/sdz"}, ""),
+        (UNIT | ENABLED | {f"{UNITS}/srv.mount.d/disk.conf": "[Mount]\nWhat=/dev/sdz"}, ""),
+        (UNIT | ENABLED | {f"{UNITS}/srv.mount.d/disk.conf": "What=/dev/sdz"}, "listed in srv.mount for /srv"),
+        (ENABLED | {f"{UNITS}/srv.mount": "[Mount]\n#Options=ro,\\\nWhat=/dev/mapper/pool\nWhere=/srv"}, "listed in srv.mount for /srv"),
+        (UNIT | ENABLED | {f"{UNITS}/srv.mount.d/if.conf": "[Unit]\nConditionPathExists=/absent"}, "listed in srv.mount for /srv"),
         (UNIT, ""),
     ],
 )

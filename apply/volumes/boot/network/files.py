@@ -5,10 +5,8 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
+from apply.volumes.boot.systemd_syntax import Section
 from store.limits import limit
-
-Section = dict[str, list[str]]
-"""The values of each key, in the order of their lines."""
 
 
 def text_of(file: Path) -> str:
@@ -54,21 +52,6 @@ def mentioning(files: Iterable[Path], value: str) -> Path | None:
 def mentions(text: str, value: str) -> bool:
     """Return whether a text has a name, an address or a number outside a comment."""
     return value in text and re.search(rf"^[^#\n]*(?<![\w.]){re.escape(value)}(?![\w.])", text, re.MULTILINE) is not None
-
-
-def sections_of(text: str) -> list[tuple[str, Section]]:
-    """Return the sections of a file in the syntax of systemd or of a keyfile. Raises ValueError if a header is not closed."""
-    sections: list[tuple[str, Section]] = []
-    lines = [line.strip() for line in text.splitlines() if not line.lstrip().startswith(("#", ";"))]
-    for line in "\n".join(lines).replace("\\\n", " ").splitlines():
-        key, has_value, value = line.partition("=")
-        if line.startswith("["):
-            if not line.endswith("]"):
-                raise ValueError("invalid section header")
-            sections.append((line[1:-1], {}))
-        elif has_value and sections:
-            sections[-1][1].setdefault(key.strip(), []).append(value.strip())
-    return sections
 
 
 def merged(sections: Iterable[tuple[str, Section]], name: str) -> Section:

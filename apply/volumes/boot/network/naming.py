@@ -8,10 +8,11 @@ import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from apply.volumes.boot.network.files import Section, first_with, last, mentioning, merged, sections_of, text_of, with_contents
+from apply.volumes.boot.network.files import first_with, last, mentioning, merged, text_of, with_contents
 from apply.volumes.boot.network.networkd import DIRECTORIES, is_match, mtu_bytes
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle
 from apply.volumes.boot.network.running import HARDWARE, Link
+from apply.volumes.boot.systemd_syntax import Section, sections_of
 
 _RULES = "etc/udev/rules.d"
 _STANDARD_NAMES = ("ID_NET_NAME_ONBOARD", "ID_NET_NAME_SLOT", "ID_NET_NAME_PATH", "ID_NET_NAME_MAC")

@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.daemon_process import DaemonProcess
-from apply.volumes.boot.network.files import by_precedence, entries_of, first_with, last, mentioning, sections_of, text_of, with_contents
+from apply.volumes.boot.network.files import by_precedence, entries_of, first_with, last, mentioning, text_of, with_contents
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import HARDWARE, VLAN, Link
+from apply.volumes.boot.systemd_syntax import sections_of
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.shell import shell_command

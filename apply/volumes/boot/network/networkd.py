@@ -15,9 +15,10 @@ from typing import NamedTuple
 import msgspec
 
 from apply.host.daemon_process import DaemonProcess
-from apply.volumes.boot.network.files import Section, by_precedence, last, merged, sections_of, text_of
+from apply.volumes.boot.network.files import by_precedence, last, merged, text_of
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, VLAN, Link
+from apply.volumes.boot.systemd_syntax import Section, sections_of
 
 UNIT = "systemd-networkd.service"
 DIRECTORIES = ("etc/systemd/network", "usr/local/lib/systemd/network", "usr/lib/systemd/network", "lib/systemd/network")

@@ -66,7 +66,7 @@ async def test_what_was_accepted_for_a_mount_hides_no_missing_requirement(host, 
 
 
 async def test_an_accepted_doubt_about_a_service_hides_no_missing_program(host):
-    host.change({"etc/systemd/system/multipathd.service.d/a.conf": "[Unit]\nConditionPathExists=/a"})
+    host.change({"etc/systemd/system/multipathd.service.d/a.conf": "[Unit]\nConditionHost=a"})
     stored = await accept_everything(host)
     host.change({"usr/sbin/multipathd": None})
     assert await open_faults(host, stored) == {"program-missing"}
@@ -121,7 +121,7 @@ async def test_an_accepted_fault_of_a_record_hides_no_failed_login(host, monkeyp
 
 
 async def test_an_accepted_condition_hides_no_failed_start_and_no_other_command(host, monkeypatch):
-    host.change({f"etc/systemd/system/{LOGIN}.d/a.conf": "[Unit]\nConditionPathExists=/a"})
+    host.change({f"etc/systemd/system/{LOGIN}.d/a.conf": "[Unit]\nConditionHost=a"})
     stored = await accept_everything(host)
     host.install({f"{UNITS}/{LOGIN}": LOGIN_UNIT.replace("--loginall=automatic", "--op=show")})
     log_in_at(host, boot(host, monkeypatch, {LOGIN: FAILED}), 90, 90)
