@@ -119,6 +119,7 @@ class DirectDiskJson(TypedDict):
     vendor: NotRequired[str]
     product: NotRequired[str]
     guests: NotRequired[GuestsJson]
+    has_map: NotRequired[bool]
 
 
 class DirectDisksJson(TypedDict):

@@ -114,7 +114,7 @@ _FINDINGS = """
 ## Problems
 
 In `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}`, `findings` has one entry for each code that needs action, most severe first.
-The status also has them [grouped by cause](../how-to/problems.md#json). `cluster_state` is derived from the same findings. See
+The status also has them [grouped by cause](../how-to/problems.md#read-the-problems). `cluster_state` is derived from the same findings. See
 [Situations](situations.md) for examples. Each finding has these fields:
 
 | field | meaning |
@@ -151,8 +151,8 @@ _EVENTS = """
 `GET /v1/events` returns the newest `limit` events, or the events after the cursor `since`, oldest first. Continue from the cursor `next`.
 Cursors always increase, and skip ahead after a crash.
 `gap` indicates that events between `since` and the first returned event have been discarded. `from` and `until` are
-[times](../how-to/problems.md#times),
-and so are `since` and `until` of the incidents.
+[times](commands.md#pathmesh-incidents), and so are `since` and `until` of the incidents.
+A time without a zone is in the agent's local time.
 
 To receive events as they happen, send `Accept: text/event-stream`. The response is a stream of server-sent events:
 

@@ -22,6 +22,7 @@ NVME = Excerpt("docs/how-to/nvme.md")
 ON_THE_SAN_DEMO = (
     Excerpt("docs/how-to/san.md"),
     Excerpt("docs/how-to/problems.md"),
+    Excerpt("docs/how-to/paths.md"),
     Excerpt("docs/troubleshooting/README.md"),
 )
 """Each page leaves the demo healthy."""

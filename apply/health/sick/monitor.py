@@ -4,7 +4,7 @@
 take turns: often for their latency, and rarely for their SCSI error counters, which take two files per path. All counters are
 cumulative, so a lasting fault is noticed later but never missed.
 
-A group in which a path failed briefly is read in every window too. docs/how-to/paths.md#slow-and-erring-paths lists the delays.
+A group in which a path failed briefly is read in every window too. The details of `path-slow` and `path-errors` list the delays.
 """
 
 from collections.abc import Iterator, Mapping

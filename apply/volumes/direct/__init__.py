@@ -1,6 +1,6 @@
 """Detection of SAN disks that a host uses through one path device, instead of a multipath map.
 
-Besides the cases in docs/how-to/paths.md#disks-in-use-without-a-map, these are not problems:
+Besides the cases that `pathmesh explain path-used-directly` lists, these are not problems:
 
 - A use that only one check has seen, as while a volume is being attached.
 - Programs that only inspect disks, such as udev, `blkid` and LVM's scans, and any program that closes the disk within half a second.

@@ -28,7 +28,13 @@ def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str
     """Show past outages and the guests that they affected.
 
     TIME is a duration (90m, 7d), a local date or time (2026-03-01, 02:00), `today`, `yesterday`, or a timestamp from a log, in quotes.
+    Timestamps can come from syslog, journalctl, `systemctl status` or `dmesg -T`. For a zone that is rejected, use an offset (-05:00).
+
     Periods that this node did not observe are listed too. For these, run the command on another node.
+
+    DURATION is the down time without the pauses between failures. `planned` marks a maintenance, and `possible match` an incident whose
+    guests or LUNs are not all known. With `at least` or `partly unobserved`, only the observed time is counted. With `about`, the record
+    lacks exact times, and the figure is that of the whole incident.
 
     \b
     Examples:
@@ -64,6 +70,9 @@ def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str
 @click.pass_obj
 def show(console: Console, incident_id: str) -> None:
     """Show the course of an incident, as text for a ticket.
+
+    The course closes with `ended` instead of `recovered` if the LUN was removed, its lost paths were accepted, or the failure continues
+    in another incident. Times are accurate to about one poll.
 
     With --verbose, all LUNs and guests are listed.
 

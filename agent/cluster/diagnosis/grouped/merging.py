@@ -62,7 +62,16 @@ def general_groups(findings: Iterable[Finding]) -> list[Group]:
 
 
 def set_ids(groups: Sequence[Group]) -> None:
-    """Derive each ID from the cause, or from the code and the first place. It is the same on all nodes, whatever the words."""
+    """Derive each ID from the cause, or from the code and the first place. It is the same on all nodes, whatever the words.
+
+    A maintenance therefore leaves an ID alone, unless the hosts cannot tell two situations apart:
+
+    - The part in maintenance goes down and hides the fault, as a controller hides that of its own port.
+    - The maintenance of a down part begins or ends, and that part forms one wider part with the failed one, as two controllers do.
+    - The same for an array port that went down within 30 seconds of the other fabric, which looks like its controller.
+    - The return of the part shows that another of the named possibilities has failed.
+    - Two faults share links, and no host knows their order: all have rebooted, or a further link failed while their agents were stopped.
+    """
     subjects = [_subject(group) for group in groups]
     counts = Counter(subjects)
     for group, subject in zip(groups, subjects, strict=True):

@@ -26,7 +26,8 @@ def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any)
     assert (result.exit_code, fake_agent.requests) == (0, [])
     assert " ".join(result.stdout.split()) == (
         f"Code: path-failed Severity: warning Meaning: {entry.description} Causes: {USUAL_CAUSES[PATH_FAILED]} Steps: {entry.hint}. "
-        f"Replace NODE with your own value. Manual: {MANUAL_ROOTS[0]}/docs/troubleshooting/paths-down.md"
+        f"Replace NODE with your own value. Details: {CODE_DETAILS[PATH_FAILED]} "
+        f"Manual: {MANUAL_ROOTS[0]}/docs/troubleshooting/paths-down.md"
     )
     assert "`pathmesh node maps NODE`" in result.stdout, "a command is not wrapped"
     assert max(map(len, result.stdout.splitlines()[:-1])) <= 60
