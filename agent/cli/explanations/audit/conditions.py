@@ -35,8 +35,9 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "last case is a note while all paths have the same `access_state`."
     ),
     "mixed-path-group": (
-        "Standby paths count as non-optimized. After a failure, such a group may keep nothing but standby paths, or move the LUN between "
-        "controllers."
+        "Standby paths count as non-optimized. Without ALUA, the check warns of active and standby paths in one group. That case is not "
+        "checked while a path is down or in a transition, because the array may be in a takeover. After a failure, a mixed group may keep "
+        "nothing but standby paths, or move the LUN between controllers."
     ),
     "path-groups-differ": (
         "The paths of the highest priority share a group on some nodes, but not on others. Both groupings fail over, and differ in "
