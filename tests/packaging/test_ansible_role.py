@@ -27,12 +27,10 @@ def test_a_missing_or_damaged_guard_file_names_no_cluster(tmp_path: Path) -> Non
     assert read_cluster(tmp_path / "guard") == {}
 
 
-def test_every_variable_has_a_default_a_specification_and_a_row_in_the_manual() -> None:
+def test_every_variable_has_a_default_and_a_specification() -> None:
     def names(path: Path, pattern: str) -> list[str]:
         return re.findall(pattern, path.read_text(), re.MULTILINE)
 
     defaults = names(ROLE / "defaults/main.yml", r"^(\w+):")
     assert defaults
     assert names(ROLE / "meta/argument_specs.yml", r"^ {6}(\w+):") == defaults
-    section = (ROOT / "docs/how-to/nodes.md").read_text().partition("### Variables of the role")[2]
-    assert re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE) == defaults

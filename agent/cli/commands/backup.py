@@ -26,7 +26,8 @@ def backup(console: Console, file: Path) -> None:
     FILE must not exist yet. You can run this command while the agent is running. The backup does not contain the settings file or the CHAP
     credentials.
 
-    Warning: Anyone who has the file can act as this node. The file is created with mode 0600 and is not encrypted.
+    Warning: Anyone who has the file can act as this node. The file is created with mode 0600 and is not encrypted. If the command is
+    killed, delete any .pathmesh-backup-*.tmp in the same directory.
 
     \b
     Example:
@@ -61,6 +62,9 @@ def restore(console: Console, file: Path) -> None:
     fetches newer changes from the other nodes.
 
     Host settings that are not in the restored configuration are kept until you run `pathmesh apply --now`.
+
+    If the command is interrupted, run it again. It refuses a damaged or newer file, and a host that is another node. Join tokens are not
+    restored. The node's history lacks the later changes that the other nodes have compacted, so list or revert those on another node.
 
     \b
     Example:

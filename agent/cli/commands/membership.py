@@ -272,7 +272,7 @@ def token() -> None:
 
 
 @token.command("create")
-@click.option("--ttl", type=Duration(), default="1h", show_default=True, metavar="D", help="How long the token is valid.")
+@click.option("--ttl", type=Duration(), default="1h", show_default=True, metavar="D", help="How long the token is valid, up to 30 days.")
 @click.option(
     "--uses", type=click.IntRange(min=1), default=1, show_default=True, metavar="N", help="How many nodes can join with the token."
 )

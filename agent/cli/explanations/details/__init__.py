@@ -6,7 +6,7 @@
 from collections.abc import Mapping
 
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
-from agent.cli.explanations.details import agent_health, apply, double_mounts, path_health, recovery, san, tasks
+from agent.cli.explanations.details import agent_health, apply, double_mounts, nodes, path_health, recovery, san, tasks
 
 CODE_DETAILS: Mapping[str, str] = {
     **CHECK_CONDITIONS,
@@ -17,4 +17,5 @@ CODE_DETAILS: Mapping[str, str] = {
     **path_health.DETAILS,
     **double_mounts.DETAILS,
     **agent_health.DETAILS,
+    **nodes.DETAILS,
 }

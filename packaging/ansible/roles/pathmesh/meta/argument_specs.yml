@@ -2,8 +2,15 @@ argument_specs:
   main:
     short_description: Install Pathmesh, create or join its cluster, and apply a configuration file
     description:
-      - The role needs root on Debian 12 or 13, and the default (linear) strategy.
+      - The role needs Debian 12 or 13 with python3, root or sudo, the open cluster ports, and the default (linear) strategy.
       - It creates a cluster only if it has inspected every host of the group and none of them is a node.
+      - It inspects every host of the group even with --limit, and may create a join token there.
+      - If the group contains two clusters with the same name, all hosts fail.
+      - A reinstalled host cannot join until you retire its old node.
+      - Invalid settings or an invalid configuration fail the run, and the previous version stays in place.
+      - With --check, it validates the settings if the package is installed, and the configuration if a node is running.
+      - Join tokens appear in no output, log or process argument, unless you set ANSIBLE_DEBUG.
+      - It does not create the files with the secrets of alerts. Copy them first, for example in pre_tasks.
     options:
       pathmesh_group:
         type: str
@@ -18,7 +25,7 @@ argument_specs:
         default: ""
         description: >-
           The directory on the control node with the packages that scripts/package built. If empty, the package is installed from the
-          host's apt sources.
+          host's apt sources. Recommended packages are not installed, so install apprise yourself if you use alerts.notify.
       pathmesh_node_name:
         type: str
         default: ""
@@ -47,7 +54,8 @@ argument_specs:
         default: {}
         description: >-
           The tables of /etc/pathmesh/pathmesh.toml, each as a dictionary. They replace the file, and take precedence over
-          pathmesh_address and pathmesh_mode. You cannot set node.state_dir or node.keys_dir.
+          pathmesh_address and pathmesh_mode. You cannot set node.state_dir or node.keys_dir. A backup of the former file is kept next
+          to it. All users of the host can read the file.
       pathmesh_config_file:
         type: str
         default: ""
@@ -61,4 +69,6 @@ argument_specs:
       pathmesh_rollout_seconds:
         type: int
         default: 120
-        description: How long to wait until all nodes have applied a changed configuration. With 0, the role does not wait.
+        description: >-
+          How long to wait until all nodes have applied a changed configuration. With 0, the role does not wait, which you need while a node
+          is offline.
