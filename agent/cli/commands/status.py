@@ -38,7 +38,8 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     nodes and LUNs.
 
     `status ID` shows one problem in full: its symptoms with their codes, its paths, and further steps. It also takes an ID of the
-    audit, and reports what became of a problem that has changed or ended.
+    audit, and reports what became of a problem that has changed or ended. If it has ended, or its node no longer reports, the exit
+    status is 1.
     `status NODE` is short for `status --node NODE`, `status LUN` for `lun show LUN`, and `status GUEST` for `guest show GUEST`.
 
     --state, --node and --lun filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover
