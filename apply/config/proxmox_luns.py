@@ -1,6 +1,9 @@
 """The LUNs that Proxmox VE manages, as expectations in addition to Pathmesh's configuration.
 
 The resulting model is for monitoring only. It must never be rendered or applied, because Proxmox VE owns these maps.
+
+An entry of multipath.cfg gives a LUN its nodes, its name and its number of paths. Its `no-path-retry` is ignored. An acceptance does not
+lower `paths-expected`. A base volume without a WWID, such as `scsi-SVENDOR_MODEL_SERIAL`, adds no expected LUN.
 """
 
 from collections.abc import Collection, Iterable, Mapping

@@ -65,7 +65,7 @@ The response to a change contains these fields:
 - `luns` lists the removed or changed LUNs, each with `wwid`, `alias` and `becomes` (`removed`, `disabled` or `changed`). Use a dry run to
   see this list in advance.
 - `edit` is the change ID.
-- `edits` lists the change IDs in order if the request was too large for one change and was [split](../how-to/luns.md#very-large-changes).
+- `edits` lists the change IDs in order if the request was too large for one change and was [split](codes.md#rejected-changes).
   `edit` is then the last of them.
 
 To prevent accidents, a `PUT` of a text without any section is rejected with `no-section`, unless there is nothing to delete. To clear the

@@ -24,6 +24,9 @@ USER_LIMITS: Mapping[str, tuple[str, ...]] = {
         "inferred_groups",
         "active_volumes",
         "storage_cfg_storages",
+        "map_guests",
+        "tasks",
+        "task_report_lines",
     ),
     "Files and overrides": (
         "import_lines",

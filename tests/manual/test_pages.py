@@ -64,7 +64,7 @@ SHARING_A_CLUSTER = (
     Excerpt("docs/how-to/luns.md", "## Find new LUNs", "## Add a LUN"),
     Excerpt("docs/how-to/luns.md", "## Add a LUN", "## Grow a LUN"),
     Excerpt("docs/how-to/luns.md", "## Grow a LUN", "## Retire a LUN"),
-    Excerpt("docs/how-to/luns.md", "## Retire a LUN", "## Tasks"),
+    Excerpt("docs/how-to/luns.md", "## Retire a LUN"),
     Excerpt("docs/how-to/monitoring.md"),
     Excerpt("docs/how-to/audit.md", "## Reboot a host", "## Boot from SAN"),
     Excerpt("docs/how-to/accept.md", "## Replace a host adapter"),

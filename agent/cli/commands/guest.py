@@ -67,6 +67,9 @@ def show(console: Console, guest: str, node: str | None) -> None:
 
     Specify the guest by its ID or name. Before a migration, check on which other nodes its LUNs are healthy.
 
+    The answer is yes if the guest's LUNs, the rest of their volume groups, and all LUNs whose guests are not fully known are healthy there.
+    It is no if a LUN of the guest or of its groups has a problem there, or the node is in maintenance. Otherwise, Pathmesh cannot tell.
+
     Each problem is shown once, with its next step. Add -v for the symptoms and the further steps.
 
     \b

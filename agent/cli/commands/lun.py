@@ -208,7 +208,11 @@ def show(console: Console, wwid: str, users: bool) -> None:
 
     Each problem of the LUN is shown once, with its next step. Add -v for all paths, guests and symptoms, and for the further steps.
 
-    If a node has no map for the LUN, or does not see it although other nodes do, the output says why.
+    If a node has no map for the LUN, or does not see it although other nodes do, the output says why. The exit status is 1 until
+    the LUN is configured or has a map.
+
+    With --users, each node is `in-use`, `no-users` or `unknown`, and the exit status is 0 for all three. A node is `unknown` if its answer
+    is incomplete or takes more than 30 seconds, and always for a native NVMe namespace. The option needs feature level 6.
 
     To show a native NVMe subsystem with its controllers and namespaces, specify its NQN, or a namespace's WWID or device (nvme0n1).
     """

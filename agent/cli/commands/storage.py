@@ -264,7 +264,18 @@ def _node_row(name: str, node_status: "StorageStatusJson") -> list[TableCell]:
 def volumes(console: Console, storage_id: str, node: str | None) -> None:
     """List a storage's LUNs and what uses them.
 
-    These are the LUNs that the storage offers as volumes.
+    These are the LUNs that the storage offers as volumes. Each is a raw device at /dev/disk/by-id/dm-uuid-mpath-WWID, and needs no
+    activation. USED BY shows up to eight users:
+
+    \b
+    pv:NAME       the volume group NAME, whether active or not
+    copy:NAME     a copy of that group from another LUN, such as a snapshot
+    twin:NAME     a group that another LUN has too; either may be current
+    mount:WHERE   a file system, possibly in a container (another namespace)
+    dm:NAME       another device-mapper device
+    export:NAME   an export by LIO or the NVMe target
+    open:PROGRAM  a process or a virtual machine
+    zfs:POOL, loop:DEVICE, swap, journal (of a file system)
     """
     body: VolumesJson = console.client().get(f"/v1/storages/{percent_encode(storage_id)}/volumes", {"node": node})
     if console.output == "json":

@@ -9,7 +9,7 @@ from apply.tasks.storage_lock import StorageLock, pvresize_command, read_storage
 
 
 def test_the_manual_shows_the_same_command():
-    page = (Path(__file__).parents[3] / "docs/how-to/luns.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/how-to/proxmox.md").read_text()
     assert pvresize_command("/dev/mapper/vmpool-c", "data", StorageLock(storages=("vmstore",))) in page
 
 

@@ -25,7 +25,12 @@ _HEADER = ("ID", "OPERATION", "LUN", "STATE", "NODES DONE", "CREATED", "BY", "RE
 def task() -> None:
     """List, show and cancel operations that run on all nodes.
 
-    `pathmesh lun rescan`, `lun resize` and `lun retire` each create a task. A finished task is deleted after a day.
+    `pathmesh lun rescan`, `lun resize` and `lun retire` each create a task. A finished task is deleted after a day, and any task after
+    eight days.
+
+    These commands exit with status 0 when every node is done or excused with --ignore-node. They fail if the result is unsafe all the same:
+    the nodes end a resize with different sizes, or a node joins or the LUN is added again during a retirement. They stop waiting when the
+    remaining nodes need your help, or have been unreachable for ten seconds.
     """
 
 
@@ -35,7 +40,18 @@ def task() -> None:
 @lun_option("Show only the tasks that act on this LUN or have found it.")
 @click.pass_obj
 def list_tasks(console: Console, node: str | None, lun: str | None, watch: bool, interval: float) -> None:
-    """List the tasks, oldest first."""
+    """List the tasks, oldest first.
+
+    \b
+    running    A node is working or about to start.
+    waiting    No node is working, but one can still finish.
+    done       Every node is done, including the ignored ones.
+    failed     A node has failed or skipped its part. Others may finish.
+    cancelled  You cancelled it, or added or retired its LUN again.
+    expired    The task is about a week old, and no node runs it.
+    conflict,  No node runs the task. Remove it with `task cancel`.
+    invalid
+    """
     selection = select(console, node, None)._replace(luns=_lun_ids(console, lun))
 
     def is_selected(entry: "TaskJson") -> bool:
@@ -95,7 +111,16 @@ def _rows(body: "TasksJson") -> list[list[TableCell]]:
 def show(console: Console, task_id: str) -> None:
     """Show each node's progress in a task, and what is left to do.
 
-    You can abbreviate the ID to a unique prefix.
+    You can abbreviate the ID to a unique prefix. Besides `running` and `done`, a node has one of these states:
+
+    \b
+    pending  It has not started, for example because it is catching up.
+    waiting  It continues automatically when a condition holds.
+    manual   Run the commands that it shows. It is done when it sees their
+             effect. If your scan finds no new LUN, cancel the task.
+    unknown  It is unreachable, and does its part when it returns.
+    failed   It has stopped safely. Fix the cause and repeat the command.
+    skipped  It does nothing more. Its code gives the reason.
     """
     report: TaskJson = console.get(_task_path(task_id))
     if console.output == "json":

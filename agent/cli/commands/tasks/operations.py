@@ -135,6 +135,8 @@ def retire(
     Run this command on an admin node before you unmap the LUN on the array. It checks that no node uses the LUN, shows the plan and asks
     for confirmation. Each node then removes the allow-list entry, the map and the path devices. The data on the LUN is not changed.
 
+    The allow-list entry is removed even if Pathmesh did not add it. For a LUN that is not configured, specify its WWID or its map's name.
+
     An ignored node checks the LUN and retires it when it returns within a week. Keep the LUN mapped until then.
 
     \b

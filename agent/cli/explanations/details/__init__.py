@@ -6,12 +6,14 @@
 from collections.abc import Mapping
 
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
-from agent.cli.explanations.details import agent_health, apply, double_mounts, nodes, path_health, recovery, san, tasks
+from agent.cli.explanations.details import agent_health, apply, changes, double_mounts, nodes, path_health, recovery, san, storages, tasks
 
 CODE_DETAILS: Mapping[str, str] = {
     **CHECK_CONDITIONS,
     **apply.DETAILS,
+    **changes.DETAILS,
     **tasks.DETAILS,
+    **storages.DETAILS,
     **san.DETAILS,
     **recovery.DETAILS,
     **path_health.DETAILS,

@@ -5,38 +5,66 @@ from collections.abc import Mapping
 DETAILS: Mapping[str, str] = {
     "name-kept": (
         "A node keeps the old name while the map or one of its partitions is mounted, has an armed automount, or is below an encrypted "
-        "volume. It also keeps it while fstab, crypttab or a unit has the old name, or a unit is bound to a link that your own udev rule "
-        "gives to the map. The same applies if the node cannot read these facts, or is shutting down. A booting node keeps the name if it "
-        "may be about to mount the map, unless an entry already has the new name. Logical volumes, swap and processes that have the map "
-        "open are not affected by a rename, and do not delay it. A kept name sends no alert, unless a guest or an entry on that node needs "
-        "the new one (`name-needed`)."
+        "volume. It also keeps it while fstab, crypttab, a unit, Pacemaker's configuration or SBD's settings have the old name, or a "
+        "unit is bound to a link that your own udev rule gives to the map. The name also stays if LVM's filters would treat the map "
+        "or a partition differently, unless LVM uses a devices file. The same applies if the node cannot read these facts, or is "
+        "shutting down. A booting node keeps the name if it may be about to mount the map, unless an entry already has the new name. "
+        "Active logical volumes, swap and processes that have the map open do not notice a rename. The two minutes run only while no "
+        "process has the map open, but `apply --now` does not wait for that. A reboot brings the map up under its old name. If nothing "
+        "mounts it then, it is free, and is renamed two minutes later. A mount that begins during the rename itself can still end. A "
+        "kept name sends no alert, unless a guest or an entry on that node needs the new one (`name-needed`)."
     ),
     "alias-conflict": (
-        "You cannot give a name to another LUN while any node keeps it or would keep it. Such a change can still arrive, for example after "
-        "a network partition. That node then applies nothing until the old map is free or you choose another alias."
+        "You cannot give a name to another LUN while any node keeps it or would keep it. Such a change can still arrive, for example "
+        "after a network partition. That node then applies nothing until the old map is free or you choose another alias."
     ),
     "prune-deferred": (
         "A node keeps a map that is held by another device, mounted, used as swap or open. It keeps a map that /etc/fstab, /etc/crypttab "
-        "or an enabled mount unit in /etc/systemd/system names, and also waits if one of these files cannot be read. A unit that is bound "
-        "to any link of the map delays the removal, and so does anything that would delay a rename (`name-kept`). The node also waits "
-        "while an enabled storage refers to the LUN, or the LUN's section has a conflict. Before any removal, it must have caught up with "
-        "another node since its agent started, if the cluster has one. It must also have all changes that it had at its last apply, which "
-        "a restored node cannot know."
+        "or an enabled mount unit in /etc/systemd/system names, and also waits if one of these files cannot be read. A unit that is "
+        "bound to any link of the map delays the removal, and so does anything that would delay a rename (`name-kept`). The node also "
+        "waits while an enabled storage refers to the LUN, or the LUN's section has a conflict. Before any removal, it must have caught "
+        "up with another node since its agent started, if the cluster has one. It must also have all changes that it had at its last "
+        "apply, which a restored node cannot know. `pathmesh apply --now` confirms that those changes are lost. A map in use keeps its "
+        "name and its options. To hand back a map that is never free, such as the boot disk's, unset its options before you remove the "
+        "LUN."
     ),
     "map-at-risk": (
         "The apply waits if the paths of a map differ in size, as during a resize, or if its LUN is smaller than the map. An apply also "
         "makes multipathd activate failed paths without checking them, even if `recheck-wwid` is on. Pathmesh therefore first asks each "
-        "failed path for its WWID, and each path of a map that is to be created. The apply waits if another disk answers, or if the array "
-        'answers "LUN not supported" for a map in use. A path that does not answer does not delay it.'
+        "failed path for its WWID, and each path of a map that is to be created. The apply waits if another disk answers, or if the "
+        'array answers "LUN not supported" for a map in use. A path that does not answer does not delay it. If a forced apply disables '
+        "the queueing of a map, Pathmesh restores it with another reconfigure once the paths have the same size."
     ),
     "waiting-io": (
         "This concerns the maps that Pathmesh's files do not list. If a change removes `no-path-retry` from a configured LUN that has no "
         "usable path, that LUN instead keeps the old value until a path returns."
     ),
-    "not-mergeable": (
-        "Only conflicts in the defaults, a LUN or a storage can be merged, and not those in the overrides. A merge is refused if two sides "
-        "have changed one option in different ways, or if one side has removed the section. All sides must have started from the same "
-        "version, which must not be a conflict itself. If this node no longer knows that version, try a node that has been in the cluster "
-        "for longer."
+    "foreign-map-affected": (
+        "While a map is mounted, Pathmesh also sends no reconfigure if its alias has changed in the host's own files. The code appears "
+        "too while a running unit is bound to a path device of a new LUN, because the map would stop that unit."
+    ),
+    "wwid-create-failed": (
+        "The next change creates the map too. Pathmesh requests no map for a LUN whose path device is in use, but `multipathd "
+        "reconfigure` creates it even if a program has opened the path. Stop that program first."
+    ),
+    "map-differs": (
+        "Each node compares its maps once a minute, and the apply still counts as successful. A map loses its queueing if multipathd "
+        "restarts while the map has no paths. When the paths are back, run `pathmesh apply --now` on that node."
+    ),
+    "find-multipaths-host": (
+        "The node remembers this choice until the configuration is empty, even if you change the host's files or remove the setting. "
+        "`find_multipaths strict` in the overrides takes precedence. Pathmesh does not verify the host's value, and does not reconfigure "
+        "multipathd when you change it. After `pathmesh lun rm`, the map may stay, named by its WWID, until you unmap or blacklist the "
+        'LUN. Switching to "strict" keeps all existing maps. With either choice, Debian\'s initramfs uses the value in '
+        "/etc/multipath.conf."
+    ),
+    "monitor-mode": (
+        "The node sends multipathd nothing but queries, triggers no udev event, and does not change open-iscsi's records. It rejects "
+        "`apply --now`, `leave --purge`, `storage create-vg`, and the activation or deactivation of logical volumes. An apply that a "
+        "crash interrupted is completed when the node manages its host again."
+    ),
+    "node-behind": (
+        "A node that is catching up or receiving a snapshot is not behind. In a cluster of more than 65 nodes, an agent that was started "
+        "after the change may show the warning only for its direct peers."
     ),
 }

@@ -5,6 +5,9 @@ system or a ZFS pool hides its users, so on a host that can run guests, the list
 
 A container of Proxmox VE on LVM or thin LVM is detected if its volume `vm-ID-…` is mounted, and a guest with that ID exists. A libvirt
 guest has the name that `virsh` uses.
+
+A volume counts for every LUN below it, also through thin pools and encrypted devices. While /etc/pve does not respond, the last known
+names stay, a new virtual machine has only its ID, and a new container is an unidentified user.
 """
 
 from collections.abc import Mapping
