@@ -3,6 +3,7 @@
 Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from apply.files.main_file import MainFile
@@ -13,6 +14,8 @@ from store.shell import shell_command
 
 _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""
+_QUEUE_MODE = re.compile(r"\bqueue_mode\s+(\w+)")
+QUEUE_MODE_DRIFT = "it keeps the queue_mode with which it was created"
 _TABLE_OPTIONS = frozenset({"path_selector", "features", "path_grouping_policy"})
 _COMPARED = _TABLE_OPTIONS | {"no_path_retry"}
 
@@ -91,15 +94,22 @@ def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
     selector = wanted.get("path_selector")
     if selector and selectors and {" ".join(selector.split())} != {" ".join(name.split()) for name in selectors}:
         yield f"path_selector is {', '.join(map(repr, sorted(selectors)))} instead of {selector!r}"
-    features = mpath.features.split()[1:]
-    lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED_FEATURES and word not in features]
-    if lacking:
-        yield f"its features do not include {' '.join(lacking)}"
+    yield from _feature_drift(wanted.get("features", ""), mpath)
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
     if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):
         yield f"its paths are in {groups} groups instead of one (path_grouping_policy multibus)"
     elif policy == "failover" and groups < (paths := sum(1 for _ in mpath.paths())):
         yield f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
+
+
+def _feature_drift(wanted: str, mpath: Map) -> Iterator[str]:
+    actual = mpath.features.split()
+    words = _QUEUE_MODE.sub("", wanted).split()[1:]
+    if lacking := [word for word in words if word not in _IGNORED_FEATURES and word not in actual]:
+        yield f"its features do not include {' '.join(lacking)}"
+    mode = _QUEUE_MODE.search(wanted)
+    if mode and (mode[1] == "bio") != ("bio" in actual):  # the kernel prints no other mode
+        yield QUEUE_MODE_DRIFT
 
 
 def _queueing_drift(wanted: str | None, mpath: Map) -> str:

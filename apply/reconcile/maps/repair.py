@@ -26,7 +26,7 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.disabled_queueing import queueing_settings
-from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message
+from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from store.codes.finding import Finding
@@ -223,6 +223,8 @@ def _drift_note(wwid: str, name: str, text: str) -> Finding:
         f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
         "If the kernel rejects the map's settings, `dmesg` shows why"
     )
+    if text == QUEUE_MODE_DRIFT:
+        hint = "A reload does not change that. The map gets the new mode when the node next boots. To keep the old one, unset the feature"
     return Finding(MAP_DIFFERS, f"map {name}: {text}", hint, ids=(wwid,))
 
 

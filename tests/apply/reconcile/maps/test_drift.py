@@ -73,6 +73,15 @@ def test_tables_that_are_not_as_configured() -> None:
     assert drift_message({"features": "3 queue_if_no_path pg_init_retries 50"}, 2, features="2 pg_init_retries 50") == ""
 
 
+@pytest.mark.parametrize(
+    ("mode", "printed", "differs"),
+    [("mq", "0", False), ("rq", "0", False), ("bio", "2 queue_mode bio", False), ("bio", "0", True), ("mq", "2 queue_mode bio", True)],
+)
+def test_the_kernel_prints_only_the_queue_mode_bio(mode, printed, differs):
+    message = drift_message({"features": f"2 queue_mode {mode}"}, 2, features=printed)
+    assert message == ("it keeps the queue_mode with which it was created" if differs else "")
+
+
 def test_only_settings_that_the_daemon_loaded_from_the_managed_file_are_expected() -> None:
     assert drift_message({"path_selector": "round-robin 0"}, 2, effective={"path_selector": "service-time 0"}) == ""
     assert drift_message({"path_selector": "round-robin 0"}, 2, dm_st="suspend") == drift_message({"path_selector": "round-robin 0"}) == ""
