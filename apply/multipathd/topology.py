@@ -91,6 +91,11 @@ class Map(msgspec.Struct, frozen=True, gc=False):
         return _strip_placeholder(self.vend), _strip_placeholder(self.prod)
 
     @property
+    def revision(self) -> str:
+        """The array's firmware revision, or an empty string while no path reports it."""
+        return _strip_placeholder(self.rev)
+
+    @property
     def queues(self) -> bool:
         """Whether the kernel queues I/O when no path is available, regardless of the configuration."""
         return QUEUE_FEATURE in self.features.split()

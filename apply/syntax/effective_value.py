@@ -22,6 +22,8 @@ _TYPES: Mapping[str, ValueType] = {
     **{keyword: option.type for keyword, option in OPTIONS_BY_KEYWORD.items()},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
 }
+NOT_SETTINGS = frozenset({"vendor", "product", "revision", "product_blacklist"})
+"""The keywords of a `device` section that give its maps no value."""
 _VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
 """Keywords whose values are compared verbatim."""
 
@@ -68,7 +70,7 @@ def array_settings(config: Statement, vendor: str, product: str, revision: str =
     for key, values in device_entries(config).items():
         if key.matches(vendor, product, revision):
             settings.update(values)
-    return {keyword: value for keyword, value in settings.items() if keyword not in (*DeviceKey._fields, "product_blacklist")}
+    return {keyword: value for keyword, value in settings.items() if keyword not in NOT_SETTINGS}
 
 
 def effective_lun_settings(config: Statement, array: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:

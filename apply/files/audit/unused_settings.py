@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
-from apply.config.checks.missed_luns import Miss, matches_model
+from apply.config.checks.missed_luns import Miss
 from apply.multipathd.topology import DaemonSnapshot
-from apply.syntax.effective_value import array_settings, same_value
-from apply.syntax.keywords import FILE_GRAMMAR, ValueEffect
+from apply.syntax.effective_value import DeviceKey, array_settings, device_entries, device_key, same_value
+from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, ValueEffect
 from apply.syntax.reader import Statement
 
 _TIMEOUTS = ("no_path_retry", "fast_io_fail_tmo", "dev_loss_tmo")
@@ -27,9 +27,13 @@ _COMPARED = (
 )
 
 
+def _keyword(statement: Statement) -> str:
+    return SYNONYMS.get(statement.keyword, statement.keyword)
+
+
 def _last_settings(sections: Collection[Statement]) -> Iterator[tuple[Statement, str]]:
     """Yield the valid statements that take precedence in these sections, with their values."""
-    last = {child.keyword: child for section in sections for child in section.children if child.keyword in _COMPARED}
+    last = {_keyword(child): child for section in sections for child in section.children if _keyword(child) in _COMPARED}
     for keyword, statement in last.items():
         reader = FILE_GRAMMAR.sections["defaults"].keywords[keyword].reader
         if statement.value is not None and reader.read(statement.value).effect is ValueEffect.ACCEPTED:
@@ -43,10 +47,7 @@ def _mapped_models(daemon: DaemonSnapshot) -> list[tuple[str, str]]:
 def unloaded_settings(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss]:
     """Yield the settings that multipathd has not read. `files` has the sections of all files, in reading order."""
     pairs = [(list(files.sections(name)), daemon.config.merged(name)) for name in ("defaults", "overrides") if daemon.maps]
-    for model in _mapped_models(daemon):
-        devices = [device for device in files.devices() if matches_model(device, model)]
-        if not any(device.values("revision") for device in devices):
-            pairs.append((devices, array_settings(daemon.config, *model)))
+    pairs += _device_pairs(files, daemon)
     by_wwid: dict[str, list[Statement]] = {}
     for section in (section for parent in files.sections("multipaths") for section in parent.sections("multipath")):
         by_wwid.setdefault(section.values("wwid").get("wwid", ""), []).append(section)
@@ -55,10 +56,26 @@ def unloaded_settings(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss
         for statement, value in _last_settings(sections):
             if statement.keyword == "polling_interval" and loaded.get("polling_interval", "") == loaded.get("max_polling_interval"):
                 continue  # multipathd may have capped the value
-            if not same_value(statement.keyword, value, loaded.get(statement.keyword)):
+            if not same_value(_keyword(statement), value, loaded.get(_keyword(statement))):
                 advice = f"Check that you want this value{_SIDE_EFFECTS.get(statement.keyword, '')}"
                 yield Miss(statement, f"the running multipathd has not read {statement.keyword} {value}", advice)
     yield from _duplicate_aliases(by_wwid, daemon)
+
+
+def _device_pairs(files: Statement, daemon: DaemonSnapshot) -> Iterator[tuple[list[Statement], dict[str, str]]]:
+    """Yield the sections with equal patterns that match a map, each time with the entry that multipathd has made of them.
+
+    A map's effective value is no evidence, because another entry may take precedence although multipathd has read this one.
+    """
+    loaded = device_entries(daemon.config)
+    models = _mapped_models(daemon)
+    sections: dict[DeviceKey, list[Statement]] = {}
+    for device in files.devices():
+        sections.setdefault(device_key(device), []).append(device)
+    for key, devices in sections.items():
+        may_be_for_another_revision = key.revision is not None and key not in loaded
+        if not may_be_for_another_revision and any(key.matches(*model) for model in models):
+            yield devices, loaded.get(key, {})
 
 
 def _duplicate_aliases(by_wwid: Mapping[str, list[Statement]], daemon: DaemonSnapshot) -> Iterator[Miss]:

@@ -12,7 +12,7 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, rendered_text
 from apply.multipathd.topology import DaemonSnapshot
 from apply.options.tables import OPTIONS_BY_KEYWORD
-from apply.reconcile.maps.setting_origins import FileValue, SettingOrigins
+from apply.reconcile.setting_origins import FileValue, SettingOrigins
 from store.limits import limit
 
 _KEYWORDS = frozenset({"alias", *OPTIONS_BY_KEYWORD})

@@ -14,7 +14,7 @@ from apply.host.kernel import disks
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
-from apply.reconcile.maps.setting_origins import SettingOrigins
+from apply.reconcile.setting_origins import SettingOrigins
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.inventory.removed_disks import volumes_on_removed_disks
 from store.errors import PathmeshError, abbreviate_list

@@ -34,11 +34,12 @@ def peer_facts(snapshot: DaemonSnapshot) -> PeerFacts:
     config, sections = snapshot.config, snapshot.config.luns()
     entries, prefixes = [], set()
     for (vendor, product), maps in sorted(by_model.items()):
-        inherited = effective_lun_settings(config, array_settings(config, vendor, product), {})
-        prefixes.add(sanitize(inherited.get("alias_prefix", "mpath")))
+        revisions = {mpath.revision for mpath in maps}
+        inherited = {rev: effective_lun_settings(config, array_settings(config, vendor, product, rev), {}) for rev in revisions}
+        prefixes.update(sanitize(settings.get("alias_prefix", "mpath")) for settings in inherited.values())
         groups = defaultdict(list)
         for mpath in maps:
-            configured = {**inherited, **sections.get(mpath.uuid, {})}
+            configured = {**inherited[mpath.revision], **sections.get(mpath.uuid, {})}
             groups[tuple(_values(mpath, configured).items()), _ignores_alua(mpath, configured)].append(sanitize(mpath.uuid))
         largest_first = sorted(groups.items(), key=lambda group: (-len(group[1]), group[0]))
         for rank, ((values, ignores_alua), luns) in enumerate(largest_first):

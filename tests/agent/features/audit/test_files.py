@@ -179,3 +179,23 @@ def test_the_audit_and_the_import_name_the_same_place_for_a_keyword(check, text,
 def test_the_audit_suggests_the_correction_that_the_import_makes(check, text, hint):
     [error] = check(text, loaded="").errors
     assert hint in error.cure
+
+
+@pytest.mark.parametrize(
+    ("text", "loaded"),
+    [
+        (section("defaults", "path_checker tur", "checker directio"), section("defaults", "path_checker directio")),
+        (
+            device("DellEMC", "ME5") + device(".*", ".*", "no_path_retry 12") + device("DellEMC", "ME5", "failback 5"),
+            device(".*", ".*", "no_path_retry 12") + device("DellEMC", "ME5", "no_path_retry 18\nfailback 5"),
+        ),
+    ],
+    ids=["a later synonym", "a merged entry that moves"],
+)
+def test_a_value_that_another_line_overrides_has_still_been_read(check, text, loaded):
+    assert not check(text, loaded).missed_settings
+
+
+def test_an_unread_device_section_is_reported_although_another_entry_has_its_value(check):
+    [miss] = check(device(".*", ".*") + device("DellEMC", "ME5"), loaded=device(".*", ".*")).missed_settings
+    assert "has not read no_path_retry 18" in miss.evidence

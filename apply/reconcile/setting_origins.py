@@ -1,0 +1,170 @@
+"""The settings that are in effect for a map, each with its origin.
+
+multipathd prints its built-in entries merged with the local ones, so a value is built in if no file sets the keyword at that level.
+The order is that of libmultipath/propsel.c: detection, `multipaths`, `overrides`, `devices`, `defaults`.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
+
+from apply.cells.audit.failover import ArraySettings, Setting
+from apply.health.maps.same_disk import array_name
+from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map, sanitize
+from apply.syntax.effective_value import NOT_SETTINGS, device_entries, device_key, same_value
+from apply.syntax.keywords import SYNONYMS
+from apply.syntax.reader import Statement, read_conf
+from store.text_decoding import escape_undecoded_bytes
+
+DETECTED, BUILT_IN, DEFAULT, UNKNOWN = "detected", "built in", "default", "origin unknown"
+_DEFAULTS = {"path_grouping_policy": "failover", "prio": "const", "failback": "manual", "no_path_retry": "fail", "detect_prio": "yes"}
+"""The defaults from multipath.conf(5)."""
+
+
+class Place(NamedTuple):
+    """The line of a file that sets a keyword."""
+
+    file: str
+    line: int
+    value: str
+
+
+_Written = Mapping[str, Place]
+_Array = tuple[str, str, str]
+"""The vendor, product and revision."""
+
+
+class FileValue(NamedTuple):
+    """A value that multipathd has loaded from a file."""
+
+    file: str
+    keyword: str
+    value: str
+
+
+class _Level(NamedTuple):
+    """One level of precedence. `otherwise` is the origin of a loaded value that no file sets."""
+
+    loaded: Mapping[str, str]
+    written: _Written
+    otherwise: str
+    is_of_lun: bool = False
+
+    def place_of(self, keyword: str) -> Place | None:
+        """Return the line that has set the loaded value. There is none if multipathd has not read the file again."""
+        place = self.written.get(keyword)
+        return place if place is not None and same_value(keyword, place.value, self.loaded.get(keyword)) else None
+
+
+class SettingOrigins:
+    """The settings of one snapshot. `texts` has the files by path, in reading order. Unless they are `complete`, no origin is known."""
+
+    def __init__(self, daemon: DaemonSnapshot, texts: Mapping[str, str], *, complete: bool) -> None:
+        self._daemon, self._complete = daemon, complete
+        self._files = {path: read_conf(text) for path, text in texts.items()}
+        self._by_array: dict[_Array, list[_Level]] = {}
+        self._by_lun: dict[str, dict[str, Place]] = {}
+        for path, root in self._files.items():
+            for section in (section for parent in root.sections("multipaths") for section in parent.sections("multipath")):
+                self._by_lun.setdefault(section.values("wwid").get("wwid", ""), {}).update(_written([(path, section)]))
+
+    def of(self, mpath: Map) -> ArraySettings:
+        """Return the settings of a map that has paths."""
+        levels = self._levels_of(mpath)
+        grouping, prio, failback, retry, detect_prio = (self._select(keyword, levels) for keyword in _DEFAULTS)
+
+        has_priorities = any(path.pri > 1 for _, path in mpath.paths())
+        if detect_prio.value == "yes" and has_priorities:
+            if any(path.dev.startswith("nvme") for _, path in mpath.paths()):
+                prio = Setting("prio", "ana", DETECTED)
+            elif "alua" in mpath.hwhandler.split() or prio.value == "const":
+                prio = Setting("prio", "alua", DETECTED)
+        # Releases before 0.9.6 do not print this keyword.
+        if self._select("detect_pgpolicy", levels).value == "yes" and prio.value in ("alua", "sysfs") and has_priorities:
+            by_port_group = self._select("detect_pgpolicy_use_tpg", levels).value == "yes"
+            grouping = Setting(grouping.keyword, "group_by_tpg" if by_port_group else "group_by_prio", DETECTED)
+        features = self._select("features", levels)
+        if QUEUE_FEATURE in features.value.split() and not any("no_path_retry" in level.loaded for level in levels):
+            retry = Setting(retry.keyword, "queue", features.origin)
+        vendor, product = map(array_name, mpath.device)
+        has_entry = any(level.loaded.keys() - NOT_SETTINGS for level in levels if level.otherwise == BUILT_IN)
+        return ArraySettings(vendor, product, has_entry, (grouping, prio, detect_prio, failback, retry))
+
+    def place_of(self, mpath: Map, keyword: str) -> Place | None:
+        """Return the line that gives a map its value of a keyword, or None if no file does."""
+        level = _deciding_level(keyword, self._levels_of(mpath))
+        return level.place_of(keyword) if level is not None else None
+
+    def place_in(self, section: str, keyword: str, wwid: str = "") -> Place | None:
+        """Return the line that has set a loaded value of `defaults`, of `overrides`, or of a LUN in `multipaths`."""
+        return (self._own_level(wwid) if wwid else self._section_level(section)).place_of(keyword)
+
+    def from_files(self, model: tuple[str, str]) -> list[FileValue]:
+        """Return the values that files give to the LUNs of an array model, unless a LUN has its own."""
+        return _file_values(self._shared_levels((*model, "")))
+
+    def from_own_section(self, wwid: str) -> list[FileValue]:
+        """Return the values that files give to one LUN in `multipaths`."""
+        return _file_values([self._own_level(wwid)]) if wwid in self._by_lun else []
+
+    def _levels_of(self, mpath: Map) -> list[_Level]:
+        return [self._own_level(mpath.uuid), *self._shared_levels((*mpath.device, mpath.revision))]
+
+    def _own_level(self, wwid: str) -> _Level:
+        return _Level(self._daemon.luns.get(wwid, {}), self._by_lun.get(wwid, {}), UNKNOWN, is_of_lun=True)
+
+    def _section_level(self, name: str) -> _Level:
+        written = _written((path, section) for path, root in self._files.items() for section in root.sections(name))
+        return _Level(self._daemon.config.merged(name), written, DEFAULT if name == "defaults" else UNKNOWN)
+
+    def _shared_levels(self, array: _Array) -> list[_Level]:
+        if array not in self._by_array:
+            self._by_array[array] = [self._section_level("overrides"), *self._device_levels(array), self._section_level("defaults")]
+        return self._by_array[array]
+
+    def _device_levels(self, array: _Array) -> Iterator[_Level]:
+        """Yield a level for each device entry that matches the array, in order of precedence."""
+        sections = [(path, device) for path, root in self._files.items() for device in root.devices()]
+        for key, loaded in reversed(device_entries(self._daemon.config).items()):
+            if key.matches(*array):
+                yield _Level(loaded, _written((path, device) for path, device in sections if device_key(device) == key), BUILT_IN)
+
+    def _select(self, keyword: str, levels: Iterable[_Level]) -> Setting:
+        level = _deciding_level(keyword, levels)
+        if level is None:
+            return Setting(keyword, _DEFAULTS.get(keyword, ""), DEFAULT)
+        return Setting(keyword, sanitize(level.loaded[keyword]), _origin(keyword, level) if self._complete else UNKNOWN)
+
+
+def _deciding_level(keyword: str, levels: Iterable[_Level]) -> _Level | None:
+    return next((level for level in levels if keyword in level.loaded), None)
+
+
+def _origin(keyword: str, level: _Level) -> str:
+    place = level.place_of(keyword)
+    if place is None:
+        return UNKNOWN if keyword in level.written else level.otherwise
+    # Without the line, LUNs with equal sections have equal facts.
+    return f"{_shown(place.file)}, {'multipaths' if level.is_of_lun else f'line {place.line}'}"
+
+
+def _file_values(levels: list[_Level]) -> list[FileValue]:
+    values = []
+    for keyword in sorted({keyword for level in levels for keyword in level.written} - NOT_SETTINGS):
+        level = _deciding_level(keyword, levels)
+        if level is not None and (place := level.place_of(keyword)):
+            values.append(FileValue(_shown(place.file), keyword, sanitize(level.loaded[keyword])))
+    return values
+
+
+def _shown(path: str) -> str:
+    return sanitize(escape_undecoded_bytes(path))
+
+
+def _written(sections: Iterable[tuple[str, Statement]]) -> _Written:
+    """Return the settings of these sections, each given with its file. Later ones take precedence."""
+    written = {}
+    for path, section in sections:
+        for child in section.children:
+            if child.value is not None:
+                written[SYNONYMS.get(child.keyword, child.keyword)] = Place(path, child.line, child.value)
+    return written
