@@ -43,6 +43,7 @@ LIMITS: dict[str, Limit] = {
     ),
     "changed_luns": Limit(100, "LUNs", "LUNs with changed options that a response lists", "the rest are only counted"),
     "maps_noted": Limit(4096, "maps", "a map's state before an apply is recorded until it is restored", "further maps are not repaired"),
+    "rejected_checkers": Limit(64, "checkers", "path checkers that a node does not try again for an array", "the oldest are forgotten"),
     "portals_noted": Limit(
         4096, "portals", "portals that a node records as allowed for login", "portals that no storage logs in to are dropped"
     ),

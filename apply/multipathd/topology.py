@@ -96,6 +96,11 @@ class Map(msgspec.Struct, frozen=True, gc=False):
         return _strip_placeholder(self.rev)
 
     @property
+    def checker(self) -> str:
+        """The path checker, or an empty string if no path has one."""
+        return next((path.checker for _, path in self.paths() if path.checker not in _NO_CHECKER), "")
+
+    @property
     def queues(self) -> bool:
         """Whether the kernel queues I/O when no path is available, regardless of the configuration."""
         return QUEUE_FEATURE in self.features.split()
@@ -172,6 +177,7 @@ class Topology:
 
 
 QUEUE_FEATURE = "queue_if_no_path"
+_NO_CHECKER = frozenset({"", "(null)", "undef", "[undef]"})
 NO_VALUE = "##"
 """The placeholder that the daemon prints if a map has no path to take a value from."""
 REVISION_LENGTH = 8

@@ -44,6 +44,7 @@ class Attempt:
     - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
     - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
     - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
+    - `is_in_effect`: multipathd was verified with the desired files, which stay even if a setting or a LUN has an error.
     - `sacrificed`: the maps that a forced apply may damage.
     - `forced_with_stale_paths`: those among them whose writes may reach another disk.
     - `renames`, `kept`: the renames that are to happen, and those that wait, by WWID. `kept` is None until they have been examined.
@@ -70,6 +71,7 @@ class Attempt:
     changed: bool = False
     has_foreign_settings: bool = False
     has_reconfigured: bool = False
+    is_in_effect: bool = False
     reassigned: Mapping[str, str] = field(default_factory=dict)
     sacrificed: frozenset[str] = frozenset()
     forced_with_stale_paths: frozenset[str] = frozenset()
@@ -201,6 +203,7 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
     if attempt.restart_pid:
         notes.append(RESTART_NOTE)
     attempt.notes = list(dict.fromkeys(notes))
+    attempt.is_in_effect = True
     state = ApplyState.FAILED if findings.errors else ApplyState.IN_SYNC
     if attempt.desired.empty and attempt.postponed and not findings.errors:
         state = ApplyState.TEARDOWN

@@ -34,12 +34,31 @@ class AppendIntent(msgspec.Struct, frozen=True):
     enabled: Mapping[str, int] = {}
 
 
+class CheckerSettings(msgspec.Struct, frozen=True):
+    """The values that the files give to an array for the keywords that select its path checker. Each is empty if no file sets it."""
+
+    path_checker: str
+    detect_checker: str
+
+
+class CheckerTrial(msgspec.Struct, frozen=True):
+    """A map whose path checker an attempt may change (see `apply.reconcile.maps.checkers`). `array` is its vendor and product.
+
+    `former_settings` is None if the managed files do not change them, but the host's own files have an edit that multipathd has not read.
+    """
+
+    array: tuple[str, str]
+    former_checker: str
+    settings: CheckerSettings
+    former_settings: CheckerSettings | None
+
+
 class Journal(msgspec.Struct, frozen=True):
     """The intent record of an attempt in progress. The field names are stored.
 
     `hashes` identify each managed file while the journal is open. `saved` has the hashes of the backup copies that a rollback
     restores, by file name. A file without an entry did not exist. `told` is True once `reconfigure` was sent. `working` are the
-    maps (WWID to name) that worked before and must still work with the new configuration.
+    maps (WWID to name) that worked before and must still work with the new configuration. `checkers` is keyed by WWID.
     """
 
     desired: str
@@ -48,6 +67,7 @@ class Journal(msgspec.Struct, frozen=True):
     told: bool = False
     working: Mapping[str, str] = {}
     saved: Mapping[str, str] = {}
+    checkers: Mapping[str, CheckerTrial] = {}
 
 
 class CommittedFiles(msgspec.Struct, frozen=True):

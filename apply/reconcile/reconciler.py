@@ -2,6 +2,7 @@
 
 An attempt is a transaction with a write-ahead journal:
 
+    checkers     write nothing if the files select a path checker that has failed a map (`apply.reconcile.maps.checkers`)
     names        retain the settings of maps in use whose LUNs were removed, and record the names of unmanaged maps
     renames      keep the old name of each map that must not be renamed now (`apply.reconcile.names.keeper`)
     preflight    check that no unmanaged map is renamed, dropped or hidden, and that every name is free
@@ -51,6 +52,7 @@ from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps import queued_io
+from apply.reconcile.maps.checkers import CheckerGuard
 from apply.reconcile.maps.local_values import find_local_values
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
@@ -125,6 +127,7 @@ class Reconciler:
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, self._in_use, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
         self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
+        self._checkers = CheckerGuard(paths, records)
         self._renames = host.renames
         self._names = NameKeeper(paths, host.renames, clock, accept_renames=accept_renames)
         self._steps = ReconcileSteps(
@@ -134,6 +137,7 @@ class Reconciler:
             self._ownership,
             self._daemon,
             self._map_guard,
+            self._checkers,
             self._names,
             host.attached,
             host.udev,
@@ -143,7 +147,17 @@ class Reconciler:
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
         missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.node)
         self._transaction = ApplyTransaction(
-            paths, self._store, self._ownership, self._steps, self._repairer, self._map_guard, missing, self._in_use, clock, failpoint
+            paths,
+            self._store,
+            self._ownership,
+            self._steps,
+            self._repairer,
+            self._map_guard,
+            self._checkers,
+            missing,
+            self._in_use,
+            clock,
+            failpoint,
         )
         self._queued_io_cache = PerKeyCache(queued_io.may_have_queued_io)
         self._lock = asyncio.Lock()
@@ -176,7 +190,7 @@ class Reconciler:
         """Bring the host to `desired` and return the outcome. Errors that an admin can act on are in the outcome, never raised.
 
         If the host already matches, nothing is written and multipathd is not reconfigured, but its state is still verified. `force`
-        immediately retries the removal of lines that multipathd wrote back.
+        immediately retries the removal of lines that multipathd wrote back, and tries a rejected path checker again.
         """
         self._require_writable()
         async with self._lock:
@@ -280,7 +294,7 @@ class Reconciler:
             refused = [error.to_finding() for error in (*blocked.errors, *blocked.notes)]
         elif attempt.before is not None:
             name_errors = await self._protect_names(attempt, attempt.before, copy(self._names))  # a preview must not move the timers
-            refused = await self._preflight(attempt, attempt.before) or name_errors
+            refused = await self._checkers.errors(attempt) or await self._preflight(attempt, attempt.before) or name_errors
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
         return build_preview(attempt, refused)
@@ -330,10 +344,15 @@ class Reconciler:
             attempt.before = await self._daemon.read()
         except NotInstalled as error:
             return await self._without_tools(attempt, error)
+        if not attempt.force and (rejected := await self._checkers.errors(attempt)):
+            return await self._transaction.refuse(attempt, rejected)
         attempt.restart_pid = self._restart_pid(attempt, attempt.before)
         await self._steps.retry_triggers(attempt, attempt.before)
         await self._steps.check_prunable(attempt)
-        return await self._check_and_write(attempt, attempt.before)
+        outcome = await self._check_and_write(attempt, attempt.before)
+        if attempt.force and attempt.is_in_effect:
+            await self._checkers.forget(attempt)
+        return outcome
 
     async def _check_and_write(self, attempt: Attempt, live: DaemonSnapshot) -> ApplyOutcome:
         attempt.kept = {}

@@ -15,18 +15,23 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, rendered_text, sha256
 from apply.health.classify import is_usable
 from apply.host.udev import UdevNotifier
 from apply.memo import PerKeyCache
+from apply.multipathd.client import MultipathdError
+from apply.multipathd.config_reply import UnreadableConfig
 from apply.multipathd.control import DaemonControl, ReconfigureFailed
 from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.maps.checkers import CheckerGuard
+from apply.reconcile.maps.queued_io import keeping_queued_io, queueing_lost_by_rollback
 from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
 from apply.reconcile.names.keeper import NameKeeper
-from apply.reconcile.verify import VerifyResult, WantedState, broken_maps, verify_host, working_maps
+from apply.reconcile.verify import VerifyResult, WantedState, verify_host, verify_maps, working_maps
+from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
@@ -42,6 +47,7 @@ class ReconcileSteps:
     ownership: AllowListOwnership
     daemon: DaemonControl
     map_guard: MapGuard
+    checkers: CheckerGuard
     names: NameKeeper
     attached: Callable[[], Collection[str]]
     udev: UdevNotifier
@@ -73,7 +79,8 @@ class ReconcileSteps:
             await self.back_up(attempt.saved)
         working = working_maps(attempt.before, self._usable_cache) if attempt.before else {}
         installed = await run_in_thread(self.dropins.installed_bytes)
-        attempt.journal = build_journal(attempt, installed, await run_in_thread(read_allow_list, self.paths.wwids), working)
+        journal = build_journal(attempt, installed, await run_in_thread(read_allow_list, self.paths.wwids), working)
+        attempt.journal = msgspec.structs.replace(journal, checkers=await self.checkers.trials(attempt))
         await self.store.open(attempt.journal)
         self.failpoint("apply.reconcile.journal.written")
 
@@ -111,11 +118,37 @@ class ReconcileSteps:
         """Back up verified files for a rollback."""
         await run_uninterrupted(self.dropins.save_backups, files)
 
-    async def restore(self, attempt: Attempt) -> None:
-        """Restore the verified files, and have the daemon read them."""
-        await run_uninterrupted(self.dropins.restore, attempt.saved)
+    async def restore(self, attempt: Attempt) -> Mapping[str, RenderedFile]:
+        """Restore the verified files, and have the daemon read them. Return the files, in which maps with queued I/O keep queueing."""
+        files = await self._with_retained_queueing(attempt)
+        await run_uninterrupted(self.dropins.restore, files)
         self.failpoint("apply.rollback.restored")
         await self.reload(attempt)
+        return files
+
+    async def _with_retained_queueing(self, attempt: Attempt) -> Mapping[str, RenderedFile]:
+        if not attempt.has_reconfigured and attempt.records.journal is None:
+            return attempt.saved  # the daemon still has these files
+        try:
+            live = await self.daemon.read()
+        except UnreadableConfig:
+            live = await self.daemon.read_without_config()
+        except MultipathdError:
+            return attempt.saved  # if the daemon has ended, it must not find the new files when it starts again
+        installed = await run_in_thread(self.dropins.installed)
+        present, restored = [await run_in_thread(self._read_with, files) for files in (installed, attempt.saved)]
+        values = queueing_lost_by_rollback(live, present, restored)
+        if not values:
+            return attempt.saved
+        file = keeping_queued_io(attempt.saved.get(OVERRIDES_DROP_IN), values)
+        hashes = attempt.open_journal.hashes
+        known = tuple(dict.fromkeys([*hashes.get(OVERRIDES_DROP_IN, ()), sha256(file.content)]))
+        attempt.journal = msgspec.structs.replace(attempt.open_journal, hashes={**hashes, OVERRIDES_DROP_IN: known})
+        await self.store.open(attempt.journal)
+        return {**attempt.saved, OVERRIDES_DROP_IN: file}
+
+    def _read_with(self, managed: Mapping[str, RenderedFile]) -> Statement:
+        return read_confs(self.paths.texts_with({name: rendered_text(file) for name, file in managed.items()}).values())
 
     async def withdraw_names(self, attempt: Attempt) -> None:
         """Restore the verified files if multipathd has not read the new ones, so that no external `reconfigure` renames a map."""
@@ -163,12 +196,18 @@ class ReconcileSteps:
 
         if untouched is not None and not (findings := verify(untouched)).errors:
             return findings
-        return await self.daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
+        return await self.daemon.poll_until(verify, lambda result: result.is_final, patience=patience)
 
-    async def broken_maps(self, attempt: Attempt) -> list[Finding]:
-        """Return the errors that need a rollback, without reading the daemon's configuration. Raises MultipathdError."""
-        check = partial(broken_maps, await self._wanted_state(attempt))
-        return await self.daemon.poll_until(check, lambda errors: not errors, with_config=False)
+    async def read_maps_back(self, attempt: Attempt) -> VerifyResult:
+        """Look only for the differences that need a rollback, without reading the daemon's configuration. Raises MultipathdError."""
+        check = partial(verify_maps, await self._wanted_state(attempt))
+        return await self.daemon.poll_until(check, lambda result: result.is_final, with_config=False)
+
+    async def wait_for_new_checkers(self, attempt: Attempt) -> None:
+        """Wait until the daemon has read checker settings that have changed. Until then, a working map proves nothing about them."""
+        before = attempt.before
+        if before is not None and attempt.has_reconfigured and any(t.former_settings for t in attempt.open_journal.checkers.values()):
+            await self.daemon.poll_until(lambda live: live.config != before.config, bool)
 
     async def _wanted_state(self, attempt: Attempt) -> WantedState:
         rendered = attempt.desired.rendered
@@ -181,6 +220,7 @@ class ReconcileSteps:
             attached=await run_in_thread(self.attached),
             local_files=await run_in_thread(self.paths.later_files),
             others=_preserved_names(attempt),
+            checkers=attempt.journal.checkers if attempt.journal else {},
         )
 
     # -- the allow-list -----------------------------------------------------------------------------------------------

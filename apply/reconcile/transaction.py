@@ -22,6 +22,7 @@ from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, final_outcome, to_finding, verified_outcome
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.maps.checkers import CheckerGuard
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.queued_io import queued_io_at_risk, queued_io_errors
@@ -51,6 +52,7 @@ class ApplyTransaction:
     steps: ReconcileSteps
     repairer: MapRepairer
     map_guard: MapGuard
+    checkers: CheckerGuard
     missing: MissingMaps
     in_use: UsageCheck
     clock: Callable[[], float]
@@ -126,22 +128,36 @@ class ApplyTransaction:
         try:
             await self.steps.install(attempt)
             await self.steps.reconfigure_once(attempt)
-            findings = await self._with_missing_maps(attempt, await self.steps.read_back(attempt))
+            findings = await self._verify(attempt)
         except DaemonTimeout as error:
             raise ReconfigurePending(error.message) from error
         except UnreadableConfig:
-            if broken := await self.steps.broken_maps(attempt):
-                return await self._roll_back(attempt, broken)
-            raise  # the journal stays open, so that a later attempt verifies the files
+            findings = await self.steps.read_maps_back(attempt)
+            if not findings.broken and not findings.failed_checkers:
+                raise  # the journal stays open, so that a later attempt verifies the files
         except WriteFailed as error:
             await self.steps.withdraw(attempt)
             return await self._roll_back(attempt, [to_finding(error)])
         except (ReconfigureFailed, MultipathdError) as error:
             return await self._roll_back(attempt, [to_finding(error)])
-        if findings.broken:
-            return await self._roll_back(attempt, findings.errors)
+        if findings.broken or findings.failed_checkers:
+            rejected = await self.checkers.reject(attempt, findings.failed_checkers)
+            return await self._roll_back(attempt, [*rejected, *findings.errors])
         self.failpoint("apply.verified")
         return await self._commit(attempt, findings)
+
+    async def _verify(self, attempt: Attempt) -> VerifyResult:
+        await self.steps.wait_for_new_checkers(attempt)
+        findings = await self.steps.read_back(attempt)
+        return findings if findings.failed_checkers else await self._with_missing_maps(attempt, findings)
+
+    async def refuse(self, attempt: Attempt, errors: Collection[Finding]) -> ApplyOutcome:
+        """End an attempt whose files must not be in effect. An interrupted attempt may have left them, so it is rolled back."""
+        if attempt.records.journal is None:
+            return final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
+        attempt.changed = True
+        attempt.journal = attempt.records.journal
+        return await self._roll_back(attempt, errors)
 
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
         """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
@@ -199,13 +215,15 @@ class ApplyTransaction:
         next attempt must reconfigure it in any case.
         """
         try:
-            await self.steps.restore(attempt)
+            files = await self.steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
             await self.store.open(msgspec.structs.replace(attempt.open_journal, told=False))
             causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
-        await self.store.commit(outcome, await self._committed_files(attempt, attempt.saved))
+        await self.store.commit(outcome, await self._committed_files(attempt, files))
+        if files != attempt.saved:
+            await self.steps.back_up(files)
         return outcome
 
     async def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:

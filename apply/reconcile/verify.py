@@ -5,8 +5,8 @@ problem with a single LUN, is an error that a rollback would not fix. A LUN that
 """
 
 import re
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 
 from apply.files.generated import removal_hint
@@ -15,6 +15,7 @@ from apply.files.render import FIND_MULTIPATHS, OVERRIDES_DROP_IN
 from apply.health.classify import PathClass, is_usable, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.reconcile.journal import CheckerTrial
 from apply.reconcile.plan import abbreviate_names
 from apply.syntax.effective_value import same_value
 from apply.syntax.keywords import SYNONYMS
@@ -43,17 +44,26 @@ MAX_APPLY_ERRORS = 50
 
 @dataclass(frozen=True)
 class VerifyResult:
-    """The differences between the wanted and the effective state, by grade."""
+    """The differences between the wanted and the effective state, by grade.
+
+    `failed_checkers` has the new path checker of each map that has lost its paths with it, by WWID. It needs a rollback too.
+    """
 
     broken: tuple[Finding, ...] = ()
     overridden: tuple[Finding, ...] = ()
     luns: tuple[Finding, ...] = ()
     notes: tuple[Finding, ...] = ()
+    failed_checkers: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def errors(self) -> tuple[Finding, ...]:
         """All differences except the notes."""
         return (*self.broken, *self.overridden, *self.luns)
+
+    @property
+    def is_final(self) -> bool:
+        """Whether waiting would gain nothing. A checker that has failed every path is an outage, which must end quickly."""
+        return not self.broken if self.failed_checkers else not self.errors
 
 
 @dataclass(frozen=True)
@@ -69,6 +79,7 @@ class WantedState:
     - `allow_list`: the path of the allow-list that Pathmesh writes.
     - `local_files`: the texts of the foreign drop-ins that are read after the main file, by path.
     - `others`: the unconfigured maps and their previous names.
+    - `checkers`: the maps whose path checker may have changed, by WWID.
     """
 
     main: MainFile
@@ -80,21 +91,36 @@ class WantedState:
     allow_list: str = DEFAULT_ALLOW_LIST
     local_files: Mapping[str, str] = field(default_factory=dict)
     others: Mapping[str, str] = field(default_factory=dict)
+    checkers: Mapping[str, CheckerTrial] = field(default_factory=dict)
 
 
 def verify_host(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> VerifyResult:
     """Compare the wanted state with the daemon's effective state. See `working_maps` for `usable_cache`."""
-    return VerifyResult(
-        tuple(broken_maps(wanted, live, usable_cache)),
-        tuple(truncate_errors([*_overridden(wanted, live), *_shadowed_overrides(wanted, live)])),
-        tuple(truncate_errors([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
-        (*_not_visible(wanted, live), *([RESTART_NOTE] if _awaits_restart(wanted, live) else [])),
+    return replace(
+        verify_maps(wanted, live, usable_cache),
+        overridden=tuple(truncate_errors([*_overridden(wanted, live), *_shadowed_overrides(wanted, live)])),
+        luns=tuple(truncate_errors([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
+        notes=(*_not_visible(wanted, live), *([RESTART_NOTE] if _awaits_restart(wanted, live) else [])),
     )
 
 
-def broken_maps(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> list[Finding]:
-    """Return the errors that need a rollback. They do not depend on the configuration in `live`."""
-    return truncate_errors([*_lost_maps(wanted, live, working_maps(live, usable_cache)), *_lost_names(wanted, live)])
+def verify_maps(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> VerifyResult:
+    """Return only the differences that need a rollback. They do not depend on the configuration in `live`."""
+    lost = sorted(keys_not_in(wanted.working, working_maps(live, usable_cache)))
+    checkers = dict(_failed_checkers(wanted, live, lost))
+    broken = [*_lost_maps(wanted, live, lost, checkers), *_lost_names(wanted, live)]
+    return VerifyResult(tuple(truncate_errors(broken)), failed_checkers=checkers)
+
+
+def _failed_checkers(wanted: WantedState, live: DaemonSnapshot, lost: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield the WWID and the checker of each lost map whose checker has changed, or may have because Pathmesh has changed its settings."""
+    for wwid in lost:
+        trial, mpath = wanted.checkers.get(wwid), live.maps.get(wwid)
+        if trial is None or mpath is None or not path_classes(mpath):
+            continue
+        has_changed = mpath.checker != trial.former_checker if mpath.checker else trial.former_settings is not None
+        if has_changed:
+            yield wwid, mpath.checker
 
 
 def needs_restart(main: MainFile, live: DaemonSnapshot) -> bool:
@@ -110,7 +136,7 @@ def _awaits_restart(wanted: WantedState, live: DaemonSnapshot) -> bool:
     return not any(_FPIN_KEYWORD in root.merged("defaults") for root in others)
 
 
-def _lost_maps(wanted: WantedState, live: DaemonSnapshot, still_working: Collection[str]) -> list[Finding]:
+def _lost_maps(wanted: WantedState, live: DaemonSnapshot, lost: Iterable[str], new_checkers: Collection[str]) -> list[Finding]:
     """Return errors for the maps that worked, whose paths still exist, and that the new configuration removed or made unusable.
 
     multipathd does not list blacklisted paths, so the kernel's view counts too. If the kernel does not report a WWID, its paths may
@@ -121,10 +147,10 @@ def _lost_maps(wanted: WantedState, live: DaemonSnapshot, still_working: Collect
         "Look for an unknown path selector, checker or feature, or a blacklist rule"
     )
     errors = []
-    for wwid in sorted(keys_not_in(wanted.working, still_working)):
+    for wwid in lost:
         name = wanted.working[wwid]
         attached = wwid in live.lun_paths or wwid in wanted.attached or not _KERNEL_WWID.fullmatch(wwid)
-        loss = _describe_loss(live.maps.get(wwid)) if attached else ""
+        loss = _describe_loss(live.maps.get(wwid), has_new_checker=wwid in new_checkers) if attached else ""
         if loss:
             message = f"map {name} ({wwid}) {loss} when the configuration was loaded"
             errors.append(Finding(RECONFIGURE_FAILED, message, hint, ids=(wwid,)))
@@ -147,14 +173,16 @@ def working_maps(live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | No
     return live.names if all(usable.values()) else {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 
-def _describe_loss(new: Map | None) -> str:
+def _describe_loss(new: Map | None, *, has_new_checker: bool) -> str:
     """Describe what the new configuration did to an unusable map. Failed paths have another cause, and yield an empty string."""
     if new is None:
         return "lost its device"
     classes = path_classes(new)
     if not classes:
         return "lost all its paths"
-    return "" if PathClass.FAILED in classes else "lost every path that multipathd can check"
+    # A new checker is not blamed for one failed path while it is still checking another.
+    has_failed = classes == {PathClass.FAILED} if has_new_checker else PathClass.FAILED in classes
+    return "" if has_failed else "lost every path that multipathd can check"
 
 
 def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:

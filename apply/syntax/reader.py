@@ -12,7 +12,7 @@ warnings as syntax errors. Validation uses those errors, while callers that only
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -84,6 +84,11 @@ EMPTY_CONF = Statement("", None)
 def read_conf(text: str) -> Statement:
     """Parse a text into a nameless root statement that contains its sections, ignoring syntax errors."""
     return parse_conf(text)[0]
+
+
+def read_confs(texts: Iterable[str]) -> Statement:
+    """Return one root statement with the sections of several files, which are given in reading order."""
+    return Statement("", None, children=[section for text in texts for section in read_conf(text).children])
 
 
 @lru_cache(maxsize=16)

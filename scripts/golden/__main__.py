@@ -40,7 +40,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `ports`: the cell and the record of a node's ports, the value of a port's labels, and the audit's facts of boots, mounts, paths and names.
 - `namespaces`: the records of the NVMe namespaces that a node expects and of their devices, and the cells with their users and timeouts.
 - `proxmox`: the record of Proxmox VE's multipath.cfg, the cell that lists its LUNs, and the cells with storage locks.
-- `reconfigure`: the record of the last `reconfigure`.
+- `reconfigure`: the records of the last `reconfigure` and of rejected path checkers.
 - `retirement`: the journal record of a LUN's retirement on one node.
 - `disks`: the record of a LUN's disk and the values of its acceptances.
 - `attachments`: the record of a tracked map that is not configured.
@@ -98,7 +98,7 @@ from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.port_reach import port_reach_files
 from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
-from scripts.golden.host.reconfigure import reconfigure_files
+from scripts.golden.host.reconfigure import checker_files, reconfigure_files
 from scripts.golden.host.repairs import repair_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.side_effects import side_effect_files
@@ -223,7 +223,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["proxmox"] | ["proxmox", _]:
             create_files(directory, {"proxmox-1": proxmox_files, "storage_lock-1": storage_lock_files})
         case ["reconfigure"] | ["reconfigure", _]:
-            create_files(directory, {"reconfigure-1": reconfigure_files})
+            create_files(directory, {"reconfigure-1": reconfigure_files, "checkers-1": checker_files})
         case ["retirement"] | ["retirement", _]:
             create_files(directory, {"retirement-1": retirement_files})
         case ["tasks"] | ["tasks", _]:

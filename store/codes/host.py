@@ -235,6 +235,13 @@ RECONFIGURE_FAILED = APPLY_CODES.error(
     "multipathd hat die neue Konfiguration abgelehnt oder ihretwegen Maps entfernt",
     "See `journalctl -u multipathd` and `multipathd show blacklist` for the cause. The previous files were restored",
 )
+CHECKER_REJECTED = APPLY_CODES.error(
+    "checker-rejected",
+    "a new path checker failed all paths of a map, so the change is rolled back, and later changes wait",
+    "ein neuer Pfadprüfer ließ alle Pfade einer Map ausfallen, daher ist die Änderung zurückgenommen, und spätere Änderungen warten",
+    "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` on that node, "
+    "which interrupts the map's I/O if the array rejects the checker",
+)
 APPLY_BEHIND = APPLY_CODES.warning(
     "apply-behind",
     "the configuration has not been applied for a minute or more",

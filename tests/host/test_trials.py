@@ -86,7 +86,7 @@ def test_trials(guests: Any, release: str) -> None:
         wait_cells([n1], BUSY, "healthy", {node.name: "healthy" for node in nodes})
         each(nodes, start_io)
         try_a_good_change(nodes)
-        try_a_harmful_change(n1, n3, WRONG_CHECKER, "reconfigure-failed")
+        try_a_harmful_change(n1, n3, WRONG_CHECKER, "checker-rejected")
         try_a_harmful_change(n1, n3, NO_ALUA, "alua-ignored")
         wait_in_sync(nodes)
         each(nodes, assert_io_continues)

@@ -145,6 +145,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     ),
     "reconfigure-pending": "A `reconfigure` checks every path again, which takes a long time with many paths or with paths that time out.",
     "name-needed": "A guest or a file was changed to the new alias before the rollout of that alias had finished.",
+    "checker-rejected": "The array does not support the command of the new `path-checker`, or the paths failed during the apply.",
     "reconfigure-failed": "A new option or blacklist rule made multipathd drop or rename a map that was working.",
     "apply-behind": "multipathd is busy, or the apply is postponed because it would damage a map.",
     "wwid-blacklisted": "A blacklist rule matches by something other than the WWID, such as the device node or the vendor.",

@@ -2,15 +2,21 @@
 
 `reconfigure` may rebuild the table of a map that has no path left, using the configured queueing. If nothing sets `no_path_retry`
 any more, all queued I/O fails at that moment. Such a LUN therefore keeps the option until a path serves I/O again.
+
+A rollback is no decision of an admin, so it does not shorten the queueing of such a map either.
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
 
-from apply.files.main_file import MainFile
+from apply.files.header import strip_header, with_body, with_header
+from apply.files.main_file import MainFile, lun_section_text
+from apply.files.render import RenderedFile
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.reconcile.maps.disabled_queueing import queueing_settings
+from apply.syntax.reader import Statement
 from store.codes.finding import Finding
 from store.codes.host import WAITING_IO
 from store.codes.table import hint_for
@@ -57,6 +63,30 @@ def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFil
     """Return the main file with these `no_path_retry` values retained. A LUN without a section does not get one."""
     retained = {wwid: {**main.luns[wwid], _OPTION: value} for wwid, value in values.items() if wwid in main.luns}
     return replace(main, luns={**main.luns, **retained})
+
+
+def queueing_lost_by_rollback(live: DaemonSnapshot, present: Statement, restored: Statement) -> dict[str, str]:
+    """Return the maps whose queued I/O the `restored` files could fail sooner than the `present` ones, each with its `no_path_retry`."""
+    arrays = {wwid: mpath.device for wwid, mpath in live.maps.items() if may_have_queued_io(mpath)}
+    loaded, now, later = (queueing_settings(config, arrays) for config in (live.config, present, restored))
+    lost = {}
+    for wwid in arrays:
+        value = loaded[wwid] if loaded[wwid].isdecimal() and int(loaded[wwid]) else "queue"
+        is_unchanged = now[wwid] == later[wwid] and live.maps[wwid].queueing != "-"
+        lasts_as_long = later[wwid] == "queue" or (later[wwid].isdecimal() and value.isdecimal() and int(later[wwid]) >= int(value))
+        if not is_unchanged and not lasts_as_long:
+            lost[wwid] = value
+    return lost
+
+
+def keeping_queued_io(overrides: RenderedFile | None, values: Mapping[str, str]) -> RenderedFile:
+    """Return the file of the overrides with these `no_path_retry` values, by WWID. A section in the main file would claim the map."""
+    sections = (lun_section_text({"wwid": wwid, _OPTION: value}) for wwid, value in sorted(values.items()))
+    text = "\n".join(["# I/O was queued on these maps when a change was rolled back.", "multipaths {", *sections, "}\n"])
+    if overrides is None:
+        return RenderedFile(with_header(text), 0o644)
+    body = strip_header(overrides.content).decode()
+    return replace(overrides, content=with_body(overrides.content, f"{body}\n{text}"))
 
 
 def queued_io_errors(names: Mapping[str, str]) -> list[Finding]:

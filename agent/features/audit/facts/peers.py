@@ -12,7 +12,6 @@ from store.threads import run_in_thread
 
 _DEFAULTS = {"failback": "manual", "fast_io_fail_tmo": "5", "dev_loss_tmo": ""}
 """The keywords that are read from the configuration, with their defaults. Without `dev_loss_tmo`, the driver or the queueing decides."""
-_NO_CHECKER = frozenset({"", "(null)", "undef", "[undef]"})
 
 
 class PeerReader:
@@ -59,7 +58,7 @@ def _values(mpath: Map, configured: Mapping[str, str]) -> dict[str, str]:
     values["hardware_handler"] = mpath.hwhandler
     if mpath.path_groups:
         values["path_selector"] = mpath.path_groups[0].selector
-    values["path_checker"] = next((path.checker for _, path in mpath.paths() if path.checker not in _NO_CHECKER), "")
+    values["path_checker"] = mpath.checker
     return {keyword: sanitize(value) for keyword, value in values.items() if value}
 
 
