@@ -18,8 +18,8 @@ from apply.host.scsi.scan_scope import _MANUAL_SCAN
 from apply.multipathd.backports import parse_backports
 from apply.multipathd.check_interval import parse_check_interval
 from apply.multipathd.client import MultipathdError
+from apply.multipathd.config_reply import read_config_reply
 from apply.options.wwid import _ALIAS_OF_DEVICE
-from apply.reconcile.verify import _sets_keyword
 
 LENGTH = 60_000
 MAX_CPU_SECONDS = 0.5
@@ -38,7 +38,8 @@ READERS = {
     "alias": (_ALIAS_OF_DEVICE.fullmatch, "nvme", "0", "\n"),
     "dracut.conf": (_ASSIGNMENT.findall, "", "\n", ""),
     "iscsid.conf": (lambda text: _MANUAL_SCAN.search(text.encode()), "", "\n", ""),
-    "local drop-in": (lambda text: _sets_keyword(text, "prio"), "", "\n", ""),
+    "configuration reply": (read_config_reply, "defaults {\n}\n", "blacklist {\n\tdevice {\n\t\tvendor x\n", ""),
+    "blank reply": (read_config_reply, "", "\n", "x"),
     "check interval": (parse_check_interval, "", "\n", ""),
     "backports": (lambda text: parse_backports(text, (0, 8, 4)), "", "defaults {\n", ""),
 }

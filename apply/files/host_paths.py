@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
+from apply.files.render import DROP_IN_NAMES
 
 _MAX_FILE_BYTES = 2**20
 """Several times the size of a file with the maximum number of LUNs."""
@@ -59,10 +59,6 @@ class HostPaths:
     def read_bindings(self) -> str:
         """Return the text of `bindings`, or "" if it cannot be read."""
         return read_or_empty(self.bindings)
-
-    def later_files(self) -> dict[str, str]:
-        """Return the text, by path, of the foreign drop-ins that are read after the managed main file and so override it."""
-        return {str(path): read_or_empty(path) for path in self._drop_ins() if path.name > MAIN_DROP_IN and path.name not in DROP_IN_NAMES}
 
     def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""

@@ -62,6 +62,7 @@ from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_section
 from apply.reconcile.maps.side_effects import is_undone
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
 from apply.reconcile.names.keeper import NameKeeper
+from apply.reconcile.overridden import needs_restart
 from apply.reconcile.plan import (
     DesiredState,
     PlanHold,
@@ -76,7 +77,7 @@ from apply.reconcile.preflight import add_unverified_aliases, legacy_refusal, pr
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.unmanaged_maps import preserve_unmanaged_maps, preserved_names, with_preserved_names
-from apply.reconcile.verify import MAX_APPLY_ERRORS, needs_restart, truncate_errors
+from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
 from store.codes.finding import Finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,

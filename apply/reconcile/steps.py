@@ -30,7 +30,8 @@ from apply.reconcile.maps.checkers import CheckerGuard
 from apply.reconcile.maps.queued_io import keeping_queued_io, queueing_lost_by_rollback
 from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
 from apply.reconcile.names.keeper import NameKeeper
-from apply.reconcile.verify import VerifyResult, WantedState, verify_host, verify_maps, working_maps
+from apply.reconcile.verify import VerifyResult, verify_host, verify_maps, working_maps
+from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
@@ -218,7 +219,7 @@ class ReconcileSteps:
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
             attached=await run_in_thread(self.attached),
-            local_files=await run_in_thread(self.paths.later_files),
+            local_files=await run_in_thread(self.paths.foreign_files),
             others=_preserved_names(attempt),
             checkers=attempt.journal.checkers if attempt.journal else {},
         )

@@ -22,6 +22,7 @@ _TYPES: Mapping[str, ValueType] = {
     **{keyword: option.type for keyword, option in OPTIONS_BY_KEYWORD.items()},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
 }
+_FIND_MULTIPATHS = {"no": "off", "0": "off", "yes": "on", "1": "on"}
 NOT_SETTINGS = frozenset({"vendor", "product", "revision", "product_blacklist"})
 """The keywords of a `device` section that give its maps no value."""
 _VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
@@ -112,6 +113,8 @@ def _canonical(key: str, value: str) -> str:
     """Return the canonical value for the option. An invalid value only has its whitespace and leading zeros normalized."""
     text = " ".join(value.split())
     text = str(int(text)) if text.isascii() and text.isdecimal() else text
+    if key == "find_multipaths":
+        return _FIND_MULTIPATHS.get(text, text)
     try:
         return _TYPES[key].parse(text) if key in _TYPES else text
     except ValueError:

@@ -11,7 +11,8 @@ from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, PathGroup, 
 from apply.reconcile.foreign_conf import check_foreign_files
 from apply.reconcile.preflight import check_name_conflicts
 from apply.reconcile.unmanaged_maps import affected_maps
-from apply.reconcile.verify import MAX_APPLY_ERRORS, WantedState, verify_host, working_maps
+from apply.reconcile.verify import MAX_APPLY_ERRORS, verify_host, working_maps
+from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import read_conf
 
 STRICT = 'defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n\tpolling_interval 5\n}\n'
@@ -63,11 +64,12 @@ def test_settings_for_all_ports_are_read_back() -> None:
     assert "dev_loss_tmo is '90' instead of '60'" in error.message
 
 
-def test_friendly_names_may_come_from_elsewhere() -> None:
-    config = STRICT + 'overrides {\n\tuser_friendly_names "yes"\n}\n'
-    assert codes(verify_host(WantedState(MAIN, {}), snapshot(config=config)).overridden) == ["overridden-locally"]
-    config = STRICT + 'devices {\n\tdevice {\n\t\tvendor "X"\n\t\tuser_friendly_names "yes"\n\t}\n}\n'
-    assert codes(verify_host(WantedState(MAIN, {}), snapshot(config=config)).overridden) == ["overridden-locally"]
+def test_a_maximum_that_caps_the_polling_interval_is_named() -> None:
+    wanted = WantedState(MAIN, {}, local_files={"/etc/multipath.conf": "defaults {\n\tmax_polling_interval 3\n}\n"})
+    live = snapshot(config=STRICT.replace("polling_interval 5", "polling_interval 3\n\tmax_polling_interval 3"))
+    (error,) = verify_host(wanted, live).errors
+    assert error.message.endswith("because max_polling_interval is '3', set by /etc/multipath.conf, line 2")
+    assert "`max_polling_interval` from /etc/multipath.conf" in error.hint
 
 
 def test_lun_settings_are_checked_where_the_map_exists() -> None:
@@ -128,13 +130,13 @@ def test_overrides_shadowed_by_a_later_file() -> None:
     foreign = 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tpath_checker "tur"\n\t}\n}\n'
 
     def messages(**files: str) -> list[str]:
-        paths = {f"/c/{name[1:]}.conf": text for name, text in files.items()}
+        paths = {f"/conf.d/{name[1:]}.conf": text for name, text in files.items()}
         return [
             error.message
             for error in verify_host(WantedState(MAIN, {}, read_conf(managed), local_files=paths), snapshot(config=config)).overridden
         ]
 
-    assert messages(_99=foreign) == ["path_checker of device V P of the overrides is 'tur' instead of 'directio', set by /c/99.conf"]
+    assert messages(_99=foreign) == ["path_checker of device V P of the overrides is 'tur' instead of 'directio', set by /conf.d/99.conf"]
     assert messages(_91=foreign) == [], "the managed file is read later"
     assert messages(_99=foreign.replace("P", "Q")) == [], "another device"
     assert messages() == [], "no foreign file: the release may not know or not print the keyword"
@@ -232,5 +234,5 @@ def test_fpin_awaits_a_restart_unless_a_file_overrides_it() -> None:
     main, off = MainFile({"marginal_pathgroups": "fpin"}), "defaults {\n\tmarginal_pathgroups off\n}\n"
     result = verify_host(WantedState(main, {}), snapshot(config=off))
     assert (codes(result.errors), codes(result.notes)) == ([], ["restart-required"])
-    result = verify_host(WantedState(main, {}, local_files={"99.conf": off}), snapshot(config=off))
+    result = verify_host(WantedState(main, {}, local_files={"conf.d/99.conf": off}), snapshot(config=off))
     assert (codes(result.errors), codes(result.notes)) == (["overridden-locally"], [])

@@ -11,7 +11,8 @@ from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, LunPaths, Map, PathGroup, Topology
 from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal
 from apply.reconcile.maps.checkers import RejectedChecker
-from apply.reconcile.verify import WantedState, verify_maps
+from apply.reconcile.verify import verify_maps
+from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import EMPTY_CONF
 from tests.apply.reconcile.restartable_host import IMPATIENT, A, B, Crash, RestartableHost, desired, dying_at
 
