@@ -114,6 +114,7 @@ class Baseline(msgspec.Struct, frozen=True):
     - `applied`: the id of the last acceptance, so that each is applied only once.
     - `absent`: for each missing path, the hours in which a poll missed it.
     - `priority`: the highest priority seen on a path that served I/O.
+    - `prioritizer`: the scale of that priority. Unset if it is unknown, as in the records of earlier versions.
     - `agreed`: the last path count on which this node and all others agreed.
     - `off`: the hours in which the LUN was not configured, counted like `absent`. None while it is configured, and for a tracked
       map that was not configured recently.
@@ -137,6 +138,7 @@ class Baseline(msgspec.Struct, frozen=True):
     attachment: AttachmentRecord | msgspec.UnsetType = msgspec.UNSET
     given_up: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     attachments: Mapping[str, AttachmentRecord] | msgspec.UnsetType = msgspec.UNSET
+    prioritizer: str | msgspec.UnsetType = msgspec.UNSET
 
     def windows_of(self, names: Collection[str], window: float) -> dict[str, float]:
         """Return for how many seconds each path must be usable to be learned, given the configured `window`."""
@@ -224,6 +226,14 @@ def forget_absent_paths(baseline: Baseline, present: Collection[str], now: float
 def record_priority(baseline: Baseline, priority: int) -> Baseline:
     """Record the priority of the best path that currently serves I/O, if it is the highest so far."""
     return replace(baseline, priority=priority) if priority > baseline.priority else baseline
+
+
+def record_prioritizer(baseline: Baseline, prioritizer: str) -> Baseline:
+    """Record the map's prioritizer, unless it is unknown, and forget the priority that another one has given."""
+    if prioritizer in ("", baseline.prioritizer):
+        return baseline
+    priority = baseline.priority if baseline.prioritizer is msgspec.UNSET else 0
+    return replace(baseline, priority=priority, prioritizer=prioritizer)
 
 
 def reset_candidates(baseline: Baseline) -> Baseline:

@@ -1,6 +1,6 @@
 """The health collector: polls multipathd and sysfs, stores each map's expected paths, and returns a cell (health report) per LUN.
 
-1. `DaemonPoller` queries multipathd.
+1. `DaemonPoller` queries multipathd, and `PrioritizerProbe` its configuration if a priority has changed.
 2. In a worker thread, `KernelReader` adds the kernel's data, and `MapObserver` derives the maps' cells and their new baselines.
 3. `BaselineStore` saves the baselines.
 4. `SubsystemObserver`, `PortCollector` and `FactsCells` add the cells of the NVMe subsystems, the ports and the node.
@@ -31,6 +31,7 @@ from apply.health.nvme.observer import SubsystemObserver
 from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties
 from apply.health.ports import PortCollector
+from apply.health.prioritizer_probe import PrioritizerProbe
 from apply.health.sick.monitor import PathIo
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
@@ -90,6 +91,7 @@ class HealthCollector:
         self._poller = DaemonPoller(conversation or (lambda: contextlib.nullcontext(client)), reply_cache or ReplyCache())
         self._worker = WorkerThread("health", may_hang=True)  # a dedicated thread, because a sysfs read may hang
         weakref.finalize(self, self._worker.shutdown)
+        self._prioritizers = PrioritizerProbe(client, self._worker)
         self._context = context
         self._baselines = BaselineStore(records, BASELINES, monotonic)
         self._kernel = KernelReader(devices or NoFacts(), io_counters)
@@ -161,6 +163,7 @@ class HealthCollector:
             facts=self._kernel.devices,
             daemon_status=self.facts.doing,
             answered=self.facts.answered,
+            prioritizers=await self._prioritizers.read(replies, context.outcome.applied if context.outcome else ""),
         )
         view, derived = await self._derive_and_persist(view)
         self._maps.remember(derived)

@@ -74,7 +74,7 @@ class DaemonControl:
         """Read the state that a reconcile needs. Raises MultipathdError, including `UnreadableConfig` and other `MalformedReply`."""
         with self._conversation() as daemon:
             pid = await _ask_pid(daemon)
-            config = await read_local_config(daemon)
+            config = await read_local_config(daemon, run_in_thread)
             maps, paths = await daemon.ask("show maps json"), await daemon.ask(PATHS_COMMAND)
         replies = (pid, config, maps, paths)
         if self.last is None or replies != self._last_replies:  # otherwise keep the snapshot and everything derived from it
@@ -216,9 +216,9 @@ async def _ask_pid(daemon: CommandClient) -> int:
     return int(pid[1])
 
 
-async def read_local_config(daemon: CommandClient) -> Statement:
+async def read_local_config(daemon: CommandClient, in_thread: Callable[..., Awaitable[Statement]]) -> Statement:
     """Return the configuration that concerns this host's paths and maps. Raises MultipathdError, including `UnreadableConfig`."""
-    config = await run_in_thread(read_config_reply, await daemon.ask("show config local"))
+    config = await in_thread(read_config_reply, await daemon.ask("show config local"))
     if len(config.devices()) < 2:
         return config
-    return await run_in_thread(with_devices_by_precedence, config, await daemon.ask("show config"))
+    return await in_thread(with_devices_by_precedence, config, await daemon.ask("show config"))

@@ -73,7 +73,7 @@ from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.current_mounts import current_mount_files, kernel_mount_files
 from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files
-from scripts.golden.host.disks import disk_files
+from scripts.golden.host.disks import disk_files, prioritizer_files
 from scripts.golden.host.kept_names import kept_name_files
 from scripts.golden.host.link_ages import (
     acceptance_files,
@@ -182,7 +182,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"attachments-1": attachment_files, "namespace_attachments-1": namespace_attachment_files})
             create_files(directory, {"last_paths-1": last_path_files})
         case ["disks"] | ["disks", _]:
-            create_files(directory, {"disks-1": disk_files})
+            create_files(directory, {"disks-1": disk_files, "prioritizers-1": prioritizer_files})
         case ["links"] | ["links", _]:
             create_files(
                 directory,

@@ -127,6 +127,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     arriving: int = 0
     access_states: Mapping[str, str] = {}
     stuck: StuckPaths = _NONE_STUCK
+    prioritizer: str = ""
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -220,6 +221,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     sick: Mapping[str, SickPaths] = {}
     wrong: Mapping[str, WrongPaths] = {}
     stuck: Mapping[str, StuckPaths] = {}
+    prioritizers: Mapping[str, str] = {}
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
         """Return the WWIDs in `among` that this node should carry. All of them must be keys of `expected`."""
@@ -266,6 +268,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.arriving.get(wwid, 0),
             self.access_states.get(wwid, _NO_STATES),
             self.stuck.get(wwid, _NONE_STUCK),
+            self.prioritizers.get(wwid, ""),
         )
 
 

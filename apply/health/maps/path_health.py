@@ -22,6 +22,7 @@ from apply.health.baseline import (
     forget_absent_paths,
     learn_paths,
     record_agreement,
+    record_prioritizer,
     record_priority,
 )
 from apply.health.holddown import HoldDownState, update_holddown, with_holddown
@@ -132,10 +133,12 @@ def advance_holddown(inputs: PathInputs, before: HoldDownState | None, cell: Cel
 
 def _learn(inputs: PathInputs, before: Baseline, wall: float) -> Baseline:
     """Return the baseline after this poll. Only the paths of configured LUNs and tracked maps are learned."""
-    if not inputs.learning or not (inputs.enabled_lun or before.attachment):
-        return before
     settings, mpath = inputs.settings, inputs.mpath
-    learned = learn_paths(before, mpath.usable, wall, settings.learn_window_seconds)
+    is_learning = inputs.learning and bool(inputs.enabled_lun or before.attachment)
+    learned = record_prioritizer(before, mpath.prioritizer) if is_learning or before.priority else before
+    if not is_learning:
+        return learned
+    learned = learn_paths(learned, mpath.usable, wall, settings.learn_window_seconds)
     learned = forget_absent_paths(learned, {path.id for path in mpath.paths}, wall, settings.forget_after_days)
     return record_agreement(record_priority(learned, mpath.best_priority), inputs.peer_sizes)
 

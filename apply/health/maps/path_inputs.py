@@ -46,6 +46,8 @@ class MapStatus(Struct, frozen=True, gc=False, array_like=True):
     write_prot: str
     hwhandler: str
     awaits_failback: bool
+    prioritizer: str
+    """The result of `prioritizer_of`, or an empty string if it is unknown."""
 
     @property
     def usable(self) -> frozenset[str]:
@@ -127,7 +129,7 @@ class PathInputsBuilder:
         portals = self._portals.of(inputs.wwid, (*present, *baseline.identities))
         left_out = left_out_devices(inputs, path_missing=True)
         return PathInputs(
-            mpath=_map_status(inputs.mpath, inputs.access_states),
+            mpath=_map_status(inputs.mpath, inputs.access_states, inputs.prioritizer),
             lun=_lun_policy(inputs),
             disk=_with_wrong_paths(disk, inputs),
             settings=rules.settings,
@@ -207,7 +209,7 @@ def _with_wrong_paths(disk: DiskFaults, inputs: MapInputs) -> DiskFaults:
     return disk._replace(flags=(*disk.flags, PATHS_UNVERIFIED)) if inputs.wrong.unverified else disk
 
 
-def _map_status(mpath: MapView, access_states: Mapping[str, str]) -> MapStatus:
+def _map_status(mpath: MapView, access_states: Mapping[str, str], prioritizer: str) -> MapStatus:
     paths = []
     for view in mpath.paths:
         raw = view.path
@@ -218,7 +220,9 @@ def _map_status(mpath: MapView, access_states: Mapping[str, str]) -> MapStatus:
     listed = mpath.map
     groups = [(group.group, group.dm_st) for group in listed.path_groups]
     awaits_failback = "/" in listed.failback  # multipathd shows a deferred failback as a countdown such as `XX........ 2/10`
-    return MapStatus(paths, groups, mpath.suspended, queueing_mode(listed), listed.write_prot, listed.hwhandler, awaits_failback)
+    return MapStatus(
+        paths, groups, mpath.suspended, queueing_mode(listed), listed.write_prot, listed.hwhandler, awaits_failback, prioritizer
+    )
 
 
 def _lun_policy(inputs: MapInputs) -> LunPolicy | None:

@@ -1,13 +1,15 @@
 """The check whether a map has a path to the controller that owns the LUN, based on multipathd's path priorities.
 
 With ALUA, the priority encodes the state of the path (libmultipath/prioritizers/alua.c). Other prioritizers have their own scales,
-so only a drop is significant: to half or less of the priority that the LUN has had here or has on other nodes.
+so only a drop is significant: to half or less of the priority that the LUN has had here or has on other nodes. What a LUN has had
+is forgotten when its prioritizer changes.
 """
 
 from collections.abc import Iterable
 
 from apply.health.classify import SERVING, PathClass
 from apply.health.maps.path_inputs import MapStatus, PathStatus
+from apply.health.maps.prioritizers import may_be_alua, ranks_controllers
 
 _PREFERRED = 80
 """The bonus for the port group that the array prefers."""
@@ -51,6 +53,7 @@ def _priorities(paths: Iterable[PathStatus]) -> set[int]:
 
 
 def _has_optimized(mpath: MapStatus, priorities: set[int], highest: int) -> bool:
-    if "alua" in mpath.hwhandler.split() and priorities <= OPTIMIZED | NON_OPTIMIZED:
+    has_alua = "alua" in mpath.hwhandler.split() and may_be_alua(mpath.prioritizer)
+    if has_alua and priorities <= OPTIMIZED | NON_OPTIMIZED:
         return not priorities.isdisjoint(OPTIMIZED)
-    return not highest or 2 * max(priorities) > highest
+    return not highest or not ranks_controllers(mpath.prioritizer) or 2 * max(priorities) > highest

@@ -18,3 +18,8 @@ def disk_files() -> Iterator[tuple[str, bytes]]:
     confirmation = DiskConfirmation(frozenset({"A", "B"}), frozenset({"DISK"}))
     acks = {DISK_PREFIX + WWID: ("a:2", confirmation_options(confirmation)), SIZE_PREFIX + WWID: ("a:3", size_options(40 * 2**30))}
     yield "acceptances.json", msgspec.json.encode(acks) + b"\n"
+
+
+def prioritizer_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of a baseline that names its prioritizer."""
+    yield "baseline.record", encode_baseline(Baseline(priority=6, prioritizer="rdac, unless ALUA is detected"))

@@ -42,6 +42,7 @@ class FakeDaemon:
             "show maps json": (folder / "maps.json.out").read_text(),
             PATHS_COMMAND: "".join(f"{r[0]}|{r[1]}|{r[2]}|{r[9]}|{r[12]}|{r[10]}|{r[8]}\n" for r in rows),
             SIZES_COMMAND: f"{W}|64M\n",
+            "show config local": (folder / "config_local.out").read_text(),
             "show maps version": "show maps version: not found\nmultipath-tools v0.9.4 (12/19, 2022)\nCLI commands reference:\n",
         }
 

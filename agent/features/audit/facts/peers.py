@@ -31,7 +31,8 @@ def peer_facts(snapshot: DaemonSnapshot) -> PeerFacts:
         if any(mpath.device):
             by_model[mpath.device].append(mpath)
     config, sections = snapshot.config, snapshot.config.luns()
-    entries, prefixes = [], set()
+    entries = []
+    prefixes: set[str] = set()
     for (vendor, product), maps in sorted(by_model.items()):
         revisions = {mpath.revision for mpath in maps}
         inherited = {rev: effective_lun_settings(config, array_settings(config, vendor, product, rev), {}) for rev in revisions}

@@ -1,8 +1,11 @@
 """Detection of I/O that does not go to the controller that owns the LUN."""
 
+from pathlib import Path
+
 import pytest
 
-from apply.health.baseline import Acceptance, Baseline, apply_acceptance, record_priority
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, decode_baseline, record_prioritizer, record_priority
+from apply.health.maps.prioritizers import prioritizer_of
 from apply.multipathd.topology import PathGroup
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
@@ -42,6 +45,41 @@ def test_a_priority_drop_is_reported_until_it_is_accepted() -> None:
     assert cell(derived[1]).detail["priority"] == 7
     accepted = {W: apply_acceptance(derived[1].baselines[W], Acceptance("dot", LEARNED[W].identities), 0.0)}
     assert only(view(low, peer_priorities={W: 7}), baselines=accepted).state == "healthy"
+
+
+def with_priority(priority, settings, now=0.0, handler="0", **fields):
+    paths = (fc("sda", pri=priority), fc("sdb", pri=priority))
+    return view([a_map(*paths, hwhandler=handler)], now, prioritizers={W: prioritizer_of(settings)}, **fields)
+
+
+ONTAP = {"prio": "ontap", "detect_prio": "no"}
+
+
+@pytest.mark.parametrize("learning", [True, False])
+def test_the_priority_of_another_prioritizer_is_forgotten(learning):
+    derived = poll(with_priority(50, {}), with_priority(4, ONTAP, 10.0, learning=learning))
+    assert [cell(one).reasons for one in derived] == [(), ()]
+
+
+def test_a_drop_is_reported_under_the_new_prioritizer_and_within_one_scale():
+    assert cell(poll(with_priority(50, {}), with_priority(4, ONTAP, 10.0), with_priority(1, ONTAP, 20.0))[2]).reasons == ("no-optimized",)
+    assert cell(poll(with_priority(50, {}), with_priority(10, {"prio": "sysfs"}, 10.0))[1]).reasons == ("no-optimized",)
+
+
+@pytest.mark.parametrize(("name", "priority"), [("const", 1), ("random", 5), ("path_latency", 10)])
+def test_a_prioritizer_that_does_not_ask_the_array_makes_no_path_non_optimized(name, priority):
+    settings = {"prio": name, "detect_prio": "no"}
+    assert only(with_priority(priority, settings, handler="1 alua", peer_priorities={W: 50})).state == "healthy"
+
+
+def test_detected_alua_priorities_count_whatever_prio_says():
+    assert only(with_priority(10, {"prio": "random"}, handler="1 alua")).reasons == ("no-optimized",)
+
+
+def test_an_upgrade_keeps_the_stored_priority():
+    assert record_prioritizer(Baseline(priority=6), "rdac") == Baseline(priority=6, prioritizer="rdac")
+    golden = Path(__file__).parents[3] / "data/golden/prioritizers-1/baseline.record"
+    assert decode_baseline(golden.read_bytes()) == Baseline(priority=6, prioritizer=prioritizer_of({"prio": "rdac"}))
 
 
 def test_only_a_higher_priority_changes_the_baseline() -> None:
