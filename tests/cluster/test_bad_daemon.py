@@ -159,3 +159,19 @@ def test_an_edit_made_while_the_daemon_is_silent_is_applied_when_it_responds(pro
         assert "late" not in (node.etc / "conf.d" / "90-pathmesh.conf").read_text()
     wait_for("it is applied", lambda: "late" in (node.etc / "conf.d" / "90-pathmesh.conf").read_text(), 60)
     wait_for("it is in sync", lambda: node.get("/v1/apply")["apply"]["state"] == "in-sync", 60)
+
+
+def test_an_unreadable_configuration_is_reported_as_that_and_hides_no_failed_path(proxied):
+    node, server = proxied
+    server.corrupt = only("show config local", framed(b"defaults {\n\0"))
+    device = node.ask_host('show paths raw format "%w %d"').partition(LUN_A)[2].split()[0]
+    with contextlib.ExitStack() as stack:
+        stack.callback(node.ask_host, f"reinstate path {device}")
+        stack.callback(server.restore)
+        node.run("apply", "--now", check=False)
+        node.ask_host(f"fail path {device}")
+        wait_for("the failed path is shown", lambda: cell(node)["state"] == "degraded", 30)
+        text = " ".join(node.run("status").stdout.split())
+    assert "the configuration that multipathd reports cannot be read" in text and "not set" not in text
+    assert "a path has failed" in text
+    node.run("apply", "--now")

@@ -28,6 +28,11 @@ DETAILS: Mapping[str, str] = {
         "name and its options. To hand back a map that is never free, such as the boot disk's, unset its options before you remove the "
         "LUN."
     ),
+    "checker-rejected": (
+        "The node blames the checker if an apply has changed `path_checker` or `detect_checker` for a working map, and the map has then "
+        "lost all its paths. A real outage at that moment looks the same. The node remembers the checker for that array model, also "
+        "after a restart or a revert. A map with queued I/O keeps its queueing through the rollback, until the next apply."
+    ),
     "map-at-risk": (
         "The apply waits if the paths of a map differ in size, as during a resize, or if its LUN is smaller than the map. An apply also "
         "makes multipathd activate failed paths without checking them, even if `recheck-wwid` is on. Pathmesh therefore first asks each "
