@@ -2,6 +2,7 @@
 
 import asyncio
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -176,10 +177,19 @@ def random_edit(rng: Random) -> dict[str, Any]:
     return {key: rng.choice([None, *values[key]])}
 
 
+def stop_clocks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stop the wall clock together with the clocks that it is compared with. Otherwise each `since` would move back in a pause."""
+    stopped = SimpleNamespace(time=lambda: 1.8e9, monotonic=lambda: 1000.0)
+    monkeypatch.setattr("time.time", stopped.time)
+    monkeypatch.setattr("agent.cluster.problems.collector.time", stopped)  # the event loop needs the real monotonic clock
+    monkeypatch.setattr("agent.cluster.problems.documents.time", stopped)
+    monkeypatch.setattr("agent.cluster.view.clock_steps.boottime_ms", lambda: 1_000_000)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
-    monkeypatch.setattr("time.time", lambda: 1.8e9)
+    stop_clocks(monkeypatch)
     cluster, rng = memory_cluster("n1", "n2"), Random(seed)
     await report_all_healthy(cluster)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
@@ -202,8 +212,7 @@ async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any,
         body, rebuilt = await status_body(node.shown()), ClusterView(node.engine)
         monkeypatch.setattr(rebuilt.matrix, "state_since", node.view.matrix.state_since)  # a new view has not seen when the states began
         expected = msgspec.json.encode(node.status(picture=rebuilt))
-        # Only the wall clock stands still, so the `since` of a problem moves back each second, which may happen between two builds.
-        assert expected == body or expected == await status_body(node.shown())
+        assert expected == body
         keys = node.view.matrix.row_keys()
         assert keys == rebuilt.matrix.row_keys()
         assert node.view.json_cache.encoded_rows(keys) == rebuilt.json_cache.encoded_rows(keys)
@@ -250,7 +259,7 @@ async def test_a_change_after_the_causes_were_built_is_in_all_parts_of_the_respo
 
 @pytest.mark.parametrize("seed", range(8))
 async def test_shared_cells_give_the_same_json_and_screens(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
-    monkeypatch.setattr("time.time", lambda: 1.8e9)
+    stop_clocks(monkeypatch)
     monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: float(name[1]))
     node, maps, others = memory_cluster(*NODES)["n1"], RandomMaps(Random(seed)), RandomMaps(Random(seed + 4))
     streams = {name: OwnStream(name, bytes(16), 1, lambda _: b"s", 0) for name in NODES}
