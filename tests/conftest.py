@@ -20,6 +20,7 @@ from hypothesis import HealthCheck, settings
 import apply.files.render
 from scripts.cluster import nodes
 from scripts.cluster.forked import ForkingLauncher
+from scripts.cluster.patience import patient
 from tests.quick_run import mark_quick_tests
 from tests.support.renders import RENDERS
 
@@ -85,6 +86,7 @@ def agents_are_forked() -> Iterator[None]:
     """Start the agents of `scripts.cluster.nodes` from a process that has imported them already."""
     with pytest.MonkeyPatch.context() as patch, contextlib.closing(ForkingLauncher.server):
         patch.setattr(nodes, "LAUNCHER_CLASS", ForkingLauncher)
+        patch.setattr("agent.demo.nodes.START_SECONDS", patient(nodes.START_SECONDS))  # the deadline of a simulated host's start
         yield
 
 

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from scripts.cluster.patience import patient
+
 
 @dataclass(frozen=True)
 class Answer:
@@ -32,7 +34,7 @@ class Client(http.client.HTTPConnection):
     """A persistent HTTP connection to a node."""
 
     def __init__(self, path: Path, timeout: float = 120.0) -> None:
-        super().__init__("localhost", timeout=timeout)
+        super().__init__("localhost", timeout=patient(timeout))
         self._path = str(path)
 
     def connect(self) -> None:

@@ -3,23 +3,35 @@
 import contextlib
 import signal
 import socket
+import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from agent.demo import nodes as demo
-from agent.demo.nodes import START_SECONDS, NotReached, wait_for
+from agent.demo.nodes import START_SECONDS, NotReached
+from agent.demo.nodes import wait_for as wait_at_most
 from scripts.cluster.client import Answer, Client
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.relay import Relays, process_of_port
 
-__all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "running", "together", "wait_for"]
+__all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "running", "together", "wait_at_most", "wait_for"]
 
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 LAUNCHER_CLASS = demo.Launcher
 """The tests replace this with `ForkingLauncher`. Benchmarks and drills measure an agent's start and memory, so they must not."""
+_Found = TypeVar("_Found")
+
+
+def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every: float = 0.05) -> _Found:
+    """Poll `look` until it returns a truthy value, and return that value. Raises NotReached after `seconds`, multiplied by the patience.
+
+    Use `wait_at_most` in virtual time, and for a wait that may run out in a test that passes.
+    """
+    return wait_at_most(what, look, patient(seconds), every)
 
 
 @dataclass
@@ -55,15 +67,23 @@ class Node(demo.Node):
         self._disconnect()
         super().start_agent(env, wait=wait, prefix=prefix)
 
+    def run(
+        self, *arguments: str, check: bool = True, seconds: float = 60.0, stdin: str | None = None
+    ) -> "subprocess.CompletedProcess[str]":
+        return super().run(*arguments, check=check, seconds=patient(seconds), stdin=stdin)
+
+    def wait_ready(self, seconds: float = START_SECONDS) -> None:
+        super().wait_ready(patient(seconds))
+
     def stop(self, what: str = "agent", signal_number: int = signal.SIGTERM, seconds: float = 10.0) -> int | None:
         if what == "agent":
             self._disconnect()
-        return super().stop(what, signal_number, seconds)
+        return super().stop(what, signal_number, patient(seconds))
 
     def ask_host(self, command: str) -> str:
         """Send a command to the simulated multipathd as its own client would, and return the reply."""
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(10)
+            connection.settimeout(patient(10))
             connection.connect(str(self.host_socket))
             data = command.encode() + b"\0"
             connection.sendall(len(data).to_bytes(8, sys.byteorder) + data)
@@ -105,6 +125,9 @@ class Cluster(demo.Cluster):
             node.directory.mkdir(parents=True, exist_ok=True)
             node.prepare()
             self.nodes.append(node)
+
+    def wait_for(self, what: str, look: Callable[[], object], seconds: float = START_SECONDS) -> None:
+        super().wait_for(what, look, patient(seconds))
 
     def partition(self, *sides: "list[Node]") -> None:
         """Partition the network so that only nodes on the same side can communicate."""

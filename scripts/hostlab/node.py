@@ -9,6 +9,7 @@ from typing import Any
 
 from scripts.cluster.client import Answer
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from scripts.hostlab.machine import Done, Guest, GuestHttp
 from scripts.hostlab.network import Net
 from scripts.hostlab.san import San
@@ -85,7 +86,7 @@ class Node:
 
     def run(self, *words: str, check: bool = True, stdin: str = "", seconds: float = 60.0) -> Done:
         """Run a pathmesh command in the guest. With `check`, raises CommandFailed if it fails."""
-        return self.guest.run(["pathmesh", *words], check=check, stdin=stdin.encode(), seconds=seconds)
+        return self.guest.run(["pathmesh", *words], check=check, stdin=stdin.encode(), seconds=patient(seconds))
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
         """Send a request to the agent's API. Raises OSError if the agent is unreachable."""

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.client import Client
-from scripts.cluster.nodes import Node, NotReached, wait_for
+from scripts.cluster.nodes import Node, NotReached, wait_at_most, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 
 pytestmark = pytest.mark.slow
@@ -134,7 +134,7 @@ def test_an_edit_sent_before_a_crash_is_fetched_back_without_an_alert(tmp_path: 
             other.execute("BEGIN IMMEDIATE")
             answer = pool.submit(first.ask, "PATCH", path, {"set": {"comment": comment}}, if_match=digest)
             try:
-                wait_for("the peer has it", lambda: second.ask("GET", path).json.get("options") == {"comment": comment}, 2)
+                wait_at_most("the peer has it", lambda: second.ask("GET", path).json.get("options") == {"comment": comment}, 2)
             except NotReached:
                 return ""
             assert not answer.done()

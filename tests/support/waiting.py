@@ -4,9 +4,12 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from scripts.cluster.patience import patient
+
 
 async def until(what: str, holds: Callable[[], object], seconds: float = 10.0, every: float = 0.005) -> None:
-    """Yield to the event loop until the condition is true. Raises TimeoutError after `seconds`."""
+    """Yield to the event loop until the condition is true. Raises TimeoutError after `seconds`, multiplied by the patience."""
+    seconds = patient(seconds)
     end = time.monotonic() + seconds
     while not holds():
         if time.monotonic() >= end:

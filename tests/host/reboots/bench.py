@@ -6,7 +6,7 @@ import re
 import time
 
 from agent.features.audit.facts.needed import BOOT_SECONDS
-from scripts.cluster.nodes import NotReached, wait_for
+from scripts.cluster.nodes import NotReached, wait_at_most, wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import STEPS
 from scripts.hostlab.network import Net
@@ -95,7 +95,7 @@ class Bench:
 
         self.host.guest.run("udevadm settle", seconds=180)
         with contextlib.suppress(NotReached):
-            wait_for("all probes succeed", all_work, LATE_SECONDS, 2)
+            wait_at_most("all probes succeed", all_work, LATE_SECONDS, 2)
         return works
 
     def probe_cut_links(self):
@@ -158,7 +158,7 @@ class Bench:
             return dict(line.split() for line in guest.run(f"cat {directory}/*", check=False).out.splitlines())
 
         with contextlib.suppress(NotReached):
-            wait_for("all probes have ended", lambda: len(statuses()) == len(setups), STALL_SECONDS, 1)
+            wait_at_most("all probes have ended", lambda: len(statuses()) == len(setups), STALL_SECONDS, 1)
         return {name for name, status in statuses().items() if status == "0"}
 
     def _wait_for_paths(self):

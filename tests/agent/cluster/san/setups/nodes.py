@@ -65,7 +65,7 @@ class VirtualNodes(VirtualCluster):
     def wait_for(self, what: str, look: Callable[[], Found], seconds: float = 12 * POLL_SECONDS, every: float = POLL_SECONDS / 2) -> Found:
         """Let virtual time pass until `look` returns a truthy value, and return that value. Raises NotReached after `seconds`."""
         with self.sleeping_virtually():
-            return real.wait_for(what, look, seconds, every)
+            return real.wait_at_most(what, look, seconds, every)
 
     @contextlib.contextmanager
     def sleeping_virtually(self) -> Iterator[None]:
