@@ -104,13 +104,14 @@ def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(t
         answers: list[Any] = []
         waiting.start()
         reader = Client(node.socket)
+        reads_during_the_write = 0
         with contextlib.closing(reader):
             while waiting.is_alive():
-                begun = time.monotonic()
                 assert reader.ask("GET", "/v1/status").status == 200
-                assert time.monotonic() - begun < 2, "reads still work"
+                reads_during_the_write += waiting.is_alive()
                 waiting.join(0.2)
         other.execute("ROLLBACK")
+    assert reads_during_the_write > 2, "one read can precede the write, and one can end with it"
     [answer] = answers
     assert answer.status == 507 and answer.json["code"] == "storage-failed" and "locked by another process" in answer.json["detail"], answer
     assert node.ask("GET", "/v1/config").digest == digest

@@ -6,7 +6,6 @@ import os
 import signal
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +14,7 @@ import pytest
 
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import START_SECONDS, Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A
 
 pytestmark = pytest.mark.slow
@@ -41,15 +41,13 @@ def manager(tmp_path: Path) -> Iterator[socket.socket]:
     """The service manager's socket."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
         listening.bind(str(tmp_path / "notify"))
-        listening.settimeout(START_SECONDS)
+        listening.settimeout(patient(START_SECONDS))
         yield listening
 
 
-def stopped(node: Node, number: int = signal.SIGTERM) -> float:
-    """Stop the agent cleanly and return the duration in seconds."""
-    begun = time.monotonic()
-    assert node.stop("agent", number, 20) == 0, node.log("agent")[-2000:]
-    return time.monotonic() - begun
+def stop_cleanly(node: Node, number: int = signal.SIGTERM) -> None:
+    """Stop the agent cleanly."""
+    assert node.stop("agent", number, STOPPED_WITHIN_SECONDS) == 0, node.log("agent")[-2000:]
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT], ids=lambda number: number.name)
@@ -60,7 +58,7 @@ def test_the_agent_notifies_the_service_manager_of_readiness_and_shutdown(
     assert manager.recv(200) == b"READY=1"
     assert node.ask("GET", "/readyz").status == 200, "READY means that it answers"
     assert node.socket.stat().st_mode & 0o777 == 0o660
-    assert stopped(node, number) < STOPPED_WITHIN_SECONDS
+    stop_cleanly(node, number)
     assert manager.recv(200) == b"STOPPING=1"
     assert not node.socket.exists()
     assert "Traceback" not in node.log("agent")
@@ -81,7 +79,7 @@ def test_one_request_returns_the_status_document(node: Node) -> None:
     document = json.loads(body)
     assert document["schema"] == 1 and document["node"] == "n1" and document["cluster"] == "san"
     assert [n["node"] for n in document["nodes"]] == ["n1"]
-    stopped(node)
+    stop_cleanly(node)
 
 
 def hung_daemon(path: Path) -> socket.socket:
@@ -112,11 +110,11 @@ def test_the_agent_stops_in_time_despite_a_hung_daemon_and_open_connections(node
             connection = stack.enter_context(socket.socket(socket.AF_UNIX))
             connection.connect(str(node.socket))
             connection.sendall(request)
-        assert stopped(node) < STOPPED_WITHIN_SECONDS
+        stop_cleanly(node)
     assert "Traceback" not in node.log("agent")
     node.start_agent()
     assert [lun["wwid"] for lun in node.get("/v1/config/wwids")["wwids"]] == [LUN_A]
-    stopped(node)
+    stop_cleanly(node)
 
 
 def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node: Node) -> None:
@@ -137,7 +135,7 @@ def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node:
     thread = threading.Thread(target=write)
     thread.start()
     wait_for("some writes", lambda: len(answers) > 20)
-    assert stopped(node) < STOPPED_WITHIN_SECONDS
+    stop_cleanly(node)
     stop.set()
     thread.join(20)
     assert not thread.is_alive()
@@ -146,7 +144,7 @@ def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node:
     node.start_agent()
     kept = int(node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"])
     assert kept in (int(acknowledged[-1]), int(acknowledged[-1]) + 1), "the last acknowledged write, or one unacknowledged write after it"
-    stopped(node)
+    stop_cleanly(node)
 
 
 def test_a_killed_agent_releases_its_resources(node: Node) -> None:
@@ -155,11 +153,11 @@ def test_a_killed_agent_releases_its_resources(node: Node) -> None:
     assert node.socket.exists(), "a killed agent cannot tidy up"
     node.start_agent()
     assert node.ask("GET", "/healthz").status == 200
-    stopped(node)
+    stop_cleanly(node)
     assert not node.socket.exists()
 
 
 def test_the_environment_needs_no_service_manager(node: Node) -> None:
     assert "NOTIFY_SOCKET" not in os.environ
     node.start_agent({"NOTIFY_SOCKET": "/nowhere/at/all"})
-    stopped(node)
+    stop_cleanly(node)

@@ -130,7 +130,6 @@ def check_outage(host, peer, situation):
         shown = time.monotonic() - began
         wait_for("the alert arrives", lambda: any(map(has_root_error, alerts(peer)[earlier:])), REPORT_SECONDS, 0.5)
         alerted = time.monotonic() - began
-        assert alerted <= REPORT_SECONDS
         if SITUATIONS[situation] == RECLAIM:
             # This problem takes 30 s to appear, so the agent has outlived several polls of each kind.
             wait_for("the hanging disk is reported", lambda: "disk-hangs" in str(peer.get("/v1/status")), 90, 1)

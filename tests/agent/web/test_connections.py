@@ -14,6 +14,7 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from agent.web.connections import PageProtocol
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from store.limits import limit
 from tests.support.nodes import LiveNode, make_settings
@@ -22,7 +23,7 @@ SOON = 0.3
 LATER = 2.0
 """A deadline in seconds that even a loaded machine can meet."""
 TRICKLE = 0.02
-WAIT = 10
+WAIT = patient(10)
 
 
 @pytest.fixture(scope="module")

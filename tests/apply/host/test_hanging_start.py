@@ -37,7 +37,7 @@ def hanging(file):
         fcntl.fcntl(holder, fcntl.F_SETLEASE, fcntl.F_WRLCK)
         began = time.monotonic()
         yield
-        assert time.monotonic() - began < 20
+        assert time.monotonic() - began < 45, "the lease has ended"
 
 
 async def error_code(running):

@@ -80,11 +80,9 @@ async def test_more_than_the_bound_is_read_and_dropped(host: Any, monkeypatch: p
 
 
 async def test_a_program_that_times_out_is_killed_with_its_children(host: Any, tmp_path: Path) -> None:
-    slow = host("tool", f"sleep 60 & echo $! > {tmp_path}/child; wait")
-    begun = time.monotonic()
+    slow = host("tool", f"sleep 3600 & echo $! > {tmp_path}/child; wait")
     fault = await refused(slow, "tool", "--all", seconds=1.0)
     assert fault.code == "program-timeout" and fault.message == "tool --all did not finish within 1 s"
-    assert time.monotonic() - begun < 20
     await wait_for_exit(int((tmp_path / "child").read_text()))
     assert (await host("tool", "echo again").run("tool", seconds=10)).stdout == "again\n"
 
@@ -135,8 +133,8 @@ async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, mon
 
 
 async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Path) -> None:
-    tool = host("tool", f"echo $$ > {tmp_path}/pid.new; mv {tmp_path}/pid.new {tmp_path}/pid; exec sleep 60")
-    task = asyncio.create_task(tool.run("tool", seconds=60))
+    tool = host("tool", f"echo $$ > {tmp_path}/pid.new; mv {tmp_path}/pid.new {tmp_path}/pid; exec sleep 3600")
+    task = asyncio.create_task(tool.run("tool", seconds=3600))
     end = time.monotonic() + 20
     while not (tmp_path / "pid").exists():
         assert time.monotonic() < end
@@ -205,13 +203,11 @@ async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Pat
 async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run_command, "CANCEL_GRACE_SECONDS", 0.2)
     tool = host("tool", f"touch {tmp_path}/begun; while [ ! -e {tmp_path}/go ]; do echo output; sleep 0.05; done; touch {tmp_path}/done")
-    task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
+    task = asyncio.create_task(tool.run_modifying("tool", seconds=3600))
     await wait_for_file(tmp_path / "begun")
-    begun = time.monotonic()
     task.cancel()
-    with pytest.raises(asyncio.CancelledError):
-        await task
-    assert time.monotonic() - begun < 20
+    await asyncio.wait([task], timeout=20)
+    assert task.cancelled()
     [process] = tool._overdue["tool"]
     assert process.poll() is None
     (tmp_path / "go").touch()

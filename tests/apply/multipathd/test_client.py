@@ -35,6 +35,7 @@ from apply.multipathd.client import (
     socket_address,
 )
 from apply.multipathd.reply_reader import STARVED_SECONDS
+from scripts.cluster.patience import patient
 from store.errors import UsageError
 
 pytestmark = pytest.mark.anyio
@@ -96,7 +97,10 @@ async def drips(_: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWr
         await asyncio.sleep(0.05)
 
 
-def client(tmp_path: Path, *, installed: bool = True, timeout: float = 2.0) -> MultipathdClient:
+TIMEOUT_SECONDS = patient(2)
+
+
+def client(tmp_path: Path, *, installed: bool = True, timeout: float = TIMEOUT_SECONDS) -> MultipathdClient:
     program = tmp_path / "multipathd"
     if installed:
         program.touch()

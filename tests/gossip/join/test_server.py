@@ -334,11 +334,12 @@ async def test_a_connection_that_carries_too_much_is_cut_off() -> None:
 async def test_idle_connections_time_out_and_excess_ones_are_closed_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(join, "CONNECTIONS_MAX", 5)
     monkeypatch.setattr(join, "CONNECTION_SECONDS", 0.3)
+    monkeypatch.setattr(join, "JOIN_HANDSHAKE_SECONDS", 3600)  # its timeout would close them too
     async with sponsor() as (server, token):
         host, port = server.endpoint.removeprefix("tcp://").split(":")
         idle = [await asyncio.open_connection(host, int(port)) for _ in range(20)]
         await until("the surplus connections are closed", lambda: server.connections <= 5)
-        async with asyncio.timeout(2):  # well below the handshake's own time-out
+        async with asyncio.timeout(2):
             for reader, _writer in idle:
                 with suppress(ConnectionError):
                     await reader.read()
