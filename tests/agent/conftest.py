@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from agent.base.statedir.bootstrap import init_cluster
+from scripts.cluster.patience import patient
 from scripts.simulation.memory_transport import MemoryNetwork
 from store.errors import UnavailableError
 from store.replica.auth.members import Role
@@ -62,7 +63,7 @@ class Hanging:
 
     def __call__(self, key: Any) -> Any:
         self.asked.append(key)
-        assert self.go.wait(60)
+        assert self.go.wait(patient(60))
         return 7
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
 from scripts.revisions import CHECKOUT, PACKAGES
 
 pytestmark = pytest.mark.slow
@@ -58,7 +59,7 @@ Loaded = dict[str, str | None]
 @pytest.fixture(scope="module")
 def loaded() -> tuple[Loaded, Loaded]:
     """Return the modules of an agent without alerts, and those of an agent with alerts."""
-    plain, with_alerts = json.loads(subprocess.check_output([sys.executable, "-c", _PROGRAM], cwd=CHECKOUT, timeout=60))
+    plain, with_alerts = json.loads(subprocess.check_output([sys.executable, "-c", _PROGRAM], cwd=CHECKOUT, timeout=patient(60)))
     return plain, with_alerts
 
 

@@ -20,6 +20,7 @@ from agent.base.statedir.bootstrap import join_cluster
 from agent.cli.root import root
 from agent.edits.writer import ExpectedDigests
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from scripts.cluster.patience import patient
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.pasting import check_syntax, commands_in
@@ -254,13 +255,13 @@ def conflict(world: World) -> Iterator[None]:
     go, node = threading.Event(), world.reporters[0]
 
     async def late() -> None:
-        go.wait(20)
+        go.wait(patient(20))
         await node.live.node.writer.change({"defaults": {"learn-window": "0", "polling-interval": "9"}}, ExpectedDigests())
 
     wrote = asyncio.run_coroutine_threadsafe(late(), node.live._loop)
     world.run("defaults", "set", "polling-interval=8")
     go.set()
-    wrote.result(20)
+    wrote.result(patient(20))
     try:
         yield
     finally:

@@ -12,6 +12,8 @@ from typing import Literal
 import pytest
 from playwright.sync_api import Page
 
+from scripts.cluster.patience import patient
+
 VERSION = "4.10.3"
 SHA256 = "0f2b4d7dcdf7d1219df8d1959ad68e565f51d14c3f0d88bb71cd59abeb956292"
 MORE_RULES = {name: {"enabled": True} for name in ("target-size", "label-content-name-mismatch")}
@@ -46,7 +48,7 @@ def _fetch(package: Path) -> None:
     package.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=package.parent) as folder:
         command = [npm, "pack", "--ignore-scripts", f"axe-core@{VERSION}"]
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=patient(120), check=False)
         if done.returncode:
             pytest.fail(f"npm could not fetch axe-core {VERSION}: {done.stderr}")
         fetched = Path(folder) / package.name

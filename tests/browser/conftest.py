@@ -10,6 +10,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from scripts.cluster.nodes import Cluster, Node, running
+from scripts.cluster.patience import patient
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns, label_ports
 from scripts.cluster.scenario import load_sample, write_sample_luns
@@ -29,7 +30,7 @@ ARGUMENTS = (
 )
 CHECKS = Path(__file__).with_name("checks.js").read_text()
 SCREENSHOTS = Path(__file__).parents[2] / "docs" / "images"
-WAIT_MS = 10_000
+WAIT_MS = patient(10_000)
 expect.set_options(timeout=WAIT_MS)
 # Chromium's errors for a refused or interrupted connection. Which one occurs depends on timing.
 LOST_CONNECTION = (

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from agent.cli.commands.audit.page import report_page
 from scripts.cluster.nodes import Cluster, running
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import write_hand_made_lun
 from tests.agent.features.audit.blacklisting import blacklisted_report
 
@@ -22,7 +23,7 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         (node.etc / "conf.d/vendor.conf").write_text("defaults {\n no_path_retrys 18\n}\n")
         page.get_by_role("button", name="Check again").click()
         first = page.locator(".audit-checks > li").first
-        expect(first).to_contain_text("did you mean no_path_retry?", timeout=30_000)
+        expect(first).to_contain_text("did you mean no_path_retry?", timeout=patient(30_000))
         expect(page.get_by_text("1 finding needs attention")).to_be_visible()
         page.get_by_text("not applicable").first.click()
         expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
@@ -44,7 +45,7 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
 def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, visit):
     # Virtual time replaces the clocks and the event loop of its whole process.
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        report = pool.submit(blacklisted_report).result(120)
+        report = pool.submit(blacklisted_report).result(patient(120))
     [fold] = [warning["fold"] for check in report["checks"] for warning in check["warnings"] if "fold" in warning]
     page = visit(cluster.nodes[0], "#/audit", loses=True, viewport={"width": 390, "height": 844}).page
     page.route("**/v1/audit?*", lambda route: route.fulfill(json=report))

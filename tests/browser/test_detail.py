@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
 from store.codes.maps import IO_HANGS, MERGED_LUNS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import CODE_TABLE
@@ -71,14 +72,14 @@ def test_an_offline_node_shows_its_last_known_paths(cluster: Any, visit: Any, ac
     assert line.get_attribute("data-state") == "active"
     n2.stop("agent", signal.SIGKILL)
     try:
-        page.wait_for_function("(line) => line.isConnected && line.dataset.state === 'unknown'", arg=line, timeout=30_000)
+        page.wait_for_function("(line) => line.isConnected && line.dataset.state === 'unknown'", arg=line, timeout=patient(30_000))
         assert found.locator(".path .state").all_inner_texts() == ["last known: active"] * 2
         assert found.locator("[data-state=active], [data-state=healthy]").count() == 0, "nothing of it is green"
         assert "Last known state: healthy" in found.locator(".reasons").inner_text() and "2 of 2" not in found.inner_text()
         accessible(page)
     finally:
         n2.start_agent()
-    found.locator(".path[data-state=active]").nth(1).wait_for(timeout=20_000)
+    found.locator(".path[data-state=active]").nth(1).wait_for(timeout=patient(20_000))
     cluster.wait_online()
 
 
@@ -87,7 +88,7 @@ def test_ages_are_requested_again(cluster: Any, visit: Any, alter_paths: Any) ->
     page, ages = visit(cluster.nodes[0]).page, iter(range(10, 10_000, 10))
     alter_paths(page, LUN_A, lambda nodes: nodes["n2"].update(age_seconds=float(next(ages))))
     found = card(opened(page, LUN_A), "n2").locator(".counts").element_handle()
-    page.wait_for_function("(counts) => /as of [3-9]0 sec/.test(counts.innerText)", arg=found, timeout=15_000)
+    page.wait_for_function("(counts) => /as of [3-9]0 sec/.test(counts.innerText)", arg=found, timeout=patient(15_000))
 
 
 def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visit: Any) -> None:
@@ -105,7 +106,7 @@ def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visi
     age = "Number(/as of (\\d+) sec/.exec(counts.innerText)?.[1] ?? 0)"
     first = page.wait_for_function(f"(counts) => {age}", arg=found).json_value()
     assert 20 <= first < 30
-    page.wait_for_function(f"([counts, first]) => {age} >= first + 4", arg=[found, first], timeout=12_000)
+    page.wait_for_function(f"([counts, first]) => {age} >= first + 4", arg=[found, first], timeout=patient(12_000))
     assert len(asked) == 2, "what is not answered is not asked again"
     asked[1].continue_()
 

@@ -7,10 +7,11 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from scripts.cluster.nodes import Cluster
+from scripts.cluster.patience import patient
 from scripts.cluster.san import SimulatedSan
 from tests.browser.problems import problem, show_problems
 
-SLOW_MS = 60_000
+SLOW_MS = patient(60_000)
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
 LEFT_FABRIC, REFUSED = "the array port is not visible in the fabric", "the array refuses the LUN"
 NO_INCIDENTS = {"node": "n1", "incidents": [], "omitted": 0, "unobserved": []}

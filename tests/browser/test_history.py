@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B
 
 KEY_B = f"wwid/{LUN_B}"
@@ -55,7 +56,9 @@ def test_a_new_edit_appears_and_the_replaced_one_is_marked_in_place(cluster: Any
     assert "in effect" in element.inner_text() and "before" in element.inner_text()
     page.evaluate("(element) => { element.dataset.same = 'yes'; }", element)
     second = change(n1, LUN_B, "after", no_path_retry="7")
-    page.wait_for_function("(element) => element.querySelector('.opener').innerText.includes('superseded')", arg=element, timeout=5000)
+    page.wait_for_function(
+        "(element) => element.querySelector('.opener').innerText.includes('superseded')", arg=element, timeout=patient(5000)
+    )
     assert entry(page, first).get_attribute("data-same") == "yes" and element.query_selector(".opened").is_visible()
     lines = opened(page, second).locator(".diff .line").all_inner_texts()
     assert lines == ["− no-path-retry 5", "+ no-path-retry 7"]
@@ -73,7 +76,7 @@ def test_the_rollout_of_an_edit_is_shown_per_node(cluster: Any, visit: Any, acce
     try:
         edit = change(n1, LUN_B, no_path_retry="6")
         page.wait_for_function(
-            "(line) => line.dataset.rollout === 'failed' && line.innerText.includes('not-installed')", arg=line, timeout=15000
+            "(line) => line.dataset.rollout === 'failed' && line.innerText.includes('not-installed')", arg=line, timeout=patient(15000)
         )
         page.wait_for_selector(".newest .rollout-sum:has-text('applied on 2 of 3 nodes')")
         come = opened(page, edit).locator(".rollout-nodes li[data-rollout=applied]")
@@ -82,7 +85,7 @@ def test_the_rollout_of_an_edit_is_shown_per_node(cluster: Any, visit: Any, acce
         accessible(page)
     finally:
         n3.start_host()
-    page.wait_for_function("(line) => line.isConnected && line.dataset.rollout === 'applied'", arg=line, timeout=20000)
+    page.wait_for_function("(line) => line.isConnected && line.dataset.rollout === 'applied'", arg=line, timeout=patient(20000))
     page.wait_for_selector(".newest .rollout[data-done]")
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, Route
 
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from tests.browser.navigation import open_panel
 
@@ -36,11 +37,11 @@ def shows(page: Page, wwid: str, node: str, state: str) -> None:
 
 
 def state(page: Page, wanted: str, seconds: float = 10) -> None:
-    page.wait_for_selector(f"#connection[data-state='{wanted}']", state="attached", timeout=seconds * 1000)
+    page.wait_for_selector(f"#connection[data-state='{wanted}']", state="attached", timeout=patient(seconds * 1000))
 
 
 def banner(page: Page, *words: str, seconds: float = 10) -> str:
-    page.wait_for_selector("#stale:visible" + "".join(f":has-text('{each}')" for each in words), timeout=seconds * 1000)
+    page.wait_for_selector("#stale:visible" + "".join(f":has-text('{each}')" for each in words), timeout=patient(seconds * 1000))
     return page.inner_text("#stale")
 
 
@@ -122,7 +123,7 @@ def test_a_hung_read_times_out_and_the_banner_shows_possible_causes(cluster: Any
         n2.ask_host(f"fail path {device(0, 1)}")
     state(page, "stale", 9)
     assert "Last loaded at" in (output := banner(page, "Out of date: Multipath")) and "still loading" in output
-    page.wait_for_selector("#stale:has-text('did not respond within 10 seconds')", timeout=15_000)
+    page.wait_for_selector("#stale:has-text('did not respond within 10 seconds')", timeout=patient(15_000))
     assert "other tabs" in page.inner_text("#stale") and page.get_attribute("#connection", "data-state") == "stale"
     page.unroute(MATRIX)
     shows(page, LUN_A, "n2", "degraded")
@@ -234,10 +235,11 @@ def test_a_stale_resource_does_not_block_other_reads(cluster: Any, visit: Any) -
     cluster.nodes[1].ask_host(f"fail path {device(0, 1)}")
     state(page, "stale")
     for _ in range(2):
-        page.wait_for_event("response", lambda answer: answer.url.endswith("/paths"), timeout=30_000)
+        page.wait_for_event("response", lambda answer: answer.url.endswith("/paths"), timeout=patient(30_000))
     page.click("#nav a[href='#/nodes']")
     for _ in range(3):
-        page.wait_for_event("response", lambda answer: answer.url.endswith("/v1/members/reach"), timeout=30_000)  # rests if it took long
+        # This request pauses if it took long.
+        page.wait_for_event("response", lambda answer: answer.url.endswith("/v1/members/reach"), timeout=patient(30_000))
     assert page.get_attribute("#connection", "data-state") == "stale"
 
 
@@ -373,7 +375,7 @@ def test_a_page_of_another_version_asks_for_a_reload(cluster: Any, visit: Any) -
     state(page, "stale")
     page.unroute(STREAM)
     notice = page.locator("#notices .notice", has_text="the new version")
-    notice.wait_for(timeout=20_000)
+    notice.wait_for(timeout=patient(20_000))
     page.unroute("**/v1/whoami")
     page.evaluate("() => { window.same = true; }")
     notice.get_by_role("button", name="Reload").click()

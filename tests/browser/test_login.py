@@ -11,6 +11,8 @@ from typing import Any
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 
 def home(node: Any) -> str:
     return f"http://127.0.0.1:{node.web_port}"
@@ -149,7 +151,7 @@ def reader_link(cluster: Any) -> Iterator[str]:
     path.parent.chmod(0o711)
     try:
         command = [sys.executable, "-I", "-c", ASK, path.name, str(NOBODY)]
-        done = subprocess.run(command, cwd=path.parent, capture_output=True, text=True, timeout=30, check=True)
+        done = subprocess.run(command, cwd=path.parent, capture_output=True, text=True, timeout=patient(30), check=True)
         yield json.loads(done.stdout)["url"]
     finally:
         path.chmod(mode)

@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.relay import Relays
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
@@ -51,7 +52,9 @@ def open_row(page: Any, wwid: str) -> Any:
 def shows(page: Any, wwid: str, node: str, state: str) -> None:
     """Wait until the cell has this state."""
     page.wait_for_function(
-        "([element, state]) => element.dataset.state === state", arg=[cell(page, wwid, node).element_handle(), state], timeout=15_000
+        "([element, state]) => element.dataset.state === state",
+        arg=[cell(page, wwid, node).element_handle(), state],
+        timeout=patient(15_000),
     )
 
 
@@ -78,13 +81,13 @@ def test_a_failure_is_shown_within_a_second_in_the_same_elements(cluster: Any, v
     )
     reads = "([element, state]) => element.dataset.state === state"
     n2.ask_host(f"fail path {device(0, 1)}")
-    page.wait_for_function(reads, arg=[element, "degraded"], timeout=1500)
+    page.wait_for_function(reads, arg=[element, "degraded"], timeout=patient(1500))
     assert element.inner_text() == "1/2" and "a path has failed" in str(element.get_attribute("aria-label"))
     assert cell(page, LUN_A, "n2").get_attribute("data-same") == row(page, LUN_A).get_attribute("data-same") == "yes"
     page.wait_for_selector(".chip[data-state=degraded] strong:text-is('1')")
     accessible(page)
     n2.ask_host(f"reinstate path {device(0, 1)}")
-    page.wait_for_function(reads, arg=[element, "healthy"], timeout=3000)
+    page.wait_for_function(reads, arg=[element, "healthy"], timeout=patient(3000))
     assert page.evaluate("() => window.moved") == 0, "no element came or went: nothing flickers"
 
 
@@ -150,11 +153,11 @@ def test_a_node_whose_apply_fails_has_a_problem_with_a_hint(cluster: Any, visit:
     n3.stop("host", signal.SIGTERM)
     try:
         problem = page.locator(".problem:visible", has_text="n3").filter(has_text="multipath-tools")
-        problem.locator(".problem-step:has-text('Next step')").wait_for(timeout=15_000)
+        problem.locator(".problem-step:has-text('Next step')").wait_for(timeout=patient(15_000))
         accessible(page)
     finally:
         n3.start_host()
-    page.locator(".problem[data-state=failed]", has_text="n3").first.wait_for(state="detached", timeout=20_000)
+    page.locator(".problem[data-state=failed]", has_text="n3").first.wait_for(state="detached", timeout=patient(20_000))
 
 
 @pytest.fixture
@@ -207,18 +210,18 @@ def test_a_restarted_agent_asks_for_a_login_and_the_page_resumes(cluster: Any, v
     assert page.locator(".grid-row").count() == 2, "what was known is still shown"
     accessible(page)
     n3.start_agent()
-    page.wait_for_selector("#connection[data-state=logged-out]", timeout=15_000)
+    page.wait_for_selector("#connection[data-state=logged-out]", timeout=patient(15_000))
     assert "web-login" in page.inner_text("#stale") and page.locator(".grid-row").count() == 2
     accessible(page)
     tab = page.context.new_page()
     tab.goto(login_link(n3))
     tab.wait_for_selector("#connection[data-state=live]")
     tab.close()
-    page.wait_for_selector("#stale", state="hidden", timeout=15_000)
+    page.wait_for_selector("#stale", state="hidden", timeout=patient(15_000))
     page.wait_for_selector("#connection[data-state=live]")
     cluster.wait_online()
     n2.ask_host(f"fail path {device(0, 1)}")
-    page.wait_for_function("(element) => element.isConnected && element.dataset.state === 'degraded'", arg=element, timeout=10_000)
+    page.wait_for_function("(element) => element.isConnected && element.dataset.state === 'degraded'", arg=element, timeout=patient(10_000))
     assert page.locator(".grid-detail").count() == 1, "the open row is still open"
 
 
@@ -227,7 +230,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
     page = visit(n1).page
     n2.stop("agent", signal.SIGKILL)
     try:
-        page.wait_for_selector("#problem-line:has-text('n2'):has-text('offline')", timeout=30_000)
+        page.wait_for_selector("#problem-line:has-text('n2'):has-text('offline')", timeout=patient(30_000))
         shows(page, LUN_A, "n2", "unknown")
         assert cell(page, LUN_A, "n2").inner_text().split() == ["?", "(healthy)"]
         assert "last known: healthy" in str(cell(page, LUN_A, "n2").get_attribute("aria-label"))

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, device, path_id
 from store.codes.maps import MERGED_LUNS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import CODE_TABLE
@@ -80,7 +81,7 @@ def test_an_apply_problem_is_shown_with_a_hint(cluster: Any, visit: Any, accessi
     n3.stop("host")
     try:
         page.wait_for_function(
-            "(item) => item.querySelector('.opener').innerText.includes('failed · not-installed')", arg=element, timeout=15000
+            "(item) => item.querySelector('.opener').innerText.includes('failed · not-installed')", arg=element, timeout=patient(15000)
         )
         reported = node(page, "n3").locator(".problems li").first
         assert "(not-installed)" in reported.inner_text() and "Next step: " in reported.inner_text()
@@ -89,7 +90,7 @@ def test_an_apply_problem_is_shown_with_a_hint(cluster: Any, visit: Any, accessi
     finally:
         n3.start_host()
     page.wait_for_function(
-        "(item) => item.isConnected && item.querySelector('.opener').innerText.includes('in sync')", arg=element, timeout=20000
+        "(item) => item.isConnected && item.querySelector('.opener').innerText.includes('in sync')", arg=element, timeout=patient(20000)
     )
     expect(node(page, "n3").locator(".problems")).to_be_hidden()
 
@@ -134,8 +135,8 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
     assert cell.get_attribute("data-sees") == "ok"
     n3.stop("agent", signal.SIGKILL)
     try:
-        page.wait_for_function("(item) => item.innerText.includes('offline')", arg=element, timeout=30000)
-        page.wait_for_function("(cell) => cell.dataset.sees === 'offline'", arg=cell, timeout=30000)
+        page.wait_for_function("(item) => item.innerText.includes('offline')", arg=element, timeout=patient(30000))
+        page.wait_for_function("(cell) => cell.dataset.sees === 'offline'", arg=cell, timeout=patient(30000))
         page.wait_for_function("(item) => item.querySelector('.tallies').innerText.includes('2 unknown')", arg=element)
         words = node(page, "n3").locator("> .opener .labelled .state[data-state=unknown]").all_inner_texts()
         assert len(words) >= 2 and words[0].startswith("unknown (last: running)") and words[1] == "unknown (last: in sync)"
@@ -151,8 +152,8 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
         accessible(page)
     finally:
         n3.start_agent()
-    page.wait_for_function("(item) => item.isConnected && !item.innerText.includes('offline')", arg=element, timeout=20000)
-    page.wait_for_function("(cell) => cell.isConnected && cell.dataset.sees === 'ok'", arg=cell, timeout=40000)
+    page.wait_for_function("(item) => item.isConnected && !item.innerText.includes('offline')", arg=element, timeout=patient(20000))
+    page.wait_for_function("(cell) => cell.isConnected && cell.dataset.sees === 'ok'", arg=cell, timeout=patient(40000))
     cluster.wait_online()
 
 

@@ -7,6 +7,7 @@ import pytest
 from playwright.sync_api import Locator, Page, Route, expect
 
 from scripts.cluster.nodes import Cluster, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import device
 from scripts.cluster.san import SimulatedSan
 from tests.agent.features.incidents.seeding import seed_incident
@@ -14,7 +15,7 @@ from tests.browser.navigation import TAB_OF, open_panel
 from tests.browser.problems import problem, show_problems
 from tests.browser.responses import large_san
 
-SLOW_MS = 30_000
+SLOW_MS = patient(30_000)
 DESKTOP = {"viewport": {"width": 1280, "height": 720}}
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
 WINDOW = {"kind": "node", "id": "n2", "title": "node n2", "reason": "<b>new</b> `hba`", "since": "2026-01-05T10:00:00Z", "expires": None}

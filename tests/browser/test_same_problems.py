@@ -6,6 +6,7 @@ from concurrent.futures import ProcessPoolExecutor
 import pytest
 from playwright.sync_api import expect
 
+from scripts.cluster.patience import patient
 from tests.agent.cluster.problems.faults import SAMPLED_PAIRS, responses_for
 
 
@@ -13,7 +14,7 @@ from tests.agent.cluster.problems.faults import SAMPLED_PAIRS, responses_for
 def test_two_faults(cluster, visit, accessible, seed):
     # Virtual time replaces the clocks and the event loop of its whole process.
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        status, headlines, audit = pool.submit(responses_for, seed).result(120)
+        status, headlines, audit = pool.submit(responses_for, seed).result(patient(120))
     problems = status["problems"]
     page = visit(cluster.nodes[0], "#/overview", loses=True).page
     page.route("**/v1/status/headlines", lambda route: route.fulfill(json=headlines))

@@ -7,11 +7,12 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster, running
+from scripts.cluster.patience import patient
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
 from tests.browser.navigation import open_panel
 
-SLOW_MS = 30_000
+SLOW_MS = patient(30_000)
 
 
 def part(page: Page, name: str) -> Locator:

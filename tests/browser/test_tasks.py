@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from scripts.cluster.patience import patient
 from tests.browser.navigation import open_panel
 
 GROWING, OLD, DEAD, NEW = LUNS = [f"3600140500000000{letter}0000000000000001" for letter in "abcd"]
@@ -16,7 +17,7 @@ HOSTILE = "<img src=x onerror=alert(1)> \u202egnp.exe " + "x" * 127
 VOLUME = "vg_old/vm-104-disk-0"
 REFUSED = r"status of (404|422)"
 """A refused dry run, or the open row's last request for the paths of a LUN that was just retired."""
-SLOW_MS = 30_000
+SLOW_MS = patient(30_000)
 
 
 def write_luns(node: Node, extra_lines: dict[str, str]) -> None:

@@ -7,11 +7,12 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import device
 from tests.browser.configuration_panel import option
 from tests.browser.sample import config_text, wait_for_same_config
 
-SLOW_MS = 40_000
+SLOW_MS = patient(40_000)
 ENDED = "status of (404|422)"
 """A poll can cross the end of its trial, and the agent refuses to show the rollout of an aborted change."""
 TRIED = "polling-interval 7"

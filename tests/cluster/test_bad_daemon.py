@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A
 
 pytestmark = pytest.mark.slow
@@ -50,7 +51,7 @@ class ProxyHandler(socketserver.BaseRequestHandler):
                 command = request.rstrip(b"\0").decode()
                 answer = self.server.corrupt(command, self._ask(request))
                 if answer is None:
-                    self.server.released.wait(30)
+                    self.server.released.wait(patient(30))
                     return
                 self.request.sendall(answer)
                 if answer[: LENGTH.size] != LENGTH.pack(max(0, len(answer) - LENGTH.size)):

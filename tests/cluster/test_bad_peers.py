@@ -19,6 +19,7 @@ from gossip.wire.messages import Delta, Digest, Hello, Ping
 from gossip.wire.transport import Frames, MessageReceived, PeerUp, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
 from store.health.streams import OwnStream
@@ -135,7 +136,7 @@ class BadMember:
     async def __aenter__(self) -> "BadMember":
         self.transport = ZeroMQTransport(self.keys, self._listen, lambda key: key == self._target, self._received)
         self.transport.add_peer(self._target, self._endpoint)
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(patient(20)):
             await self.up.wait()
         return self
 
@@ -150,13 +151,13 @@ class BadMember:
 
     async def send(self, frames: Frames) -> None:
         """Send a message, retrying while the socket is full or the other side is disconnected."""
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(patient(20)):
             while not self.transport.send(self._target, frames):
                 await asyncio.sleep(0.02)
 
     async def hello(self) -> Hello:
         """Wait for the other node's hello and return it."""
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(patient(20)):
             while not (found := [m for m in self.received if isinstance(m, Hello)]):
                 await asyncio.sleep(0.02)
         return found[-1]

@@ -16,6 +16,7 @@ import pytest
 
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import Node, NotReached, wait_at_most, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B
 
 pytestmark = pytest.mark.slow
@@ -37,7 +38,7 @@ class Writers:
 
     def __exit__(self, *_: object) -> None:
         for thread in self._threads:
-            thread.join(20)
+            thread.join(patient(20))
             assert not thread.is_alive()
 
     def _write(self, path: Path, wwid: str) -> None:

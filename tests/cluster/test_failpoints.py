@@ -13,6 +13,7 @@ import pytest
 
 import agent
 from scripts.cluster.nodes import Node, NotReached, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.failpoints import FAILPOINTS, failpoint
@@ -203,7 +204,7 @@ def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
     assert process is not None
     number = force_compaction(node)
     try:
-        assert process.wait(30) == -signal.SIGKILL, "the agent passed the failpoint by"
+        assert process.wait(patient(30)) == -signal.SIGKILL, "the agent passed the failpoint by"
     finally:
         node.stop("agent")
     crashed = stored(node, tmp_path / "db")
@@ -245,7 +246,7 @@ def test_the_host_converges_after_a_crash(node: Node, name: str) -> None:
     assert process is not None
     drive(node)
     try:
-        assert process.wait(30) == -signal.SIGKILL, "the agent passed the failpoint by"
+        assert process.wait(patient(30)) == -signal.SIGKILL, "the agent passed the failpoint by"
     finally:
         node.stop("agent")
     (node.etc / "conf.d" / LOCAL).unlink(missing_ok=True)

@@ -7,6 +7,7 @@ import pytest
 
 from agent.base.statedir.key_change import read_key_change
 from scripts.cluster.nodes import together, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS
@@ -88,7 +89,7 @@ def test_a_crash_at_any_step_leaves_a_node_that_starts(members):
         n2.start_agent({"PATHMESH_FAILPOINT": name})
         together(n1, n2)
         n2.run("--timeout", "1", "key", "rotate", check=False)
-        assert n2.agent.wait(60) == -signal.SIGKILL
+        assert n2.agent.wait(patient(60)) == -signal.SIGKILL
         n2.start_agent()
         if name != "keys.prepared":
             wait_for("it has the new keys", lambda before=before: n2.get("/v1/keys")["actor"] != before, 60)

@@ -10,6 +10,7 @@ import pytest
 
 from agent.cli.client import AgentClient
 from scripts.cluster.nodes import Cluster, wait_for
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +34,7 @@ def test_every_client_is_answered_through_a_rotation(node):
 
     def poll_page():
         while not done.wait(0.002):
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.web_port, timeout=30)) as page:
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.web_port, timeout=patient(30))) as page:
                 page.request("GET", "/")
                 with page.getresponse() as answer:
                     assert answer.status == 303
@@ -43,7 +44,7 @@ def test_every_client_is_answered_through_a_rotation(node):
         try:
             wait_for("the old keys are seen", lambda: actors, 30)
             for each in (early, silent):
-                each.settimeout(30)
+                each.settimeout(patient(30))
                 each.connect(str(node.socket))
             client.request("POST", "/v1/keys/rotate", body={})
             early.sendall(b"GET /v1/keys HTTP/1.1\r\nHost: localhost\r\n\r\n")

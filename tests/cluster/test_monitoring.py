@@ -17,6 +17,7 @@ import pytest
 
 from agent.reports.metrics import METRICS
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 from tests.agent.reports.scrapes import DASHBOARD, PROBLEM_RULES, RULES, promtool, tool
@@ -26,7 +27,7 @@ pytestmark = pytest.mark.slow
 
 
 def fetch(address: str, path: str = "/metrics") -> tuple[int, str]:
-    with closing(HTTPConnection(address, timeout=20)) as connection:
+    with closing(HTTPConnection(address, timeout=patient(20))) as connection:
         connection.request("GET", path)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()

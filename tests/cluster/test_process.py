@@ -137,7 +137,7 @@ def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node:
     wait_for("some writes", lambda: len(answers) > 20)
     stop_cleanly(node)
     stop.set()
-    thread.join(20)
+    thread.join(patient(20))
     assert not thread.is_alive()
     acknowledged = [comment for status, comment in answers if status == 200]
     assert {status for status, _ in answers} <= {200, 503}

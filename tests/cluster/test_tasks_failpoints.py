@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.patience import patient
 from store.failpoints import FAILPOINTS
 
 pytestmark = pytest.mark.slow
@@ -34,7 +35,7 @@ def test_every_failpoint_of_a_task_is_driven() -> None:
 def wait_for_kill(node: Node, failpoint: str) -> None:
     assert node.agent is not None
     try:
-        assert node.agent.wait(120) == -signal.SIGKILL, f"the agent ended before {failpoint}"
+        assert node.agent.wait(patient(120)) == -signal.SIGKILL, f"the agent ended before {failpoint}"
     finally:
         node.stop()
 

@@ -31,6 +31,7 @@ from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Ping, WireMessage
 from gossip.wire.transport import Frames, MessageReceived, PeerUp
+from scripts.cluster.patience import patient
 from store.codes.finding import Finding
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell
@@ -291,7 +292,7 @@ async def test_an_epoch_that_cannot_be_written_does_not_block_stopping(bench: Be
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
     await soon("an alarm is raised", lambda: bool(bench.alarms))
-    await asyncio.wait_for(bench.runner.stop(), 5)
+    await asyncio.wait_for(bench.runner.stop(), patient(5))
     assert asking.events == [Tick()]
 
 
@@ -327,7 +328,7 @@ async def test_a_bug_in_a_commit_ends_the_loop(bench: Bench) -> None:
     waiting = asyncio.ensure_future(bench.runner.submit(lun("a")))
     assert bench.task is not None
     with pytest.raises(RuntimeError, match="a bug"):
-        await asyncio.wait_for(bench.task, 5)
+        await asyncio.wait_for(bench.task, patient(5))
     await bench.runner.stop()
     with pytest.raises(UnavailableError):
         await waiting

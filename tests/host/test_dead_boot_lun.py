@@ -6,6 +6,7 @@ import time
 import pytest
 
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from scripts.hostlab import image, initramfs
 from scripts.hostlab.booting.host import MEMORY_MIB, image_in
 from scripts.hostlab.booting.lab import BootingLab
@@ -66,7 +67,7 @@ class BootLunLab(BootingLab):
 
 def run_without_disk(host, script):
     with host.guest.network.connect("10.91.0.1", SHELL_PORT) as shell:
-        shell.settimeout(120)
+        shell.settimeout(patient(120))
         shell.sendall(f"(set -e; {script}) 2>&1; echo status $?; exit\n".encode())
         with shell.makefile() as answer:
             output = answer.read()

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.nodes import Cluster, running, wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, write_luns
 from scripts.manual.pages import ROOT
 
@@ -54,7 +55,7 @@ class Shell:
             "PATHMESH_SOCKET": str(self.socket),
         }
         result = subprocess.run(
-            [self.install("script", script), *arguments], env=environment, stdout=subprocess.PIPE, text=True, timeout=60
+            [self.install("script", script), *arguments], env=environment, stdout=subprocess.PIPE, text=True, timeout=patient(60)
         )
         return result.returncode, result.stdout
 

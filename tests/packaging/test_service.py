@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 UNIT = Path(__file__).parents[2] / "packaging" / "pathmesh.service"
 NOBODY = 65534
 
@@ -26,7 +28,7 @@ def run_with_capabilities(capabilities: list[str], *argv: str) -> "subprocess.Co
     bound = ",".join(["-all", *(f"+{name}" for name in capabilities)])
     options = ["--no-new-privs", f"--bounding-set={bound}", "--inh-caps=-all"]
     environment = {**os.environ, "LC_ALL": "C"}
-    return subprocess.run(["setpriv", *options, *argv], capture_output=True, text=True, timeout=30, check=False, env=environment)
+    return subprocess.run(["setpriv", *options, *argv], capture_output=True, text=True, timeout=patient(30), check=False, env=environment)
 
 
 @pytest.fixture

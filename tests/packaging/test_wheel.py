@@ -14,6 +14,7 @@ from packaging.version import Version
 
 from agent import __version__
 from agent.web.static_files import load_files
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +25,7 @@ MODULES = {"agent", "agent.cli", "store"}
 
 
 def output(*command, cwd, **env):
-    return subprocess.check_output(command, cwd=cwd, env=os.environ | env, text=True, timeout=120).strip()
+    return subprocess.check_output(command, cwd=cwd, env=os.environ | env, text=True, timeout=patient(120)).strip()
 
 
 def version(tree):

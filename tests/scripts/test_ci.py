@@ -8,11 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 ROOT = Path(__file__).parents[2]
 
 
 def dry_run(*arguments):
-    return subprocess.run([ROOT / ".ci/run", "--dry-run", *arguments], capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run([ROOT / ".ci/run", "--dry-run", *arguments], capture_output=True, text=True, timeout=patient(60), check=False)
 
 
 def steps(*arguments):
@@ -30,7 +32,7 @@ def nightly_tests():
     """Return the IDs of the nightly tests. Only the files that can have one are collected, which saves most of the time."""
     files = [path for path in ROOT.glob("tests/**/test_*.py") if path.parent == ROOT / "tests/host" or "nightly" in path.read_text()]
     command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "nightly", *files]
-    listing = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300, check=True).stdout
+    listing = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=patient(300), check=True).stdout
     return [line for line in listing.splitlines() if "::" in line]
 
 
@@ -77,7 +79,7 @@ def test_wrong_arguments_run_nothing(arguments):
 
 
 def test_the_help_describes_every_part():
-    done = subprocess.run([ROOT / ".ci/run", "--help"], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run([ROOT / ".ci/run", "--help"], capture_output=True, text=True, timeout=patient(60), check=False)
     assert (done.returncode, done.stderr) == (0, "")
     described = re.findall(r"^  ([a-z][a-z-]*) +\S", done.stdout, re.MULTILINE)
     assert sorted(described) == sorted(parts())

@@ -9,6 +9,7 @@ import pytest
 from agent.demo.nodes import Launcher
 from scripts.cluster.forked import ForkedProcess
 from scripts.cluster.nodes import PATHMESH, Cluster
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.slow
 
@@ -44,4 +45,4 @@ def test_other_code_on_the_python_path_is_really_run(node, tmp_path, monkeypatch
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "other"), prepend=os.pathsep)
     assert node.run("init", check=False).returncode == 42
     node.start_agent(wait=False)
-    assert node.agent.wait(60) == 42
+    assert node.agent.wait(patient(60)) == 42

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 ROOT = Path(__file__).parents[2]
 MISTAKES = {
     "scripts/{}": "#!/usr/bin/env bash\nrm $1\n",
@@ -36,7 +38,9 @@ def repository(tmp_path):
 def lint(repository, commit="HEAD"):
     command = [repository / ".ci/lint-new-files", commit]
     environment = {**os.environ, "PATHMESH_REQUIRE_TOOLS": "1"}
-    return subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
+    return subprocess.run(
+        command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=patient(300), check=False
+    )
 
 
 @pytest.mark.parametrize(("pattern", "rule"), list(zip(MISTAKES, ["SC2086", "noUndeclaredVariables", "[assignment]"], strict=True)))

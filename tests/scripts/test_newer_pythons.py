@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 ROOT = Path(__file__).parents[2]
 FAKE_MICROMAMBA = """#!/bin/sh
 case "$*" in *'python<3.21'*) version=3.20 ;; *) version=3.21 ;; esac
@@ -36,7 +38,7 @@ def test_the_command_runs_once_on_the_newest_python_with_wheels(tmp_path, wheels
     (tmp_path / "micromamba").chmod(0o755)
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "WHEELS": wheels, "PYTEST_ADDOPTS": "-Werror"}
     command = [ROOT / ".ci/newest-python", "sh", "-c", '"$PYTHON"; printenv PYTEST_ADDOPTS; exit 7']
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=patient(60))
     assert (done.returncode, done.stdout.splitlines()[1:]) == (status, output)
 
 
@@ -47,5 +49,5 @@ def test_a_deprecation_warning_fails_only_in_ci(tmp_path, is_ci, failed):
     exports = re.findall(r"(?m)^export .*", (ROOT / ".ci/run").read_text()) if is_ci else []
     command = ["sh", "-c", "\n".join([*exports, '"$0" -m pytest test_warnings.py']), sys.executable]
     environment = {**os.environ, "PYTEST_ADDOPTS": "", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=patient(120))
     assert re.findall(r"FAILED \S+::test_(\w+)", done.stdout) == failed, done.stdout

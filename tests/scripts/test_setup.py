@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 SCRIPT = Path(__file__).parents[2] / "scripts/setup"
 FAKE_PIP = """
 import os, pathlib, signal, sys, sysconfig
@@ -38,7 +40,7 @@ def clone(tmp_path):
 def run_setup(clone, **variables):
     environment = {"PATH": os.environ["PATH"], "PYTHON": sys.executable, "PYTHONPATH": "fakes", "PIP_NO_INDEX": "1", **variables}
     command = ["bash", clone / "scripts/setup"]
-    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=300, start_new_session=True)
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=patient(300), start_new_session=True)
 
 
 def assert_installs(clone, **variables):

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
 from scripts.standalone import outputs
 from scripts.standalone.tree import FILES
 
@@ -69,7 +70,7 @@ def start(temporary, *command, pending=None):
 
 def run(temporary, *command, pending=None):
     with start(temporary, *command, pending=pending) as process:
-        out, err = process.communicate(timeout=60)
+        out, err = process.communicate(timeout=patient(60))
     return process.returncode, out, err
 
 
@@ -114,7 +115,7 @@ def test_a_signal_ends_the_command_and_leaves_nothing(file, temporary, send, num
         process.stdin.flush()
         assert "running\n" in process.stdout
         send(process.pid, number)
-        assert process.wait(30) == -number
+        assert process.wait(patient(30)) == -number
 
 
 def test_ctrl_c_while_unpacking_does_not_start_the_command(file, temporary):

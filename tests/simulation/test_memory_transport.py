@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossip.wire.transport import MessageReceived, PeerDown, PeerUp, Transport, TransportEvent
+from scripts.cluster.patience import patient
 from scripts.simulation.memory_transport import LANE_CAPACITY, MemoryNetwork, MemoryTransport
 from store.errors import UnavailableError
 from store.limits import limit
@@ -232,7 +233,7 @@ async def test_delivery_is_automatic_with_an_event_loop() -> None:
     b = MemoryTransport(network, "b", "mem://b", lambda key: key in allowed, lambda event: arrived.set())
     a.transport.add_peer("b", b.endpoint)
     allowed.add("a")
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(patient(5)):
         while PeerUp("b") not in a.events:
             await asyncio.sleep(0.005)
         assert a.transport.send("b", (b"", b"hello"))

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
 from scripts.simulation.checks.sometimes import COVERAGE_EVENTS, COVERED_ELSEWHERE, uncovered_events
 from scripts.simulation.cli import run_all
 from scripts.simulation.run import RunPlan, RunResult
@@ -102,7 +103,7 @@ def test_many_seeds_take_the_rare_paths(five_nodes: list[RunResult], two_hundred
 def simulated(hash_seed: str, *words: str) -> list[str]:
     done = subprocess.run(
         [sys.executable, "-m", "scripts.simulation", *words],
-        cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": hash_seed}, capture_output=True, text=True, timeout=120, check=False,
+        cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": hash_seed}, capture_output=True, text=True, timeout=patient(120), check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout.splitlines()

@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from scripts.cluster.patience import patient
 from store.threads import WorkerThread, run_uninterrupted
 
 pytestmark = pytest.mark.anyio
@@ -32,7 +33,7 @@ async def test_a_cancelled_caller_waits_for_the_call_to_finish(fails: bool) -> N
 
     def work() -> None:
         begun.set()
-        assert may_end.wait(10)
+        assert may_end.wait(patient(10))
         ended.set()
         if fails:
             fail()
@@ -72,7 +73,7 @@ from store.threads import DaemonExecutor, start_daemon
 start_daemon("test", threading.Event().wait)
 DaemonExecutor(2, "test").submit(threading.Event().wait)
 """
-    subprocess.run([sys.executable, "-c", program], check=True, timeout=30)
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=patient(30))
 
 
 @pytest.mark.parametrize("ending", ["pass", "worker.shutdown()", "del worker"])
@@ -91,11 +92,11 @@ async def main():
 asyncio.run(main())
 {ending}
 """
-    done = subprocess.run([sys.executable, "-c", program], check=True, timeout=30, capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", program], check=True, timeout=patient(30), capture_output=True, text=True)
     assert (done.stdout, done.stderr) == ("finished\n", "")
 
 
 async def test_the_thread_of_a_dropped_worker_ends():
     thread = await WorkerThread("test").run(threading.current_thread)
-    thread.join(20)
+    thread.join(patient(20))
     assert not thread.is_alive()

@@ -5,6 +5,8 @@ import threading
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 
 class NameServer:
     """A table of names that answers every lookup. Lookups hang while `answering` is cleared."""
@@ -18,7 +20,7 @@ class NameServer:
 
     def _look_up(self, host: str, port: int, *_: object, **__: object) -> list[tuple[object, ...]]:
         self.lookups.append(threading.current_thread())
-        self.answering.wait(30)
+        self.answering.wait(patient(30))
         if host not in self.addresses:
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
         return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (address, port)) for address in self.addresses[host]]

@@ -16,6 +16,7 @@ from agent.node import Node
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from scripts.cluster.client import Answer, Client
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.seed_database import seed_database
 from store.document import Options
@@ -78,7 +79,7 @@ class LiveNode:
 
     def __enter__(self) -> "LiveNode":
         self._thread.start()
-        assert self._ready.wait(20), "the node did not start"
+        assert self._ready.wait(patient(20)), "the node did not start"
         if self._error is not None:
             self._thread.join()
             raise self._error
@@ -87,7 +88,7 @@ class LiveNode:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.client.close()
         self._loop.call_soon_threadsafe(self._stop.set)
-        self._thread.join(20)
+        self._thread.join(patient(20))
         assert not self._thread.is_alive(), "the node did not stop"
         if self._error is not None and error is None:
             raise self._error
@@ -102,7 +103,7 @@ class LiveNode:
 
     def run(self, coroutine: Coroutine[Any, Any, Result]) -> Result:
         """Run a coroutine in the node's thread and return its result."""
-        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(20)
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(patient(20))
 
     def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Answer:
         """Send a request to the node's API."""

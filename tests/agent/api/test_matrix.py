@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from store.health.cells import NVME_SUBSYSTEM, Cell
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -143,7 +144,7 @@ class Stream:
 @contextmanager
 def open_stream(api: Any, query: str = "?matrix=true") -> Iterator[Stream]:
     with closing(socket.socket(socket.AF_UNIX)) as connection:
-        connection.settimeout(10)
+        connection.settimeout(patient(10))
         connection.connect(str(api.settings.api.socket))
         connection.sendall(f"GET /v1/events{query} HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\n\r\n".encode())
         stream = Stream(connection)

@@ -10,6 +10,7 @@ import pytest
 from agent.api.app import OPERATIONS
 from agent.api.errors import HTTP_STATUSES
 from agent.api.routes import Operation
+from scripts.cluster.patience import patient
 from store.codes.table import CODE_TABLE
 from store.limits import limit
 
@@ -38,7 +39,7 @@ def address(operation: Operation) -> str:
 def raw(node: Any, data: bytes) -> bytes:
     """Send raw bytes and return the raw response."""
     with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(10)
+        connection.settimeout(patient(10))
         connection.connect(str(node.settings.api.socket))
         connection.sendall(data)
         connection.shutdown(socket.SHUT_WR)
@@ -232,7 +233,7 @@ def test_a_client_that_never_finishes_its_request_is_disconnected(lone: Any, mon
     with socket.socket(socket.AF_UNIX) as connection, monkeypatch.context() as patch:  # On a busy machine, other requests need longer.
         patch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
         patch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.2)
-        connection.settimeout(10)
+        connection.settimeout(patient(10))
         connection.connect(str(lone.settings.api.socket))
         connection.sendall(head)
         assert connection.recv(1) in (b"", b"H")
@@ -241,7 +242,7 @@ def test_a_client_that_never_finishes_its_request_is_disconnected(lone: Any, mon
 
 def test_a_later_request_head_times_out_too(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(10)
+        connection.settimeout(patient(10))
         connection.connect(str(lone.settings.api.socket))
         connection.sendall(b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
         assert connection.recv(4096).endswith(b"\r\n\r\n")

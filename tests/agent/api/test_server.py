@@ -10,6 +10,7 @@ import pytest
 
 from agent.api.server import bind_socket
 from agent.base.settings.schema import ApiSettings
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 
@@ -98,6 +99,6 @@ def test_many_clients_may_wait(tmp_path: Path) -> None:
 
         thread = threading.Thread(target=connect, daemon=True)
         thread.start()
-        assert done.wait(10)
+        assert done.wait(patient(10))
         for client in clients:
             client.close()

@@ -14,6 +14,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from gossip.engine import Engine
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from tests.support.nodes import LiveNode, make_settings, plant
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -30,9 +31,9 @@ async def test_the_gate_opens_permanently(end: dict[str, Any], monkeypatch: pyte
     await asyncio.sleep(0)
     assert not waiting.done()
     state.update(end)
-    await asyncio.wait_for(waiting, 10)
+    await asyncio.wait_for(waiting, patient(10))
     state["caught_up"] = False
-    await asyncio.wait_for(start.wait(), 10)
+    await asyncio.wait_for(start.wait(), patient(10))
 
 
 def test_the_only_member_is_caught_up(lone: Any) -> None:

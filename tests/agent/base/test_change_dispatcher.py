@@ -6,6 +6,7 @@ import pytest
 
 from agent.base.change_dispatcher import ChangeDispatcher
 from gossip.events import Publish
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -27,7 +28,7 @@ async def test_lun_changes_reach_immediate_subscribers_directly_and_deferred_one
     changes.publish(keys("wwid/a", settled=True))
     changes.publish(keys("wwid/b"))
     assert len(first) == 2 and later.empty()
-    assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", "wwid/b", settled=True)
+    assert await asyncio.wait_for(later.get(), patient(30)) == keys("wwid/a", "wwid/b", settled=True)
     changes.flush()
     assert later.empty()
 
@@ -52,6 +53,8 @@ async def test_health_changes_are_batched_only_in_quick_succession(monkeypatch):
         changes.publish(keys(health={name}))
     assert later.get_nowait() == keys(health={"n1"}) and later.empty()
     changes.publish(keys("wwid/a"))
-    assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", health={"n2", "n3"}), "an edit does not wait for the rest's end"
+    assert await asyncio.wait_for(later.get(), patient(30)) == keys("wwid/a", health={"n2", "n3"}), (
+        "an edit does not wait for the rest's end"
+    )
     changes.publish(keys(health={"me"}))
     assert later.get_nowait() == keys(health={"me"})

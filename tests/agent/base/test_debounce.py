@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from agent.base.debounce import Debouncer, wait_for_event
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -31,7 +32,7 @@ async def test_a_cancellation_that_coincides_with_the_event_is_propagated() -> N
         await asyncio.sleep(0)
         (event.set, task.cancel)[order]()
         (task.cancel, event.set)[order]()
-        done, _ = await asyncio.wait([task], timeout=2)
+        done, _ = await asyncio.wait([task], timeout=patient(2))
         assert done and task.cancelled()
 
 
@@ -42,7 +43,7 @@ async def test_many_edits_cause_one_delayed_wakeup() -> None:
         soon.trigger()
         soon.trigger()
         assert calls.empty()
-        await asyncio.wait_for(calls.get(), 10)
+        await asyncio.wait_for(calls.get(), patient(10))
         assert calls.empty()
 
 
@@ -51,7 +52,7 @@ async def test_a_shorter_delay_brings_the_action_forward_and_a_longer_one_does_n
     debouncer = Debouncer(600, called.set)
     for delay in (None, 0, None):
         debouncer.trigger(delay)
-    assert await wait_for_event(called, 10) and not debouncer.pending
+    assert await wait_for_event(called, patient(10)) and not debouncer.pending
 
 
 async def test_a_pause_holds_back_the_action_until_it_is_flushed() -> None:

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from agent.base import memory_lock
+from scripts.cluster.patience import patient
 
 PROGRAM = """
 import ctypes, mmap, re, resource, sys
@@ -29,7 +30,7 @@ assert code and all(size == resident for size, resident in code) == is_exempt
 
 @pytest.mark.slow
 def test_a_privileged_process_locks_all_code_but_no_untouched_data():
-    subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=60)
+    subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=patient(60))
 
 
 BUFFERS_IN_THREADS = """
@@ -54,7 +55,7 @@ main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleN
 
 @pytest.mark.slow
 def test_the_agent_does_not_keep_a_freed_buffer_for_each_thread():
-    subprocess.run([sys.executable, "-c", BUFFERS_IN_THREADS], check=True, timeout=60)
+    subprocess.run([sys.executable, "-c", BUFFERS_IN_THREADS], check=True, timeout=patient(60))
 
 
 @pytest.mark.parametrize(("limit", "is_locked"), [(2**32, False), (resource.RLIM_INFINITY, True)])

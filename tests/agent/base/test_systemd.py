@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.base.systemd import notify
+from scripts.cluster.patience import patient
 
 
 @pytest.mark.parametrize("abstract", [False, True])
@@ -15,7 +16,7 @@ def test_the_state_is_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, abst
     address = f"@pathmesh-test-{tmp_path.name}" if abstract else str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind("\0" + address[1:] if abstract else address)
-        manager.settimeout(5)
+        manager.settimeout(patient(5))
         monkeypatch.setenv("NOTIFY_SOCKET", address)
         notify("READY=1")
         notify("STOPPING=1")
@@ -44,4 +45,6 @@ async def probe(_):
 main._main = probe
 main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleNamespace(socket="")))
 """
-    assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60).stdout == "0 0 0\n"
+    assert (
+        subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=patient(60)).stdout == "0 0 0\n"
+    )

@@ -12,6 +12,7 @@ import pytest
 from click.testing import Result
 
 from agent.cli.root import root
+from scripts.cluster.patience import patient
 from tests.agent.cli.fake_agent import FakeAgent
 from tests.agent.cli.fake_server import FakeAgentServer, Handler
 from tests.support.command_line import runner
@@ -52,6 +53,6 @@ def spawn(fake_agent: FakeAgent) -> Callable[..., "subprocess.CompletedProcess[s
         environment = {k: v for k, v in os.environ.items() if not re.match(r"PATHMESH_|NO_COLOR", k)}
         environment["PATHMESH_SOCKET"] = fake_agent.socket
         command = [sys.executable, "-m", "agent.cli", *args]
-        return subprocess.run(command, input=input, capture_output=True, text=True, env=environment, timeout=30, check=False)
+        return subprocess.run(command, input=input, capture_output=True, text=True, env=environment, timeout=patient(30), check=False)
 
     return start

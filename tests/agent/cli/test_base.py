@@ -18,6 +18,7 @@ from agent.base.settings import schema
 from agent.cli.base import CommandGroup
 from agent.cli.root import root
 from agent.cli.terminal import console
+from scripts.cluster.patience import patient
 from tests.agent.cli.command_tree import all_commands
 
 Run = Callable[..., Result]
@@ -216,7 +217,7 @@ def test_quiet_leaves_messages_out(run: Run) -> None:
 
 def test_a_closed_pipe_causes_no_traceback(spawn: Spawn, fake_agent: Any) -> None:
     command = f"{sys.executable} -m agent.cli --socket {fake_agent.socket} matrix -o tsv | true; echo ${{PIPESTATUS[0]}}"
-    result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=30, check=False)
+    result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=patient(30), check=False)
     assert result.stderr == ""
     assert result.stdout.strip() in ("0", "141")
 
@@ -229,7 +230,7 @@ def test_a_closed_stream_behaves_like_dev_null(fake_agent: Any, tmp_path: Path, 
     less.write_text("wwid: a\n\talias a\n", encoding="utf-8")
     program = f"{sys.executable} -m agent.cli --socket {fake_agent.socket}"
     command = f"{program} config apply {less} {closed} || exit; {program} config export {closed} || exit; {program} config apply - <&-"
-    result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=30, check=False)
+    result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=patient(30), check=False)
     assert "Traceback" not in result.stderr
     assert (result.returncode, list(fake_agent.document)) == (1, ["wwid/a"])
     assert "standard input: there is no entry in it" in result.stderr
@@ -247,7 +248,7 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
         "try:\n    main()\nexcept SystemExit as left:\n    assert left.code == 0, left.code\n"
         f"print('loaded', sorted(set(sys.modules) & set({HEAVY!r})), [m for m in sys.modules if m.startswith('agent.cli.')])\n"
     )
-    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=30, check=False)
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=patient(30), check=False)
     assert result.returncode == 0, result.stderr
     loaded = result.stdout.splitlines()[-1]
     assert loaded.startswith("loaded [] ")
@@ -257,12 +258,12 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
 
 def test_the_status_screen_loads_the_table_of_codes_only_on_demand() -> None:
     program = "import sys, agent.cli.screens.status; assert 'store.codes.table' not in sys.modules"
-    subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
+    subprocess.run([sys.executable, "-c", program], timeout=patient(30), check=True)
 
 
 def test_the_lun_commands_load_the_task_commands_only_on_demand() -> None:
     program = "import sys, agent.cli.commands.lun; assert 'agent.cli.commands.tasks' not in sys.modules"
-    subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
+    subprocess.run([sys.executable, "-c", program], timeout=patient(30), check=True)
 
 
 NON_UTF8_ARGUMENT = "K\udcf6ln"

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from agent.cli.client import AgentClient, Response, percent_encode
 from agent.cli.errors import AgentUnreachable, ApiError, default_hint, exit_status
+from scripts.cluster.patience import patient
 
 
 @contextmanager
@@ -21,7 +22,7 @@ def one_shot_server(path: Path, answer: Callable[[socket.socket], None]) -> Iter
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(str(path))
     listener.listen()
-    listener.settimeout(10)
+    listener.settimeout(patient(10))
 
     def serve() -> None:
         connection = listener.accept()[0]

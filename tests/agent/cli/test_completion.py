@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from scripts.cluster.patience import patient
 from tests.support.command_line import completions
 
 LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -64,7 +65,7 @@ def test_a_script_is_printed_with_status_0(run: Any, shell: str, part: str) -> N
     result = run(env={"_PATHMESH_COMPLETE": f"{shell}_source"})
     assert result.exit_code == 0 and part in result.stdout
     if shell == "bash":
-        subprocess.run(["bash", "-n"], input=result.stdout, text=True, check=True, timeout=30)
+        subprocess.run(["bash", "-n"], input=result.stdout, text=True, check=True, timeout=patient(30))
 
 
 @pytest.mark.parametrize("instruction", ["csh_source", "bash_complete"])

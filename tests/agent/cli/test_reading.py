@@ -21,6 +21,7 @@ from agent.cli.screens.lun import _node_table
 from agent.cli.screens.status_luns import format_paths
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.problems import problem_text
+from scripts.cluster.patience import patient
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
 
@@ -198,7 +199,7 @@ def on_a_terminal(fake_agent: Any, *args: str, until: str, **environment: str) -
     process = subprocess.Popen([sys.executable, "-m", "agent.cli", *args], stdout=slave, stderr=slave, env=environ)
     os.close(slave)
     seen = ""
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + patient(20)
     while until not in seen and time.monotonic() < deadline:
         if select.select([master], [], [], 1)[0]:
             try:
@@ -207,13 +208,13 @@ def on_a_terminal(fake_agent: Any, *args: str, until: str, **environment: str) -
                 break
     if "--watch" in args:
         process.send_signal(signal.SIGINT)
-    while select.select([master], [], [], 10)[0]:
+    while select.select([master], [], [], patient(10))[0]:
         try:
             seen += os.read(master, 65536).decode()
         except OSError:
             break
     os.close(master)
-    assert process.wait(10) == 0
+    assert process.wait(patient(10)) == 0
     assert until in seen
     return seen
 
@@ -332,7 +333,7 @@ def test_watching_without_a_terminal_prints_each_change_and_outlives_the_agent(f
     fake_agent.status["luns"][1] = {**fake_agent.status["luns"][1], "state": "partial"}
     assert '"state": "partial"' in process.stdout.readline()
     process.send_signal(signal.SIGINT)
-    assert process.wait(10) == 0
+    assert process.wait(patient(10)) == 0
     process.stdout.close()
 
 

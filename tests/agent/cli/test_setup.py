@@ -17,6 +17,7 @@ from agent.base.settings.own_addresses import InterfaceAddress
 from agent.base.statedir.watermark import read_watermark
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import Terminal
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 ONE_USABLE_ADDRESS = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
@@ -253,7 +254,7 @@ def test_the_terminal_is_prompted_only_if_a_user_can_answer(shell, taken, heard)
     try:
         os.write(keyboard, b"2\n")
         command = ["setsid", "--ctty", "--wait", "sh", "-c", shell, "sh", sys.executable, "-c", program]
-        assert subprocess.check_output(command, stdin=line, stderr=line, text=True, timeout=60).strip() == heard
+        assert subprocess.check_output(command, stdin=line, stderr=line, text=True, timeout=patient(60)).strip() == heard
     finally:
         os.close(keyboard)
         os.close(line)

@@ -12,6 +12,7 @@ from agent.demo import agents
 from agent.demo.agents import View, views_agree
 from agent.demo.control import Reply, answer_request, listening, send_request
 from agent.demo.nodes import Cluster, Launcher, Node
+from scripts.cluster.patience import patient
 from store.errors import PathmeshError
 
 
@@ -35,7 +36,7 @@ class Demo:
 @pytest.fixture
 def demo():
     with tempfile.TemporaryDirectory() as name, listening(Path(name)) as listener:  # pytest's own directories are too long for sockets
-        listener.settimeout(30)
+        listener.settimeout(patient(30))
         demo = Demo(Path(name), listener)
         yield demo
         demo.cluster.stop()

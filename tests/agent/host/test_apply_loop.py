@@ -11,6 +11,7 @@ from agent.host.apply_loop import DRIFT_CHECK_SECONDS, ApplyLoop
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.reconcile.backoff import INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.codes.entry import Code
 from store.codes.host import WWID_CREATE_FAILED
@@ -83,7 +84,7 @@ async def test_an_apply_that_is_requested_during_the_shutdown_is_refused() -> No
     loop = FixedOutcomeLoop(ApplyState.IN_SYNC)
     loop.on_stop()
     with pytest.raises(UnavailableError, match="the agent is stopping"):
-        await asyncio.wait_for(loop.apply_now(), 5)
+        await asyncio.wait_for(loop.apply_now(), patient(5))
 
 
 async def test_an_error_names_its_lun_by_alias() -> None:

@@ -13,6 +13,7 @@ import pytest
 from agent.host import mount_watcher
 from agent.host.mount_watcher import MountWatcher
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
+from scripts.cluster.patience import patient
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
 
 DISK = "70 1 259:2 / /srv/books rw - ext4 /dev/nvme0n2 rw"
@@ -126,4 +127,4 @@ def test_the_kernel_announces_mounts_and_unmounts(tmp_path: Path) -> None:
     unshare = ["unshare", "--map-root-user", "--mount"]
     if subprocess.run([*unshare, "mount", "-t", "tmpfs", "none", tmp_path], capture_output=True, check=False).returncode:
         pytest.skip("needs a mount namespace")
-    subprocess.run([*unshare, sys.executable, "-c", IN_NAMESPACE, tmp_path], check=True, timeout=120)
+    subprocess.run([*unshare, sys.executable, "-c", IN_NAMESPACE, tmp_path], check=True, timeout=patient(120))

@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from scripts.cluster.patience import patient
+
 SHIPPED = Path(__file__).parents[3] / "packaging/monitoring"
 PROBLEM_RULES, RULES, DASHBOARD = (SHIPPED / f"pathmesh.{name}" for name in ("problems.yml", "rules.yml", "dashboard.json"))
 MINUTES = 20
@@ -34,7 +36,7 @@ def tool(name: str) -> str:
 
 
 def promtool(*words: str, text: str = "") -> None:
-    done = subprocess.run([tool("promtool"), *words], input=text, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run([tool("promtool"), *words], input=text, capture_output=True, text=True, timeout=patient(60), check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

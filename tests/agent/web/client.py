@@ -6,6 +6,7 @@ import json
 import socket
 from typing import Any
 
+from scripts.cluster.patience import patient
 from store.limits import limit
 
 
@@ -18,7 +19,7 @@ class Browser:
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str | None) -> tuple[int, dict[str, str], bytes]:
         host, _, port = self.address.rpartition(":")
-        connection = http.client.HTTPConnection(host, int(port), timeout=10)
+        connection = http.client.HTTPConnection(host, int(port), timeout=patient(10))
         sent: dict[str, str | None] = {"host": self.address}
         if method not in ("GET", "HEAD"):
             sent["origin"] = f"http://{self.address}"

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 from apply.files.allow_list import WWIDS_FILE_HEADER, Addition, AllowList, with_marks
 from apply.files.allow_list_file import WwidsChanged, WwidsError, append_to_allow_list, disable, read_allow_list, truncate_allow_list
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -122,7 +123,7 @@ def locked_elsewhere(path: Path) -> Iterator[subprocess.Popen[str]]:
             yield process
         finally:
             process.stdin.close()
-            process.wait(10)
+            process.wait(patient(10))
 
 
 async def test_the_wait_for_another_process_s_lock_is_bounded(tmp_path: Path) -> None:
@@ -149,7 +150,7 @@ async def test_waiting_for_the_lock_can_be_cancelled_and_nothing_is_written_afte
         await asyncio.sleep(0.05)
         assert not task.done()
         task.cancel()
-        async with asyncio.timeout(2):
+        async with asyncio.timeout(patient(2)):
             with pytest.raises(asyncio.CancelledError):
                 await task
     await asyncio.get_running_loop().shutdown_default_executor()  # a thread that still waited for the lock would have it by now

@@ -30,6 +30,7 @@ from apply.multipathd.client import (
 )
 from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_facts
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from tests.apply.health.captured_node import OTHER, FakeDaemon, Node, W
 
@@ -295,7 +296,7 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
 
     class Slow(NoFacts):
         def attached_disks(self, is_confirmed: object = None) -> dict[str, str]:
-            return {"sdz": "loop-turned"} if turned.wait(5) else {}
+            return {"sdz": "loop-turned"} if turned.wait(patient(5)) else {}
 
         def attachment(self, dev: str) -> None:
             assert threading.current_thread() is not threading.main_thread()
@@ -304,7 +305,7 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
     node.devices = Slow()
     node.restart()
     asyncio.get_running_loop().call_later(0.02, turned.set)
-    async with asyncio.timeout(4):
+    async with asyncio.timeout(patient(4)):
         assert (await node.poll())[W].state == "healthy"
 
 

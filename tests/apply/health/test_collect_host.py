@@ -15,6 +15,7 @@ from apply.health.collect import HealthCollector, parse_acceptance
 from apply.health.maps.inputs import PollContext
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
 
@@ -58,7 +59,7 @@ class Host:
                 str(self.root / "sock"), self.root / "multipath", self.root / "luns.toml", self.root / "multipathd", ready=ready.set
             )
         )
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(patient(5)):
             await ready.wait()
         try:
             yield

@@ -7,6 +7,7 @@ import pytest
 
 from apply.host.run_command import HostProgramRunner
 from apply.multipathd.client import MultipathdClient
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -15,9 +16,9 @@ pytestmark = pytest.mark.anyio
 async def test_a_program_is_logged_without_its_input_output_and_further_arguments(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG, "apply")
     programs = HostProgramRunner()
-    await programs.run("sh", "-c", "echo s3cret; echo s3cret >&2; exit 3", seconds=30)
-    await programs.run_modifying("echo", "--password", "s3cret", seconds=30)
-    await programs.run_with_input("cat", b"s3cret", seconds=30)
+    await programs.run("sh", "-c", "echo s3cret; echo s3cret >&2; exit 3", seconds=patient(30))
+    await programs.run_modifying("echo", "--password", "s3cret", seconds=patient(30))
+    await programs.run_with_input("cat", b"s3cret", seconds=patient(30))
     with pytest.raises(UnavailableError):
         await programs.run("sleep", "30", seconds=0.05)
     calls = [record.fields for record in caplog.records if record.message == "program"]

@@ -15,6 +15,7 @@ import pytest
 from apply.host import run_command
 from apply.host.child_process import ChildProcess, read_headers
 from apply.host.run_command import HostProgramRunner
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -68,8 +69,8 @@ async def test_a_hanging_exec_times_out_and_is_killed_when_it_returns(program, b
         assert await error_code(programs.run(str(program), seconds=0.2)) == "program-stuck"
         [process] = programs._stuck
         assert process.pid is None
-        assert (await programs.run("true", seconds=15)).status == 0
-    await process.wait(20)
+        assert (await programs.run("true", seconds=patient(15))).status == 0
+    await process.wait(patient(20))
     assert process.result()[0] == -signal.SIGKILL
 
 
@@ -79,7 +80,7 @@ async def test_a_late_program_finds_no_input_even_before_it_is_killed(program, m
     with hanging(program):
         assert await error_code(programs.run_with_input(str(program), b"outdated", seconds=0.05)) == "program-timeout"
     [process] = programs._stuck
-    await process.wait(20)
+    await process.wait(patient(20))
     assert program.with_suffix(".input").read_text() == ""
 
 
@@ -89,9 +90,9 @@ async def test_a_change_is_never_started_after_its_lookup_has_hung(program, monk
         patch.setattr(run_command, "LOOKUP_SECONDS", 0.05)
         threads = set(threading.enumerate())
         for _ in range(3):
-            assert await error_code(programs.run_modifying(str(program), seconds=15)) == "program-stuck"
+            assert await error_code(programs.run_modifying(str(program), seconds=patient(15))) == "program-stuck"
         assert await programs.has(str(program)), "a caller would skip its checks"
         assert len(set(threading.enumerate()) - threads) == 1
-    await asyncio.wait(programs._lookups.values(), timeout=20)
+    await asyncio.wait(programs._lookups.values(), timeout=patient(20))
     assert not program.with_suffix(".input").exists()
-    assert (await programs.run_modifying(str(program), seconds=15)).status == 0
+    assert (await programs.run_modifying(str(program), seconds=patient(15))).status == 0

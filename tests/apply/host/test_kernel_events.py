@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from apply.host.kernel_events import EVENT_BATCH_SIZE, KernelMonitor, drain_events, is_relevant_event, open_monitor
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 
@@ -132,7 +133,7 @@ def test_an_error_without_errno_is_cleared_from_the_socket(pair: tuple[socket.so
     assert drain_events(FakeMonitor(OSError("Error while polling fd"), of=one)) is True, "no fault is pending: events may be lost"
     other.close()
     one.send(b"x")
-    select.select([one], [], [], 5)
+    select.select([one], [], [], patient(5))
     monitor = NoErrnoMonitor(one)
     with pytest.raises(OSError, match="refused") as reported:
         drain_events(monitor)

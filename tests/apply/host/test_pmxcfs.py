@@ -10,6 +10,7 @@ from agent.host.storage.proxmox_polling import StorageCfgWatcher
 from apply.cells.guests import Guest
 from apply.host.pmxcfs import run_reader
 from apply.host.run_command import HostProgramRunner
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -36,7 +37,7 @@ class Replacing(HostProgramRunner):
 
 async def test_a_file_that_stays_missing_is_an_error(tmp_path):
     programs = Replacing()
-    assert (await run_reader(programs, "cat", str(tmp_path / "none"), seconds=20)).status
+    assert (await run_reader(programs, "cat", str(tmp_path / "none"), seconds=patient(20))).status
     assert programs.reads == {"none": 3}
 
 

@@ -10,6 +10,7 @@ import pytest
 from apply.host import run_command
 from apply.host.child_process import ChildProcess
 from apply.host.run_command import HostProgramRunner, ProgramOutput
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -35,13 +36,13 @@ async def refused(host: HostProgramRunner, *argv: str, seconds: float = 10.0) ->
 
 
 async def test_the_output_of_a_program_is_returned(host: Any) -> None:
-    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run("tool", "a b", seconds=10)
+    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run("tool", "a b", seconds=patient(10))
     assert output == ProgramOutput(5, "a b C\n", "warn\n")
 
 
 async def test_the_environment_is_not_inherited(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET", "x")
-    output = await host("tool", "env | cut -d= -f1 | sort | tr '\\n' ' '").run("tool", seconds=10)
+    output = await host("tool", "env | cut -d= -f1 | sort | tr '\\n' ' '").run("tool", seconds=patient(10))
     assert set(output.stdout.split()) <= {"PATH", "LC_ALL", "LVM_SUPPRESS_FD_WARNINGS", "PWD", "OLDPWD", "SHLVL", "_"}
 
 
@@ -74,7 +75,7 @@ async def test_a_program_that_cannot_be_started(tmp_path: Path) -> None:
 async def test_more_than_the_bound_is_read_and_dropped(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run_command, "limit", lambda _: 10)
     output = await host("tool", "i=0; while [ $i -lt 5000 ]; do echo 0123456789012345678901234567890123456789; i=$((i+1)); done").run(
-        "tool", seconds=20
+        "tool", seconds=patient(20)
     )
     assert output == ProgramOutput(0, "0123456789", "")
 
@@ -84,7 +85,7 @@ async def test_a_program_that_times_out_is_killed_with_its_children(host: Any, t
     fault = await refused(slow, "tool", "--all", seconds=1.0)
     assert fault.code == "program-timeout" and fault.message == "tool --all did not finish within 1 s"
     await wait_for_exit(int((tmp_path / "child").read_text()))
-    assert (await host("tool", "echo again").run("tool", seconds=10)).stdout == "again\n"
+    assert (await host("tool", "echo again").run("tool", seconds=patient(10))).stdout == "again\n"
 
 
 async def test_no_program_is_started_while_a_killed_one_is_still_running(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -96,7 +97,7 @@ async def test_no_program_is_started_while_a_killed_one_is_still_running(host: A
     tool = host("tool", "exec sleep 60")
     assert (await refused(tool, "tool", seconds=0.5)).code == "program-timeout"
     assert (await refused(tool, "tool")).code == "program-stuck"
-    assert (await host("other", "echo y").run("other", seconds=10)).stdout == "y\n", "others are not held up"
+    assert (await host("other", "echo y").run("other", seconds=patient(10))).stdout == "y\n", "others are not held up"
     [process] = left
     kill(process)
     await process.wait()
@@ -115,7 +116,7 @@ async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, mon
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 60)
     tool = host("lvm", "exec sleep 60")
     callers = [asyncio.create_task(tool.run("lvm", seconds=seconds)) for _ in range(2)]
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         while len(await tool.wait_for_readers(0.0) if seconds == 60 else left) < 2:
             await asyncio.sleep(0.01)
     for caller in callers:
@@ -135,7 +136,7 @@ async def test_each_of_two_abandoned_processes_blocks_its_program(host: Any, mon
 async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"echo $$ > {tmp_path}/pid.new; mv {tmp_path}/pid.new {tmp_path}/pid; exec sleep 3600")
     task = asyncio.create_task(tool.run("tool", seconds=3600))
-    end = time.monotonic() + 20
+    end = time.monotonic() + patient(20)
     while not (tmp_path / "pid").exists():
         assert time.monotonic() < end
         await asyncio.sleep(0.01)
@@ -143,17 +144,17 @@ async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Pat
     with pytest.raises(asyncio.CancelledError):
         await task
     await wait_for_exit(int((tmp_path / "pid").read_text()))
-    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in tool._stuck)), 20)
+    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in tool._stuck)), patient(20))
 
 
 # -- modifying commands -----------------------------------------------------------------------------------------------
 
 
 async def test_the_output_of_a_modifying_command_is_returned(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run_modifying("tool", "a b", seconds=10)
+    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run_modifying("tool", "a b", seconds=patient(10))
     assert output == ProgramOutput(5, "a b C\n", "warn\n")
     monkeypatch.setattr(run_command, "limit", lambda _: 10)
-    assert await host("tool", "seq 1 1000").run_modifying("tool", seconds=10) == ProgramOutput(0, "1\n2\n3\n4\n5\n", "")
+    assert await host("tool", "seq 1 1000").run_modifying("tool", seconds=patient(10)) == ProgramOutput(0, "1\n2\n3\n4\n5\n", "")
 
 
 async def test_a_change_that_cannot_be_started(tmp_path: Path) -> None:
@@ -175,13 +176,13 @@ async def test_a_change_that_times_out_keeps_running_and_blocks_further_changes(
         with pytest.raises(UnavailableError) as refused_now:
             await again
         assert refused_now.value.code == "program-stuck"
-    assert (await host("other", "echo y").run("other", seconds=10)).stdout == "y\n", "others are not held up"
+    assert (await host("other", "echo y").run("other", seconds=patient(10))).stdout == "y\n", "others are not held up"
     (tmp_path / "go").touch()
     await wait_for_file(tmp_path / "done")
-    end = time.monotonic() + 20
+    end = time.monotonic() + patient(20)
     while True:
         try:
-            assert (await tool.run_modifying("tool", seconds=20)).status == 0
+            assert (await tool.run_modifying("tool", seconds=patient(20))).status == 0
             return
         except UnavailableError:
             assert time.monotonic() < end
@@ -206,13 +207,13 @@ async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, t
     task = asyncio.create_task(tool.run_modifying("tool", seconds=3600))
     await wait_for_file(tmp_path / "begun")
     task.cancel()
-    await asyncio.wait([task], timeout=20)
+    await asyncio.wait([task], timeout=patient(20))
     assert task.cancelled()
     [process] = tool._overdue["tool"]
     assert process.poll() is None
     (tmp_path / "go").touch()
     await wait_for_file(tmp_path / "done")
-    assert process.wait(20) == 0, "writing output without a reader did not kill the program"
+    assert process.wait(patient(20)) == 0, "writing output without a reader did not kill the program"
 
 
 def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
@@ -230,7 +231,7 @@ def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
 
 
 async def wait_for_file(file: Path) -> None:
-    end = time.monotonic() + 20
+    end = time.monotonic() + patient(20)
     while not file.exists():
         assert time.monotonic() < end, f"{file.name} is not there"
         await asyncio.sleep(0.01)
@@ -238,7 +239,7 @@ async def wait_for_file(file: Path) -> None:
 
 async def wait_for_exit(pid: int) -> None:
     """Wait until the process has exited or is a zombie."""
-    end = time.monotonic() + 20
+    end = time.monotonic() + patient(20)
     while _runs(pid):
         assert time.monotonic() < end, f"{pid} is still there"
         await asyncio.sleep(0.01)
@@ -255,8 +256,8 @@ async def test_programs_that_briefly_open_devices_are_waited_for(host: Any, tmp_
     host("other", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     assert await lvm.wait_for_readers(0.0) == frozenset()
-    tasks = [asyncio.create_task(lvm.run(name, seconds=20)) for name in ("lvm", "other")]
-    tasks.append(asyncio.create_task(lvm.run_modifying("lvm", seconds=20)))
+    tasks = [asyncio.create_task(lvm.run(name, seconds=patient(20))) for name in ("lvm", "other")]
+    tasks.append(asyncio.create_task(lvm.run_modifying("lvm", seconds=patient(20))))
     while len(found := await lvm.wait_for_readers(0.0)) < 2:
         await asyncio.sleep(0.01)
     assert all(Path(f"/proc/{pid}").exists() for pid in found)
@@ -273,9 +274,9 @@ async def test_siblings_know_each_others_readers_and_do_not_block_each_other(hos
         await first.run_modifying("lvm", "hang", seconds=0.1)
     assert len(await second.wait_for_readers(0.0)) == 1
     assert (await refused(first, "lvm")).code == "program-stuck"
-    assert (await second.run("lvm", seconds=20)).status == 0
+    assert (await second.run("lvm", seconds=patient(20))).status == 0
     (tmp_path / "go").touch()
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         while await second.wait_for_readers(0.0):
             await asyncio.sleep(0.01)
 
@@ -289,7 +290,7 @@ async def test_hung_programs_are_not_waited_for(host: Any, tmp_path: Path) -> No
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     with pytest.raises(UnavailableError):
         await lvm.run_modifying("lvm", seconds=0.1)
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         assert len(await lvm.wait_for_readers(60.0)) == 1
         (tmp_path / "go").touch()
         while await lvm.wait_for_readers(60.0):

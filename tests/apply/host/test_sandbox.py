@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from apply.host.sandbox import ISCSI_DIRECTORIES, KEYS_DIRECTORY, LVM_DIRECTORIES, RESTART_HINT
+from scripts.cluster.patience import patient
 
 REPOSITORY = Path(__file__).parents[3]
 NAMESPACES = ("unshare", "--map-root-user", "--mount", "--pid", "--fork", "--mount-proc")
@@ -60,7 +61,7 @@ def run_agent(root: Path, *, before: str = "", after: str = "") -> Any:
         pytest.skip("mount and PID namespaces are not available")
     variables = {"ROOT": str(root), "BEFORE": before, "AFTER": after, "DIRECTORIES": " ".join(DIRECTORIES)}
     environment = {**os.environ, **variables, "PYTHON": sys.executable, "AGENT": AGENT}
-    return json.loads(subprocess.check_output([*NAMESPACES, "sh", "-ec", SYSTEMD], env=environment, cwd=REPOSITORY, timeout=120))
+    return json.loads(subprocess.check_output([*NAMESPACES, "sh", "-ec", SYSTEMD], env=environment, cwd=REPOSITORY, timeout=patient(120)))
 
 
 def test_every_writable_directory_of_the_unit_is_checked() -> None:

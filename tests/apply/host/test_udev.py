@@ -8,6 +8,7 @@ import pytest
 from apply.host.run_command import HostProgramRunner
 from apply.host.udev import TRIGGER_BATCH_SIZE, NoUdev, Udev
 from apply.volumes.direct_use import paths_used_by_kernel
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -113,7 +114,7 @@ async def test_a_slow_trigger_is_not_killed(tmp_path: Path, monkeypatch: pytest.
     assert "still running" in await notifier(programs).trigger_change(["sda"])
     (tmp_path / "go").touch()
     [process] = programs._overdue["udevadm"]
-    assert process.wait(20) == 0 and (tmp_path / "done").exists()
+    assert process.wait(patient(20)) == 0 and (tmp_path / "done").exists()
 
 
 async def test_waiting_for_udev_is_bounded_and_never_fails(tmp_path):

@@ -305,7 +305,7 @@ async def test_no_connection_is_left_open(tmp_path: Path) -> None:
     async with server(tmp_path / "sock", behave):
         for _ in range(50):
             assert await client(tmp_path).ask("show daemon") == "ok\n"
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(patient(5)):
             while open_now:
                 await asyncio.sleep(0.01)
 
@@ -386,7 +386,7 @@ def test_a_reply_that_arrives_while_the_event_loop_stalls_is_not_a_timeout(tmp_p
         with socket.socket(socket.AF_UNIX) as listener, client(tmp_path, timeout=timeout).conversation() as daemon:
             listener.bind(str(tmp_path / "sock"))
             listener.listen()
-            listener.settimeout(5)
+            listener.settimeout(patient(5))
             asyncio.get_running_loop().call_soon(reply_and_stall, listener)
             return await daemon.ask("show daemon")
 

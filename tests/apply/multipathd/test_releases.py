@@ -17,6 +17,7 @@ from apply.multipathd.releases import padded_listing, without_header
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -35,7 +36,7 @@ async def daemon(base: Path, release: str, luns: str, allowed: tuple[str, ...]) 
     ready = asyncio.Event()
     server = asyncio.create_task(serve_simulated_host(str(base / "s"), base, base / "luns.toml", None, ready=ready.set))
     try:
-        await asyncio.wait_for(ready.wait(), 10)
+        await asyncio.wait_for(ready.wait(), patient(10))
         yield MultipathdClient(str(base / "s"), base)
     finally:
         server.cancel()

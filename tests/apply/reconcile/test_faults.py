@@ -34,6 +34,7 @@ from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -132,7 +133,7 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
     task = asyncio.create_task(
         serve_simulated_host(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set)
     )
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(patient(5)):
         await ready.wait()
     yield found
     task.cancel()
@@ -564,7 +565,7 @@ async def test_a_cancelled_apply_leaves_no_file_half_installed(node: Node) -> No
     def slow(point: str) -> None:
         if point == "apply.install.temporary":
             begun.set()
-            assert may_go_on.wait(5)
+            assert may_go_on.wait(patient(5))
 
     task = asyncio.create_task(node.converge(TWO, slow))
     while not begun.is_set():

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from apply.simulated import allow_list
 from apply.simulated.allow_list import WWIDS_HEADER
 from apply.simulated.commands import COMMAND_REFERENCE, ParsedCommand, ParseFailure, parse_command
+from scripts.cluster.patience import patient
 from tests.apply.simulated.harness import Host, make_lun
 
 W1, W2 = "35000c500a0b00001", "35000c500a0b00002"
@@ -117,7 +118,7 @@ def test_a_locked_file_is_written_once_the_lock_is_gone(two: Any) -> None:
         two.reconfigure()
         assert two.wwids() == f"/{W2}/\n"
         holder.stdin.close()
-        holder.wait(timeout=10)
+        holder.wait(timeout=patient(10))
     assert len(two.maps()) == 2
     assert two.wwids() == f"/{W2}/\n/{W1}/\n"
 

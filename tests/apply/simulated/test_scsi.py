@@ -15,6 +15,7 @@ from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from apply.tasks.task import Operation
+from scripts.cluster.patience import patient
 from store.errors import MonitorModeError, UnavailableError, UsageError
 from tests.apply.simulated.harness import make_lun
 from tests.apply.tasks.fake_host import FakeHost
@@ -152,7 +153,7 @@ async def serving(host: Any) -> AsyncIterator[str]:
         ready, socket = asyncio.Event(), f"{directory}/socket"
         task = asyncio.create_task(serve_simulated_host(socket, host.etc, host.lun_file, None, ready=ready.set))
         try:
-            await asyncio.wait_for(ready.wait(), 60)
+            await asyncio.wait_for(ready.wait(), patient(60))
             yield socket
         finally:
             task.cancel()

@@ -13,6 +13,7 @@ import pytest
 
 from apply.simulated import server
 from apply.simulated.server import MAX_REQUEST_BYTES, PLACEHOLDER_PROGRAM, peer_uid, serve_simulated_host
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError, UsageError
 from tests.apply.simulated.harness import make_lun
 
@@ -34,8 +35,8 @@ class Client:
             await self.writer.drain()
 
     async def reply(self) -> str:
-        size = struct.unpack("@N", await asyncio.wait_for(self.reader.readexactly(8), 10))[0]
-        body = await asyncio.wait_for(self.reader.readexactly(size), 10)
+        size = struct.unpack("@N", await asyncio.wait_for(self.reader.readexactly(8), patient(10)))[0]
+        body = await asyncio.wait_for(self.reader.readexactly(size), patient(10))
         assert body.endswith(b"\0")
         return body[:-1].decode()
 
@@ -46,7 +47,7 @@ class Client:
     async def closed(self) -> bool:
         """Return whether the server closes the connection without a reply."""
         try:
-            return await asyncio.wait_for(self.reader.read(), 10) == b""
+            return await asyncio.wait_for(self.reader.read(), patient(10)) == b""
         except ConnectionResetError:
             return True
 
@@ -71,7 +72,7 @@ async def running(host: Any, address: str, program: Path | None = None, uid: int
     work = serve_simulated_host(address, host.etc, host.lun_file, program, ready=ready.set, uid_of=lambda _: uid)
     task = asyncio.create_task(work)
     waiter = asyncio.create_task(ready.wait())
-    await asyncio.wait({task, waiter}, return_when=asyncio.FIRST_COMPLETED, timeout=10)
+    await asyncio.wait({task, waiter}, return_when=asyncio.FIRST_COMPLETED, timeout=patient(10))
     waiter.cancel()
     try:
         if task.done():
@@ -198,7 +199,7 @@ async def test_reconfigure_is_asynchronous_and_shared(host: Any, address: str) -
         assert [await client.reply() for _ in range(5)] == ["ok\n"] * 5
         assert (await client.reply()).endswith(" configure\n")
         assert await client.reply() == f"{W1}\n"
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(patient(10)):
             while not (await client.ask("show daemon")).endswith(" idle\n"):
                 pass
         assert await client.ask("show maps raw format %n|%2") == "data01|1\n"
@@ -233,7 +234,7 @@ async def test_countdowns_run_on_the_clock_that_is_given(host: Any, address: str
     host.conf("defaults {\n no_path_retry 3\n polling_interval 5\n}\n")
     ready = asyncio.Event()
     task = asyncio.create_task(serve_simulated_host(address, host.etc, host.lun_file, None, ready=ready.set, clock=lambda: host.now))
-    await asyncio.wait_for(ready.wait(), 10)
+    await asyncio.wait_for(ready.wait(), patient(10))
     async with connection(address) as client:
         await client.ask("fail path sda")
         await client.ask("fail path sdb")

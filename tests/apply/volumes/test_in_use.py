@@ -12,6 +12,7 @@ from apply.host.run_command import HostProgramRunner
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.volumes import in_use as inuse
 from apply.volumes.in_use import HostUsageCheck, NullUsageCheck, UsageCheck
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -262,7 +263,7 @@ async def test_a_hung_probe_counts_as_in_use_and_blocks_no_caller(root: Path, mo
     monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.1)
     monkeypatch.setattr(inuse, "OPEN_COUNT_PROBE_SECONDS", 0.5)
     guard = HostUsageCheck(root, dmsetup(root, "exec sleep 60"))
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         assert "did not finish within" in await guard.reason(W)
         assert "is blocked in the kernel" in await guard.reason(W)
     [process] = left

@@ -7,6 +7,7 @@ import pytest
 
 from apply.host.run_command import HostProgramRunner
 from apply.volumes.iscsi import ISCSIADM_ERRORS, login
+from scripts.cluster.patience import patient
 from store.codes.table import hint_for
 from store.errors import UnavailableError
 
@@ -70,7 +71,7 @@ async def test_a_slow_login_is_reported_and_not_aborted(host: Any, tmp_path: Pat
     assert caught.value.code == "program-timeout"
     (tmp_path / "go").touch()
     [process] = programs._overdue["iscsiadm"]
-    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "the login finishes without being killed"
+    assert process.wait(patient(20)) == 0 and (tmp_path / "done").exists(), "the login finishes without being killed"
 
 
 async def test_a_host_without_open_iscsi(tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from apply.volumes.inventory import loop_devices
 from apply.volumes.inventory.reader import Inventory
+from scripts.cluster.patience import patient
 from store.threads import start_daemon
 from tests.apply.volumes.device_uses import OF_MAPS, OF_PATHS, LunHost, objecting
 
@@ -37,7 +38,7 @@ class LoopHost(LunHost):
         self.asked.append(loop)
         if loop == "loop0":
             self.hanging.set()
-            self.server_back.wait(10)
+            self.server_back.wait(patient(10))
         return struct.pack("=16xQ208x", os.makedev(8, 0 if loop == "loop0" else 16))
 
     def read(self, disk: str = "sda") -> tuple[list[str], tuple[str, ...]]:
@@ -75,7 +76,7 @@ def test_the_device_is_asked_again_once_its_query_has_returned(host: LoopHost, m
 
 
 def test_a_detached_device_is_forgotten(host: LoopHost, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert host.read() == ([], UNREAD) and host.hanging.wait(10)
+    assert host.read() == ([], UNREAD) and host.hanging.wait(patient(10))
     (host.root / "sys/block/loop0/loop/backing_file").unlink()
     assert host.read() == ([], ())
     monkeypatch.setattr(loop_devices, "QUERY_SECONDS", 60.0)
@@ -87,11 +88,11 @@ def test_a_detached_device_is_forgotten(host: LoopHost, monkeypatch: pytest.Monk
 def test_a_second_reader_waits_for_a_query_that_is_not_overdue(host: LoopHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(loop_devices, "QUERY_SECONDS", 60.0)
     first = start_daemon("first", host.read)
-    assert host.hanging.wait(10)
+    assert host.hanging.wait(patient(10))
     second = start_daemon("second", host.read)
     assert not wait([second], 0.05).done
     host.server_back.set()
-    assert first.result(10) == second.result(10) == (["loop0"], ())
+    assert first.result(patient(10)) == second.result(patient(10)) == (["loop0"], ())
 
 
 def test_a_device_is_unread_if_no_thread_can_ask_it(host: LoopHost, monkeypatch: pytest.MonkeyPatch) -> None:

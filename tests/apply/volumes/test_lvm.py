@@ -10,6 +10,7 @@ from apply.host.run_command import PROGRAM_SEARCH_PATH, HostProgramRunner
 from apply.volumes.lvm import PLAIN_REPORT, Lvm
 from apply.volumes.signatures import read_signatures
 from apply.volumes.vg_report import PVS_FIELDS
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -108,7 +109,7 @@ async def test_a_modifying_command_is_not_killed(host: Any, tmp_path: Path, monk
     assert caught.value.code == "program-timeout" and "and is still running" in caught.value.message
     (tmp_path / "go").touch()
     [process] = lvm._programs._overdue["lvm"]
-    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "the command finishes without being killed"
+    assert process.wait(patient(20)) == 0 and (tmp_path / "done").exists(), "the command finishes without being killed"
 
 
 async def test_a_host_without_lvm(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from apply.cells.storage_lock import StorageLock
 from apply.volumes.vg_commands import change_command, grow_physical_volume, separate_copy, stop_autoactivation
+from scripts.cluster.patience import patient
 from store.codes.table import CODE_TABLE
 
 ROOT = Path(__file__).parents[3]
@@ -33,7 +34,7 @@ def run(tmp_path):
             (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
             (tmp_path / name).chmod(0o755)
         result = subprocess.run(
-            ["sh", "-c", command], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False, timeout=30
+            ["sh", "-c", command], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False, timeout=patient(30)
         )
         return result.returncode == 0, result.stdout.strip()
 

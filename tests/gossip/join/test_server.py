@@ -18,6 +18,7 @@ from gossip.join.server import JoinServer
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenStore
 from gossip.wire.keys import NodeKeys
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.memory_records import MemoryRecords
 from store.errors import PathmeshError, UnavailableError, UsageError
@@ -224,7 +225,7 @@ async def test_a_sponsor_that_dies_during_the_request_is_not_waited_for() -> Non
         asking = asyncio.create_task(failure(token, timeout=60))
         await until("the requests are pending", lambda: bool(server._pending))
         await server.close()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(patient(5)):
             assert (await asking).code == "join-timeout"
 
 
@@ -279,7 +280,7 @@ async def test_handshakes_beyond_the_rate_are_refused_for_now(monkeypatch: pytes
             except UnavailableError:
                 return False
 
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(patient(10)):
             while not await again():
                 await asyncio.sleep(0.05)
 
@@ -318,7 +319,7 @@ async def test_a_connection_that_carries_too_much_is_cut_off() -> None:
             await until("the monitor has an event", lambda: bool(monitor.poll(0)))
             dealer.disable_monitor()
             dealer.close(linger=0)
-            async with asyncio.timeout(30):  # what it had sent counts against the rate for a moment
+            async with asyncio.timeout(patient(30)):  # what it had sent counts against the rate for a moment
                 while True:
                     try:
                         assert await request_join(token, request(token), 10) == WELCOME
@@ -339,7 +340,7 @@ async def test_idle_connections_time_out_and_excess_ones_are_closed_immediately(
         host, port = server.endpoint.removeprefix("tcp://").split(":")
         idle = [await asyncio.open_connection(host, int(port)) for _ in range(20)]
         await until("the surplus connections are closed", lambda: server.connections <= 5)
-        async with asyncio.timeout(2):
+        async with asyncio.timeout(patient(2)):
             for reader, _writer in idle:
                 with suppress(ConnectionError):
                     await reader.read()

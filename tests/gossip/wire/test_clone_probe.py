@@ -9,6 +9,7 @@ import pytest
 from gossip.wire.clone_probe import holds_mesh_key
 from gossip.wire.keys import NodeKeys
 from gossip.wire.zeromq import ZeroMQTransport
+from scripts.cluster.patience import patient
 from tests.support.name_server import NameServer
 
 pytestmark = pytest.mark.anyio
@@ -38,7 +39,7 @@ async def test_a_reply_without_proof_of_the_key_does_not_count(reply: bytes, mon
         writer.close()
         finished.set()
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, asyncio.timeout(30):
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, asyncio.timeout(patient(30)):
         assert not await holds_mesh_key(f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}", NodeKeys.generate())
         await finished.wait()
 
@@ -56,6 +57,6 @@ async def test_the_time_limit_includes_the_lookup(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr("gossip.wire.clone_probe.CLONE_PROBE_SECONDS", 0.05)
     name_server = NameServer(monkeypatch, {})
     name_server.answering.clear()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(patient(10)):
         assert not await holds_mesh_key("tcp://n1.example:7946", NodeKeys.generate())
     name_server.answering.set()

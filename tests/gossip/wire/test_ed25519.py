@@ -17,6 +17,7 @@ from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp as times_base
 
 from gossip.wire import ed25519
 from gossip.wire.ed25519 import Signer, verify_signature
+from scripts.cluster.patience import patient
 
 PRIME = 2**255 - 19
 ORDER = 2**252 + 27742317777372353535851937790883648493
@@ -102,4 +103,4 @@ def test_good_signatures_need_no_second_library() -> None:
         "keys = NodeKeys.generate()\n"
         "assert verify_signature(keys.signing_public, b'', keys.sign(b'')) and 'cryptography' not in sys.modules"
     )
-    subprocess.run([sys.executable, "-c", program], check=True, timeout=30)
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=patient(30))

@@ -24,6 +24,7 @@ from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import MessageReceived, PeerDown, PeerUp, Transport, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from scripts.cluster.namespaces import why_not
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
@@ -287,7 +288,7 @@ async def test_a_stranger_who_writes_garbage_is_cut_off(garbage: bytes) -> None:
         host, port = a.transport.endpoint.removeprefix("tcp://").split(":")
         reader, writer = await asyncio.open_connection(host, int(port))
         writer.write(garbage)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(patient(10)):
             try:
                 await writer.drain()
                 while await reader.read(4096):
@@ -389,7 +390,7 @@ async def test_a_killed_peer_is_detected_immediately() -> None:
     )
     assert process.stdout is not None
     try:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(patient(20)):
             key, endpoint = (await process.stdout.readline()).decode().split()
         with nodes(1) as (node,):
             node.transport.add_peer(key, endpoint)
@@ -410,14 +411,14 @@ async def test_a_stopped_peer_that_reads_nothing_is_detected(monkeypatch: pytest
     )
     assert process.stdout is not None
     try:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(patient(20)):
             key, endpoint = (await process.stdout.readline()).decode().split()
         with nodes(1) as (node,):
             node.transport.add_peer(key, endpoint)
             await until("the peer is connected", lambda: PeerUp(key) in node.events)
             process.send_signal(signal.SIGSTOP)  # its kernel takes what it has room for, and answers for as long as it exists
             while PeerDown(key) not in node.events:
-                async with asyncio.timeout(10):
+                async with asyncio.timeout(patient(10)):
                     while node.transport.send(key, (b"header", bytes(200_000))):
                         await asyncio.sleep(0)
                     await asyncio.sleep(0.01)
@@ -497,7 +498,7 @@ async def test_a_connection_that_carries_nothing_any_more_is_found_dead_at_both_
     command = ("unshare", "--net", sys.executable, "-c", CUT_PROGRAM, talks)
     process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE, cwd=Path(__file__).parents[3])
     try:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(patient(30)):
             output, _ = await process.communicate()
     finally:
         if process.returncode is None:
@@ -555,7 +556,7 @@ async def test_a_node_that_was_paused_and_then_stalls_survives_that_a_peer_has_h
     assert process.stdin is not None and process.stdout is not None
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     try:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(patient(30)):
             key, endpoint = (await process.stdout.readline()).decode().split()
             dealer = context.socket(zmq.DEALER)
             dealer.linger = 0
@@ -635,7 +636,7 @@ async def test_a_node_survives_a_peer_that_answers_and_hangs_up(ping_ms: int) ->
             router.send_multipart([sender, b"never", b"read"])
             await asyncio.sleep(0.02)
         context.destroy(linger=0)
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(patient(30)):
             await process.communicate(b"\n")
         assert process.returncode == 0
     finally:
@@ -828,7 +829,7 @@ async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_rea
         await until("the guard's timer stops", lambda: node.transport._guard._timer is None)
         with not_reading(node):
             dealer.send_multipart([b"header", bytes(10_000)])
-            assert node.transport._listener.poll(10_000)
+            assert node.transport._listener.poll(patient(10_000))
             await until("the bytes are counted", lambda: connection.unread > 10_000)
 
 
@@ -888,7 +889,7 @@ async def test_an_incoming_message_triggers_an_immediate_connection_attempt(monk
             b.meet(a)
             await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
             assert PeerUp(b.key) not in a.events, "left alone it would take an hour"
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(patient(10)):
                 while PeerUp(b.key) not in a.events:
                     b.send(a, b"here I am")
                     await asyncio.sleep(0.05)
@@ -914,7 +915,7 @@ async def test_connection_attempts_triggered_by_messages_are_rate_limited(monkey
         b.transport.add_peer(a.key, a.transport.endpoint)
         b.allowed.add(a.key)
         await until("the peer is connected", lambda: PeerUp(a.key) in b.events)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(patient(10)):
             while len(opened) < 3:
                 b.send(a, b"here I am")
                 await asyncio.sleep(0.005)

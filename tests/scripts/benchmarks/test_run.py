@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.patience import patient
+
 
 @pytest.mark.nightly
 def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Path) -> None:
@@ -14,7 +16,7 @@ def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Pat
         [sys.executable, "-m", "scripts.benchmarks.run", "--try", "--json", str(tmp_path / "out.json")],
         capture_output=True,
         text=True,
-        timeout=600,
+        timeout=patient(600),
         check=False,
     )
     assert done.returncode == 0, done.stderr

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 from sqlalchemy import create_engine, inspect
 
+from scripts.cluster.patience import patient
 from store import limits
 from store.database import upgrade
 from store.database.schema import REVISION, metadata
@@ -410,7 +411,7 @@ async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, failpoint
         await database.commit_edits([first])
     run = subprocess.run(
         [sys.executable, "-c", CRASH, str(tmp_path), *(s.raw.hex() for s in batch)],
-        cwd=ROOT, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, capture_output=True, timeout=30, check=False,
+        cwd=ROOT, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, capture_output=True, timeout=patient(30), check=False,
     )  # fmt: skip
     assert run.returncode == -signal.SIGKILL, run.stderr
     assert run.stdout == b""
@@ -550,7 +551,7 @@ async def test_a_kill_leaves_checkpoint_and_log_consistent(tmp_path: Path, failp
         await database.install_checkpoint(b"before", [])
     run = subprocess.run(
         [sys.executable, "-c", REBASE, str(tmp_path), way, *(edit.raw.hex() for edit in edits)],
-        cwd=ROOT, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, capture_output=True, timeout=30, check=False,
+        cwd=ROOT, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, capture_output=True, timeout=patient(30), check=False,
     )  # fmt: skip
     assert run.returncode == -signal.SIGKILL, run.stderr
     assert run.stdout == b""

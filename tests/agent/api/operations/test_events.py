@@ -16,6 +16,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.web.static_files import load_files
 from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from store.limits import limit
 from tests.support.nodes import LiveNode, make_settings
 
@@ -27,7 +28,7 @@ class Reader:
 
     def __init__(self, node: Any, query: str = "", **headers: str) -> None:
         self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.settimeout(10)
+        self.socket.settimeout(patient(10))
         self.socket.connect(str(node.settings.api.socket))
         head = {"Host": "x", "Accept": "text/event-stream"} | {name.replace("_", "-"): value for name, value in headers.items()}
         lines = "".join(f"{name}: {value}\r\n" for name, value in head.items())
@@ -166,7 +167,7 @@ def test_a_stalled_client_is_dropped_and_can_resume(private_node: Any, monkeypat
         wait_for("both streams are open", lambda: private_node.node.events.streams == 2)
         before = private_node.get("/v1/events")["newest"]
         filler = "x" * 20_000
-        end = time.monotonic() + 20
+        end = time.monotonic() + patient(20)
         while private_node.node.events.streams == 2 and time.monotonic() < end:
             append_events(private_node, *[filler] * 5)
             last = private_node.node.events.newest

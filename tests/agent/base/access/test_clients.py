@@ -20,6 +20,7 @@ from agent.api.routes import Access
 from agent.base.access.clients import Client, may_write, peer_credentials
 from agent.base.access.name_service import LOOKUP_CACHE_SECONDS, NameService
 from agent.base.statedir.bootstrap import init_cluster
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from tests.support.nodes import LiveNode, make_settings
 
@@ -70,7 +71,7 @@ def open_node() -> Iterator[Any]:
 def request_as(node: Any, uid: int, groups: list[int], *requests: tuple[str, str]) -> Any:
     """Send the requests from a process with this UID and these groups, and return the responses."""
     command = [sys.executable, "-I", "-c", CLIENT_SCRIPT, str(node.settings.api.socket), json.dumps(requests), json.dumps([uid, groups])]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=True)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=patient(30), check=True)
     return json.loads(done.stdout)
 
 

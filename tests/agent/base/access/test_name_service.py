@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from agent.base.access.name_service import LOOKUP_CACHE_SECONDS, NameService, group_id, groups_of, user_name
+from scripts.cluster.patience import patient
 
 NOBODY = 65534
 ADMINS = grp.getgrgid(1).gr_name
@@ -25,7 +26,7 @@ def test_a_group_that_does_not_exist_has_no_id() -> None:
 
 def test_the_groups_of_a_user_are_those_of_the_name_service() -> None:
     for user in pwd.getpwall():
-        reported = subprocess.run(["id", "-G", user.pw_name], capture_output=True, text=True, check=True, timeout=30).stdout
+        reported = subprocess.run(["id", "-G", user.pw_name], capture_output=True, text=True, check=True, timeout=patient(30)).stdout
         assert groups_of(user.pw_uid) == {int(each) for each in reported.split()}, user.pw_name
         assert user_name(user.pw_uid) == user.pw_name
     assert groups_of(4_000_000_000) == frozenset() and user_name(4_000_000_000) == "4000000000"
@@ -53,7 +54,7 @@ def test_removal_from_a_group_is_detected(tmp_path: Path) -> None:
     shutil.copy("/etc/group", copy)
     inner = f'mount --bind {copy} /etc/group && exec {sys.executable} -c "$0" {Path(__file__).parents[4]} {copy}'
     done = subprocess.run(
-        ["unshare", "--mount", "sh", "-c", inner, GROUP_REMOVAL_SCRIPT], capture_output=True, text=True, timeout=60, check=False
+        ["unshare", "--mount", "sh", "-c", inner, GROUP_REMOVAL_SCRIPT], capture_output=True, text=True, timeout=patient(60), check=False
     )
     if "unshare failed" in done.stderr or "mount:" in done.stderr:
         pytest.skip(done.stderr.strip())

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from agent.base.logs.writer import LogWriter
+from scripts.cluster.patience import patient
 from scripts.revisions import CHECKOUT
 
 _FAILING_PROCESS = """
@@ -73,7 +74,9 @@ def test_lines_that_a_full_disk_refuses_are_counted(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_failing_process_exits_although_its_log_is_blocked(full_pipe: tuple[int, int]) -> None:
-    result = subprocess.run([sys.executable, "-c", _FAILING_PROCESS], cwd=CHECKOUT, stdout=subprocess.PIPE, stderr=full_pipe[1], timeout=30)
+    result = subprocess.run(
+        [sys.executable, "-c", _FAILING_PROCESS], cwd=CHECKOUT, stdout=subprocess.PIPE, stderr=full_pipe[1], timeout=patient(30)
+    )
     assert (result.returncode, result.stdout) == (1, b"exiting\n")
 
 

@@ -21,6 +21,7 @@ from gossip.join.client import build_join_request, request_join
 from gossip.join.messages import JoinRequest
 from gossip.join.tokens import JoinToken
 from gossip.wire.keys import NodeKeys
+from scripts.cluster.patience import patient
 from store.database.sqlite import Database
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.failpoints import FAILPOINTS
@@ -284,7 +285,7 @@ def test_a_node_retired_before_the_reply_arrived_starts_over(tmp_path: Path, spo
 def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, sponsor: Any) -> None:
     command = [sys.executable, "-m", "agent.cli", "--config", str(make_settings(tmp_path).source), "join", "-", "--name", "piped"]
     done = subprocess.run(
-        command, input=create_token(sponsor, role="observer") + "\n", capture_output=True, text=True, timeout=120, check=False
+        command, input=create_token(sponsor, role="observer") + "\n", capture_output=True, text=True, timeout=patient(120), check=False
     )
     assert done.returncode == 0, done.stderr
     assert done.stderr.startswith("piped has joined the cluster san as observer, admitted by n1.")
@@ -292,7 +293,7 @@ def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, spons
 
 def run_until_killed(settings: Any, failpoint: str, *words: str) -> None:
     command = [sys.executable, "-m", "agent.cli", "--config", str(settings.source), *words]
-    done = subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, timeout=120, check=False)
+    done = subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, timeout=patient(120), check=False)
     assert done.returncode == -signal.SIGKILL
 
 

@@ -11,6 +11,7 @@ from agent.base.statedir.applied_clock import AppliedClock
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.base.statedir.watermark import Watermark, WatermarkFile, read_watermark, write_watermark
 from agent.base.statedir.watermarked_log import WatermarkedLog
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from store.replica.checkpoint import Checkpoint, encode_checkpoint
@@ -120,7 +121,7 @@ async def test_an_epoch_is_written_to_the_database_first(bench: Bench) -> None:
 
 async def test_counters_are_reserved_before_an_edit_has_to_wait(bench: Bench) -> None:
     await bench.log.commit_edits([Scribe.founding("n1")])
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         while bench.watermark_file.watermark.ceiling == 1:
             await asyncio.sleep(0.005)
     assert read_watermark(bench.disk.directory) == bench.watermark_file.watermark and bench.watermark_file.watermark.least == 1

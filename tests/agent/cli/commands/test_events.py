@@ -22,6 +22,7 @@ from hypothesis import strategies as st
 from agent.base.access.quotas import SlotHolder, SlotQuota, UserTier
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.commands.events import ServerSentEvent, parse_event_stream
+from scripts.cluster.patience import patient
 from tests.support.nodes import LiveNode, make_settings
 
 Run = Callable[..., Result]
@@ -125,16 +126,16 @@ class Follower:
             thread.start()
 
     def next(self) -> str:
-        return self.lines.get(timeout=20)
+        return self.lines.get(timeout=patient(20))
 
     def next_message(self) -> str:
-        return self.messages.get(timeout=20)
+        return self.messages.get(timeout=patient(20))
 
     def end(self) -> int:
         self.process.send_signal(signal.SIGINT)
-        status = self.process.wait(20)
+        status = self.process.wait(patient(20))
         for thread in self.threads:
-            thread.join(20)
+            thread.join(patient(20))
         return status
 
 
@@ -159,7 +160,7 @@ def append_event(node: Any, message: str) -> None:
 
 
 def wait_for_streams(node: Any, count: int = 1) -> None:
-    end = time.monotonic() + 20
+    end = time.monotonic() + patient(20)
     while node.node.events.streams < count:
         assert time.monotonic() < end
         time.sleep(0.01)
@@ -217,10 +218,10 @@ def test_a_cursor_of_another_log_is_reported(lone: Any) -> None:
 
 def test_following_exits_immediately_without_an_agent(tmp_path: Path) -> None:
     with following(tmp_path / "none.sock") as follower:
-        assert follower.process.wait(20) == 3 and "does not exist" in follower.next_message()
+        assert follower.process.wait(patient(20)) == 3 and "does not exist" in follower.next_message()
 
 
 def test_following_exits_if_the_first_request_is_refused(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lone.node.events, "_followers", SlotQuota(1, "event streams", code="too-many-streams", hint=""))
     with lone.node.events.follower_slot(SlotHolder(UserTier.OWNER, 0)), following(lone.settings.api.socket) as follower:
-        assert follower.process.wait(20) == 1 and "event streams" in follower.next_message()
+        assert follower.process.wait(patient(20)) == 1 and "event streams" in follower.next_message()

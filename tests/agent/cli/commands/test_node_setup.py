@@ -19,6 +19,7 @@ from agent.base.settings.schema import Settings
 from agent.base.settings.warnings import settings_findings
 from gossip.join.messages import JoinReply
 from gossip.join.token_text import decode_token_text, encode_token_text
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError, UsageError
 
 Run = Callable[..., Result]
@@ -247,7 +248,7 @@ def test_the_simulated_host_reports_readiness_and_stops_cleanly(tmp_path: Path, 
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(str(address))
         process.send_signal(number)
-        assert process.wait(10) == 0
+        assert process.wait(patient(10)) == 0
         assert process.stderr.read() == ""
     assert not address.exists()
     assert not program.exists()

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from agent.cluster.events.kinds import AGENT_STOPPED
 from agent.cluster.events.log import EventLog, EventPage, LoggedEvent, has_gap_between
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 from store.limits import limit
 from tests.support.waiting import until
@@ -216,7 +217,7 @@ async def test_a_follower_gets_past_and_new_events() -> None:
     events.append("edit", "4")
     await until("and the next", lambda: sorted(got) == [1, 2, 2, 3, 3, 4, 4])
     events.end_streams()
-    await asyncio.wait_for(asyncio.gather(*tasks), 5)
+    await asyncio.wait_for(asyncio.gather(*tasks), patient(5))
     assert [page async for page in events.follow(0)] == [], "a follower of a closed log gets nothing"
 
 
@@ -236,7 +237,7 @@ async def test_a_follower_that_waits_costs_nothing() -> None:
         await asyncio.sleep(0)
     assert reads <= 2
     events.append("edit", "x")
-    assert cursors(await asyncio.wait_for(follower, 5)) == [1]
+    assert cursors(await asyncio.wait_for(follower, patient(5))) == [1]
 
 
 async def test_a_follower_waits_at_the_end_after_a_cursor_jump() -> None:
@@ -248,7 +249,7 @@ async def test_a_follower_waits_at_the_end_after_a_cursor_jump() -> None:
         await asyncio.sleep(0)
     assert not follower.done()
     events.append("edit", "x")
-    assert cursors(await asyncio.wait_for(follower, 5)) == [1 + limit("events") + 1]
+    assert cursors(await asyncio.wait_for(follower, patient(5))) == [1 + limit("events") + 1]
 
 
 async def test_followers_can_be_woken_without_an_event() -> None:
@@ -269,7 +270,7 @@ async def test_followers_can_be_woken_without_an_event() -> None:
     await until("both have the event", lambda: all(cursors(found[-1]) == [1] for found in pages))
     assert [len(found) for found in pages] == [3, 3], "the wakeup and the event share one page"
     events.end_streams()
-    await asyncio.wait_for(asyncio.gather(*tasks), 5)
+    await asyncio.wait_for(asyncio.gather(*tasks), patient(5))
 
 
 async def test_a_stop_in_the_middle_of_a_write_loses_nothing_and_is_no_crash() -> None:

@@ -7,6 +7,7 @@ from itertools import count
 import pytest
 
 from agent.cluster.view.single_flight import BYTES_PER_YIELD, SingleFlight, join_json_array
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
 
@@ -41,7 +42,7 @@ async def test_a_cancelled_caller_blocks_no_other_and_a_single_caller_does_not_w
     first, second = (asyncio.create_task(shared.get(make)) for _ in range(2))
     await asyncio.sleep(0)
     first.cancel()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(patient(10)):
         assert (await second, await shared.get(make)) == (b"1", b"2")
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from aiosmtpd.controller import Controller
 
+from scripts.cluster.patience import patient
 from tests.agent.features.alerts.servers import Hook, Mailbox
 
 
@@ -16,7 +17,7 @@ from tests.agent.features.alerts.servers import Hook, Mailbox
 def mailbox() -> Iterator[Callable[..., Mailbox]]:
     def start(**options: Any) -> Mailbox:
         box = Mailbox()
-        controller = Controller(box, "127.0.0.1", box.port, server_hostname="localhost", ready_timeout=30, **options)
+        controller = Controller(box, "127.0.0.1", box.port, server_hostname="localhost", ready_timeout=patient(30), **options)
         controller.start()
         stack.callback(controller.stop)
         return box

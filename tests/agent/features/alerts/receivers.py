@@ -19,6 +19,7 @@ import pytest
 
 from agent.features.alerts.notify import client
 from scripts.cluster.nodes import wait_for
+from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 
 URLS = {
@@ -218,7 +219,7 @@ class Ntfy:
         self.address = f"127.0.0.1:{port}"
 
     def messages(self, topic: str) -> list[dict[str, Any]]:
-        with contextlib.closing(HTTPConnection(self.address, timeout=30)) as connection:
+        with contextlib.closing(HTTPConnection(self.address, timeout=patient(30))) as connection:
             connection.request("GET", f"/{topic}/json?poll=1")
             return [json.loads(line) for line in connection.getresponse().read().splitlines()]
 

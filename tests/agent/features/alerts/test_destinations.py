@@ -20,6 +20,7 @@ from agent.features.alerts import delivery_inputs
 from agent.features.alerts.delivery_inputs import full_host_name
 from agent.features.alerts.destinations import DeliveryError, configured_destinations
 from agent.features.alerts.short_message import short_title
+from scripts.cluster.patience import patient
 from store import disk_read
 from tests.support.certificates import certificate_with_key
 
@@ -116,7 +117,7 @@ def test_the_full_host_name_is_never_that_of_localhost(monkeypatch: pytest.Monke
 def test_a_name_service_that_hangs_does_not_hold_up_the_mail(monkeypatch: pytest.MonkeyPatch) -> None:
     released = threading.Event()
     monkeypatch.setattr(socket, "gethostname", lambda: "rack7")
-    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: released.wait(30) and [(0, 0, 0, "rack7.lab.example")])
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: released.wait(patient(30)) and [(0, 0, 0, "rack7.lab.example")])
     assert full_host_name(0.01) == "rack7"
     released.set()
 
@@ -225,7 +226,7 @@ async def test_the_last_inputs_are_used_while_the_disk_hangs(hook, tls, tmp_path
     write_file(url_file, new.url)
     with monkeypatch.context() as patch:
         patch.setattr(disk_read, "PATIENCE_SECONDS", 0.01)
-        patch.setattr(delivery_inputs, "_read_secret", lambda *_: has_returned.wait(30) and new.url)
+        patch.setattr(delivery_inputs, "_read_secret", lambda *_: has_returned.wait(patient(30)) and new.url)
         await destination.send(MESSAGE)
     has_returned.set()
     await destination.send(MESSAGE)
@@ -238,7 +239,7 @@ async def test_a_delivery_that_has_timed_out_sends_nothing_later(method, mailbox
     receiver = mailbox() if method == "mail" else hook()
     settings = AlertsSettings(mail_to=["root"], smtp=receiver.address) if method == "mail" else AlertsSettings(webhook=receiver.url)
     has_returned, connect = threading.Event(), delivery_inputs.Server.connect
-    monkeypatch.setattr(delivery_inputs.Server, "connect", lambda server, *_, **__: has_returned.wait(30) and connect(server, 15))
+    monkeypatch.setattr(delivery_inputs.Server, "connect", lambda server, *_, **__: has_returned.wait(patient(30)) and connect(server, 15))
     monkeypatch.setattr(disk_read, "PATIENCE_SECONDS", 0)
     [destination] = configured_destinations(settings, "c", 0.3)
     await destination.read_ahead()

@@ -29,6 +29,7 @@ from agent.features.alerts.short_message import MAX_BODY_BYTES, neutralize, shor
 from agent.reports.own_node.file_checks import check_files
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, wait_for
+from scripts.cluster.patience import patient
 from store.codes.finding import Subject, finding
 from store.codes.maps import ALL_PATHS_FAILED, MAP_DIFFERS, PATH_FAILED
 from tests.agent.features.alerts.receivers import MENTIONS, URLS, Services, mock_services, ntfy_server, redirected_worker
@@ -138,7 +139,7 @@ def debian_13_apprise(tmp_path_factory: pytest.TempPathFactory) -> str:
     """Install the version of Apprise that Debian 13 has from the package index, and return its directory."""
     directory = str(tmp_path_factory.mktemp("apprise"))
     install = [sys.executable, "-m", "pip", "install", "--no-deps", "--no-compile", "--target", directory, "apprise==1.9.3"]
-    result = subprocess.run(install, capture_output=True, text=True, timeout=SECONDS, check=False)
+    result = subprocess.run(install, capture_output=True, text=True, timeout=patient(SECONDS), check=False)
     if result.returncode:
         assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", result.stderr
         pytest.skip("Apprise 1.9.3 cannot be installed")

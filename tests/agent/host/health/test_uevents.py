@@ -14,6 +14,7 @@ import pytest
 from agent.host.health.uevents import UeventWatcher
 from apply.host import kernel_events
 from apply.host.kernel_events import KernelEvent, open_monitor
+from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 from tests.support.waiting import until
 
@@ -198,7 +199,7 @@ async def test_reopening_is_retried_with_backoff(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr("agent.host.health.uevents.asyncio.sleep", sleep)
     polls: list[int] = []
     running = asyncio.create_task(UeventWatcher(lambda: polls.append(1), monitor_factory=fails).run())
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(patient(5)):
         while len(waits) < 12:
             await plain(0.001)
     running.cancel()

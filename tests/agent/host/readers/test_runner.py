@@ -10,6 +10,7 @@ import pytest
 
 from agent.host.readers import runner
 from agent.host.readers.runner import Job, ReaderRunner
+from scripts.cluster.patience import patient
 from store.threads import run_in_thread
 from tests.support.waiting import until
 
@@ -58,7 +59,7 @@ async def test_a_job_that_hangs_delays_no_other_and_ends_with_the_runner() -> No
 async def test_a_reading_that_hangs_does_not_prevent_the_first_poll(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "FIRST_READING_SECONDS", 0.01)
     hanging = Reader(hangs=True)
-    async with running(Job("a", hanging, NEVER, before_first_poll=True)) as readers, asyncio.timeout(30):
+    async with running(Job("a", hanging, NEVER, before_first_poll=True)) as readers, asyncio.timeout(patient(30)):
         await readers.wait_for_first_readings()
         assert (hanging.calls, hanging.ended) == ([False], 0)
 

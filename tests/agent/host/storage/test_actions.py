@@ -26,6 +26,7 @@ from apply.options.wwid import device_path
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.checks import check_device
 from apply.volumes.vg_report import PVS_FIELDS
+from scripts.cluster.patience import patient
 from store.codes.finding import Finding
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
@@ -347,7 +348,7 @@ def _used_elsewhere(rig: Rig) -> None:
 async def test_a_change_during_the_checks_of_the_lun_is_detected(rig: Rig, change: Callable[[Rig], None], code: str) -> None:
     rig.program("wipefs", f"touch {rig.programs}/begun; while [ ! -e {rig.programs}/go ]; do sleep 0.02; done; echo '{EMPTY}'")
     task = asyncio.create_task(refused(rig.actions.create_group("vm", dry_run=False)))
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         while not (rig.programs / "begun").exists():
             await asyncio.sleep(0.01)
     change(rig)
@@ -471,7 +472,7 @@ async def test_a_started_action_completes_after_its_caller_is_cancelled(rig: Rig
         "deactivate": lambda: rig.actions.deactivate("vm"),
     }
     task = asyncio.create_task(begin[act]())
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(patient(20)):
         while not (rig.programs / "begun").exists():
             await asyncio.sleep(0.01)
     task.cancel()

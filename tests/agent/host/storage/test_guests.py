@@ -10,6 +10,7 @@ import pytest
 from agent.host.storage.guests import names as names_module
 from apply.cells.guests import Guest, Guests
 from apply.volumes.usage import scan_usage
+from scripts.cluster.patience import patient
 from store.errors import UsageError
 from store.limits import limit
 from tests.agent.host.storage.guest_host import GuestHost
@@ -102,7 +103,7 @@ async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: GuestHost
     (host.pve / ".vmlist").unlink()
     os.mkfifo(host.pve / ".vmlist")
     monkeypatch.setattr(names_module, "READ_TIMEOUT_SECONDS", 600)
-    async with asyncio.timeout(60):
+    async with asyncio.timeout(patient(60)):
         await host.poll()
         assert (await host.poll())["a"].running == (Guest("vm", 7), DB1, CT220)
     await host.tracker.stop()

@@ -16,6 +16,7 @@ from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, may_block_io, refres
 from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
 from apply.host.run_command import HostProgramRunner
+from scripts.cluster.patience import patient
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from tests.agent.host.storage.rig import IQN, A, B, Rig
 from tests.apply.health.nvme.subsystems import diagnose, subsystem
@@ -36,7 +37,8 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.F
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in made.tools._stuck)), 20)  # what it ran at that moment was killed
+    # What it ran at that moment was killed.
+    await asyncio.wait_for(asyncio.gather(*(process.wait() for process in made.tools._stuck)), patient(20))
 
 
 async def test_an_empty_host_has_no_storage_cells(rig: Rig) -> None:
@@ -590,7 +592,7 @@ async def test_the_debug_log_has_no_chap_password(rig: Rig, caplog: pytest.LogCa
 async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
     now = [0.0]
     loop = StorageLoop(HostState("n1", MultipathSettings(poll_interval_ms=10)), None, None, root=tmp_path, monotonic=lambda: now[0])  # type: ignore[arg-type]
-    await asyncio.wait_for(loop.run(), 5)
+    await asyncio.wait_for(loop.run(), patient(5))
     cell = Cell(MULTIPATH_MAP, A, "healthy")
     now[0] = 1e6
     assert loop.cells([cell]) == [cell] and loop.lvm is None and not loop.is_stale

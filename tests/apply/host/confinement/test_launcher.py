@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from apply.host.confinement import launcher
+from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.slow
 
@@ -48,7 +49,7 @@ def on_host(directory: Path, kernel: str, script: str) -> str:
     launch = f"import sys; sys.path.append({str(Path(launcher.__file__).parent)!r}); import launcher\n{KERNELS[kernel]}\n"
     environment = {**os.environ, "PYTHON": sys.executable, "LAUNCH": f"{launch}launcher.main(*sys.argv[1:])"}
     command = [*NAMESPACES, "sh", "-ec", HOST + script]
-    done = subprocess.run(command, env=environment, cwd=directory, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(command, env=environment, cwd=directory, capture_output=True, text=True, timeout=patient(60), check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 

@@ -19,6 +19,7 @@ from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 
@@ -109,7 +110,7 @@ async def running(host: Host) -> AsyncIterator[Host]:
     task = asyncio.create_task(
         serve_simulated_host(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set)
     )
-    await asyncio.wait_for(ready.wait(), 10)
+    await asyncio.wait_for(ready.wait(), patient(10))
     try:
         yield host
     finally:

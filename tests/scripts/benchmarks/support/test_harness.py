@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from scripts.benchmarks.support.harness import TimedClient, cpu_seconds
+from scripts.cluster.patience import patient
 
 
 def test_cpu_time_is_exact() -> None:
@@ -32,8 +33,8 @@ def test_a_connection_is_opened_by_the_first_request_and_again_once_the_server_h
         server = threading.Thread(target=serve, daemon=True)
         server.start()
         answers = [wire.request("GET", "/").body]
-        assert ended.wait(20)
+        assert ended.wait(patient(20))
         answers += [wire.request("GET", "/").body, wire.request("GET", "/").body]
         wire.close()
-        server.join(20)
+        server.join(patient(20))
     assert answers == [b"1", b"2", b"2"]
