@@ -109,7 +109,7 @@ class ResourceCellJson(CellStateJson):
 
 
 class PathIoJson(TypedDict):
-    """The recent I/O of a path, and its total errors and timeouts."""
+    """The recent I/O of a path, and its total errors and timeouts. A value is null if the path was idle or has not been read yet."""
 
     requests_per_second: float
     latency_seconds: float | None

@@ -62,7 +62,9 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
 
 @click.command(cls=_PluginCommand)
 @click.option("--lun", metavar="LUN", multiple=True, callback=single_value, help="Check only this LUN or NVMe subsystem.")
-@click.option("--node", metavar="NODE", multiple=True, callback=single_value, help="Check only this node.")
+@click.option(
+    "--node", metavar="NODE", multiple=True, callback=single_value, help="Check only this node, without the problems of the configuration."
+)
 @click.option("--storage", metavar="ID", multiple=True, callback=single_value, help="Check only this storage and its LUNs.")
 @click.option("--checkmk", is_flag=True, help="Print Checkmk local checks: one line per LUN and one summary line.")
 @click.option(

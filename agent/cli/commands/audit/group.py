@@ -37,8 +37,13 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
     The report begins with both answers: yes, no or cannot tell. Equal warnings are one finding. Add -v to list each warning, all
     checks, the times of failover, the layers that a reboot must restore, and what the audit cannot see. The command changes nothing.
 
-    The command waits up to 90 seconds for the nodes to read their facts. The answers are "cannot tell" for a node that is unreachable, in
-    maintenance or too old. Run --local as root. It uses the settings file if there is one, and does not start multipathd.
+    The command waits up to 90 seconds for the nodes to read their facts. The answers are "cannot tell" for a node that is unreachable or
+    too old. The same applies to a node in maintenance, unless you run --strict on it.
+
+    Run --local as root. It uses the settings file if there is one, and does not start multipathd.
+
+    JSON has the two answers under `answers`, and TSV has one record for each result. In both, a problem of the status that no other check
+    has found is a `host-problem` with a second ID.
 
     The exit status is 1 if there is a warning that has not been accepted. Problems of the agents and of the configuration do not count.
 

@@ -36,7 +36,7 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
     """Name ports, controllers, fabrics and arrays.
 
     Specify each port by its WWPN, address or name, as shown by `pathmesh san ls`. Labels apply on all nodes and change no host. An empty
-    value removes a label. Labels have a history, and you can revert a change.
+    value removes a label. Labels have a history, and you can revert a change. `pathmesh config apply` leaves them alone.
 
     If a rule has identified a controller, a label on one of its ports renames all of it. One labelled port also names its whole array. To
     split ports that share LUNs into two arrays, label all of them. To rename an array, specify its name as PORT. If two arrays have a

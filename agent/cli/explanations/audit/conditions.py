@@ -117,7 +117,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "`recovery_tmo`. With Fibre Channel, it stalls for `fast_io_fail_tmo`, or for `dev_loss_tmo` if that is off. With SAS, or if the "
         "fabric reports no loss, it stalls for at least the disk's `timeout`. With native NVMe, it stalls for 1.5 times `kato`, or for "
         "`io_timeout` if that is shorter. The array's time to move the LUN is not included. When all paths fail, a map queues I/O for "
-        "`no_path_retry` times `polling_interval`. Add `recovery_tmo` for iSCSI, and the stall for Fibre Channel. Native NVMe waits for "
+        "`no_path_retry` times `polling_interval`. Before that, I/O waits for `recovery_tmo` with iSCSI, and for `fast_io_fail_tmo` or "
+        "else `dev_loss_tmo` with Fibre Channel. Native NVMe waits for "
         "the shorter of `fast_io_fail_tmo` and `ctrl_loss_tmo`, and over Fibre Channel for at most `dev_loss_tmo`. A login and a path "
         "check must also fit into that time."
     ),

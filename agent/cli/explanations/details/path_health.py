@@ -5,9 +5,9 @@ from collections.abc import Mapping
 DETAILS: Mapping[str, str] = {
     "path-lost": (
         "A path is expected after it has been usable for `learn-window` seconds outside a maintenance. A minute is enough for a path whose "
-        "loss you had accepted. It stops being expected if you accept its loss or run `pathmesh san forget`, or if the node has checked "
-        "for `forget-after` days without seeing it. A LUN's paths are also forgotten after a clean detach, and after a week outside the "
-        "configuration unless its map is still tracked."
+        "loss you had accepted. A path stops being expected if you accept its loss or run `pathmesh san forget`, or if the node has "
+        "checked for `forget-after` days without seeing it. A LUN's paths are also forgotten after a clean detach, and after a week "
+        "outside the configuration unless its map is still tracked."
     ),
     "paths-not-learned": (
         "Until then, the node expects as many paths as most other nodes do. The paths of an unmanaged map are compared neither with other "
