@@ -212,7 +212,8 @@ def show(console: Console, wwid: str, users: bool) -> None:
     the LUN is configured or has a map.
 
     With --users, each node is `in-use`, `no-users` or `unknown`, and the exit status is 0 for all three. A node is `unknown` if its answer
-    is incomplete or takes more than 30 seconds, and always for a native NVMe namespace. The option needs feature level 6.
+    is incomplete or takes more than 30 seconds, and always for a native NVMe namespace. The option needs write access and feature
+    level 6.
 
     To show a native NVMe subsystem with its controllers and namespaces, specify its NQN, or a namespace's WWID or device (nvme0n1).
     """

@@ -9,7 +9,8 @@ DETAILS: Mapping[str, str] = {
     "rename-waits": "A rename can also wait for a transient or a packaged unit, which the dry run does not show.",
     "ambiguous-name": (
         "A device name is resolved on the node that you ask. A change is rejected if another node uses that name for another LUN. "
-        "Specify the WWID instead."
+        "`lun retire`, `lun resize` and `lun accept` also reject an alias while a node uses that name for another LUN. Specify the WWID "
+        "instead."
     ),
     "bad-wwid": (
         "A file must have the WWID, and not the alias. A longer name that contains a WWID, such as `san:WWID` or VMware's `vml.…`, does "

@@ -10,8 +10,9 @@ DETAILS: Mapping[str, str] = {
         "the original's."
     ),
     "clone": (
-        "A copy that finds its original contacts up to 16 other nodes. These report the problem, but the original does not. The problem "
-        "ends early if the reporting agent restarts. It sends no alert, and `cluster_state` stays `healthy`. To be notified, watch "
+        "A copy that finds its original contacts up to 16 other nodes. Those that it reaches report the problem, but the original "
+        "does not. The problem ends early if the reporting agent restarts. It sends no alert, and `cluster_state` stays `healthy`. "
+        "To be notified, watch "
         '`pathmesh_node_findings_other{code="clone"}` on all nodes, as the supplied Prometheus rules do. The copy\'s address is not '
         "recorded, so look for a machine that was started when the problem was logged."
     ),

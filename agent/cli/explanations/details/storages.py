@@ -32,6 +32,10 @@ DETAILS: Mapping[str, str] = {
         "Pathmesh never kills an LVM or iSCSI command that changes something. Until that command ends, it keeps its locks, and Pathmesh "
         "starts no other of its kind."
     ),
+    "broken-base": (
+        "You cannot remove a LUN or a storage while another storage is based on it, even a disabled one. Remove the dependent storage "
+        "first, or both in one change."
+    ),
     "shared-autoactivation": "With LVM 2.03.12 or later, `storage create-vg` turns autoactivation off for a shared group.",
     "portal-not-allowed": (
         "Adding a portal with login=yes on an admin node allows it. While a storage has a portal that is not allowed, an admin's change "

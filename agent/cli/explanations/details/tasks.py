@@ -26,7 +26,7 @@ DETAILS: Mapping[str, str] = {
     "pvresize-too-late": "After ten minutes, you may be changing the volume group again. A reboot ends this period early.",
     "pvresize-manual": (
         "This applies in monitor mode, to a shared storage of Proxmox VE, if storage.cfg cannot be read, and if a node of Proxmox VE has "
-        "no agent. The task ends when the physical volume has grown."
+        "no agent. It also applies if the request may be more than ten minutes old. The task ends when the physical volume has grown."
     ),
     "pvresize-failed": (
         "pvresize does not run if the LUN may be a guest's disk, or if a path of one of the group's LUNs leads to another disk. Nor does "
@@ -42,7 +42,8 @@ DETAILS: Mapping[str, str] = {
     "retire-in-use": (
         "A user of one path device counts too. So does a unit or an automount that is bound to the map, and a program such as vgs that "
         "hangs on the LUN. If one path device is in use or cannot be identified, the node deletes none, because LVM would activate "
-        "volumes on a single remaining path. A node whose check fails during the task treats the map as after `pathmesh lun rm`."
+        "volumes on a single remaining path. A node whose check fails during the task deletes no device, and treats the map as after "
+        "`pathmesh lun rm`."
     ),
     "retire-listed": (
         "An entry in fstab or crypttab, or an enabled mount unit, counts if it names the LUN or another member of its Btrfs file system. "
