@@ -54,8 +54,7 @@ class MapsJson(TypedDict):
 class DumpJson(TypedDict):
     """The state of an agent. The API returns only the requested sections.
 
-    The sections that it returns by default reflect one moment, and so do `versions`, `findings`, `reach` and `storages`. The others are
-    read immediately afterwards.
+    The sections that it returns by default reflect one moment. The others are read immediately afterwards.
     """
 
     schema: Literal[1]
