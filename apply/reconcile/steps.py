@@ -15,7 +15,7 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, rendered_text, sha256
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, rendered_text
 from apply.health.classify import is_usable
 from apply.host.udev import UdevNotifier
 from apply.memo import PerKeyCache
@@ -141,12 +141,7 @@ class ReconcileSteps:
         values = queueing_lost_by_rollback(live, present, restored)
         if not values:
             return attempt.saved
-        file = keeping_queued_io(attempt.saved.get(OVERRIDES_DROP_IN), values)
-        hashes = attempt.open_journal.hashes
-        known = tuple(dict.fromkeys([*hashes.get(OVERRIDES_DROP_IN, ()), sha256(file.content)]))
-        attempt.journal = msgspec.structs.replace(attempt.open_journal, hashes={**hashes, OVERRIDES_DROP_IN: known})
-        await self.store.open(attempt.journal)
-        return {**attempt.saved, OVERRIDES_DROP_IN: file}
+        return {**attempt.saved, OVERRIDES_DROP_IN: keeping_queued_io(attempt.saved.get(OVERRIDES_DROP_IN), values)}
 
     def _read_with(self, managed: Mapping[str, RenderedFile]) -> Statement:
         return read_confs(self.paths.texts_with({name: rendered_text(file) for name, file in managed.items()}).values())

@@ -222,8 +222,6 @@ class ApplyTransaction:
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
         await self.store.commit(outcome, await self._committed_files(attempt, files))
-        if files != attempt.saved:
-            await self.steps.back_up(files)
         return outcome
 
     async def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:

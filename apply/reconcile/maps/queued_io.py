@@ -9,7 +9,7 @@ A rollback is no decision of an admin, so it does not shorten the queueing of su
 from collections.abc import Mapping
 from dataclasses import replace
 
-from apply.files.header import strip_header, with_body, with_header
+from apply.files.header import strip_header, with_header
 from apply.files.main_file import MainFile, lun_section_text
 from apply.files.render import RenderedFile
 from apply.health.classify import SERVING, has_path, path_classes
@@ -83,10 +83,8 @@ def keeping_queued_io(overrides: RenderedFile | None, values: Mapping[str, str])
     """Return the file of the overrides with these `no_path_retry` values, by WWID. A section in the main file would claim the map."""
     sections = (lun_section_text({"wwid": wwid, _OPTION: value}) for wwid, value in sorted(values.items()))
     text = "\n".join(["# I/O was queued on these maps when a change was rolled back.", "multipaths {", *sections, "}\n"])
-    if overrides is None:
-        return RenderedFile(with_header(text), 0o644)
-    body = strip_header(overrides.content).decode()
-    return replace(overrides, content=with_body(overrides.content, f"{body}\n{text}"))
+    verified = overrides or RenderedFile(b"", 0o644)
+    return replace(verified, content=with_header(f"{strip_header(verified.content).decode()}\n{text}"))
 
 
 def queued_io_errors(names: Mapping[str, str]) -> list[Finding]:

@@ -59,3 +59,9 @@ async def test_the_line_that_gives_a_configured_lun_a_friendly_name_is_named(tmp
     assert (error.code, error.wwid) == ("overridden-locally", A)
     assert error.message.endswith(place)
     assert place.partition(",")[0] in error.hint
+
+
+async def test_a_name_from_an_alias_is_not_blamed_on_friendly_names(tmp_path):
+    files = {"multipath.conf": device("LAB", "yes"), "99.conf": f"multipaths {{\nmultipath {{\nwwid {A}\nalias own\n}}\n}}\n"}
+    [error] = (await applied(tmp_path, files, Lun(A, "data"))).errors
+    assert error.message.startswith("alias") and error.message.endswith("99.conf, line 4")

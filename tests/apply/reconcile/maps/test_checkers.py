@@ -96,6 +96,15 @@ async def test_a_revert_ends_the_wait_although_the_files_still_name_the_checker(
     assert (await host.converge(BAD)).state is ApplyState.IN_SYNC
 
 
+async def test_a_detected_checker_is_not_tried_again_either(host):
+    await host.converge(desired(DATA, digest="d2", path_checker="directio", detect_checker="no"))
+    host.show(rejects="tur")
+    host.luns.write_text(host.luns.read_text().replace("open =", 'hwhandler = "1 alua"\nopen ='))
+    detecting = desired(DATA, digest="d3", path_checker="directio")
+    assert (codes(await host.converge(detecting)), host.reconfigures) == (["checker-rejected"], 2)
+    assert (codes(await host.converge(detecting)), host.reconfigures) == (["checker-rejected"], 0)
+
+
 async def test_apply_now_tries_it_once(host):
     await host.converge(BAD)
     assert (codes(await host.converge(BAD, force=True)), host.reconfigures) == (["checker-rejected"], 2)
@@ -145,6 +154,19 @@ async def test_the_rollback_keeps_the_queueing_of_a_map_without_a_working_path(h
     host.show()
     assert (await host.converge(wanted(before))).state is ApplyState.IN_SYNC
     assert list(host.files()) == ["90-pathmesh.conf"]
+
+
+async def test_an_interrupted_rollback_keeps_the_queueing_too(host):
+    wanted = desired(Lun(A, "data", options={"no_path_retry": "queue"}), digest="d2", path_checker="directio")
+
+    def reach(point):
+        host.show(state="faulty" if point != "apply.reconcile.journal.written" else "ready")
+        dying_at("apply.rollback.restored")(point)
+
+    with pytest.raises(Crash):
+        await host.agent(reach).converge(wanted)
+    assert (codes(await host.converge(wanted)), host.reconfigures) == (["checker-rejected"], 1)
+    assert (await host.queueing(), await host.paths_of_data()) == ({A: "on"}, {"tur faulty"})
 
 
 async def test_the_rollback_keeps_the_queueing_of_a_map_that_others_manage(host):
