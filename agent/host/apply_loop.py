@@ -11,8 +11,10 @@ import structlog
 
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
 from agent.base.statedir.applied_clock import AppliedClock
+from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.file_owners import reported_owners
 from agent.host.desired_config import DesiredConfig, read_desired_config
 from agent.host.last_applied import LastAppliedSections
 from agent.host.removal_gate import RemovalGate
@@ -287,7 +289,8 @@ class ApplyLoop:
         if may_harm:
             log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
             desired = replace(desired, may_harm=True)
-        return _with_lun_aliases(await self._reconciler.converge(desired, force=force), config)
+        outcome = await self._reconciler.converge(desired, force=force)
+        return _for_admins(outcome, config, reported_owners(self._view, [self._state.name]))
 
     def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
         """Return the outcome for an apply that must leave the host unchanged."""
@@ -392,11 +395,12 @@ def retained_wwids(config: ConfigView) -> dict[str, str]:
     return reasons
 
 
-def _with_lun_aliases(outcome: ApplyOutcome, config: ConfigView) -> ApplyOutcome:
-    """Return the outcome with the LUNs' aliases in the messages of its errors and notes."""
+def _for_admins(outcome: ApplyOutcome, config: ConfigView, owners: FileOwners) -> ApplyOutcome:
+    """Return the outcome with the LUNs' aliases in its messages, and the `owners` of this node's files in the steps that edit them."""
     alias_of = document_aliases(config.document)
 
-    def named(errors: tuple[ApplyError, ...]) -> tuple[ApplyError, ...]:
-        return tuple(msgspec.structs.replace(error, message=with_aliases(error.message, alias_of)) for error in errors)
+    def worded(error: ApplyError) -> ApplyError:
+        step = with_owners(error.hint, error.message, owners.keys(), owners)
+        return msgspec.structs.replace(error, message=with_aliases(error.message, alias_of), hint=step)
 
-    return msgspec.structs.replace(outcome, errors=named(outcome.errors), notes=named(outcome.notes))
+    return msgspec.structs.replace(outcome, errors=tuple(map(worded, outcome.errors)), notes=tuple(map(worded, outcome.notes)))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from agent.cluster.diagnosis.file_owners import FileOwners, owner_warning
+from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
@@ -107,8 +107,7 @@ class AuditEvidence:
 
     def with_owners(self, step: str, finding: str, nodes: Iterable[str]) -> str:
         """Return the step for a finding on these nodes, preceded by the owner of each file that it edits."""
-        warning = owner_warning(step, finding, nodes, self.file_owners)
-        return f"{warning}. {step}" if warning else step
+        return with_owners(step, finding, nodes, self.file_owners)
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

@@ -98,7 +98,7 @@ def test_warnings_doubts_and_layers_of_the_audit_name_the_owner():
 
 
 @pytest.mark.slow
-def test_the_status_and_the_audit_of_an_agent_name_the_owner():
+def test_the_status_the_audit_and_the_apply_of_an_agent_name_the_owner():
     with virtual_nodes(1, {"multipath": {"mode": "manage"}}) as cluster:
         [node] = cluster.nodes
         (node.etc / "conf.d/local.conf").write_text("# Ansible managed\ndefaults {\n failback soon\n}\n")
@@ -107,9 +107,11 @@ def test_the_status_and_the_audit_of_an_agent_name_the_owner():
             node.run("defaults", "set", "polling-interval=7")
             cluster.wait(60)
             node.run("audit", "--refresh", check=False)
+            node.run("apply", "--now")
             [problem] = (item for item in cluster.get("/v1/status")["problems"] if item["code"] == "local-file-broken")
             [check] = (item for item in cluster.get("/v1/audit?refresh=false")["checks"] if item["code"] == "local-file-broken")
-    assert [step.count("is managed by Ansible") for step in (problem["hint"], check["warnings"][0]["cure"])] == [1, 1]
+            [note] = (item for item in cluster.get("/v1/apply")["apply"]["notes"] if item["code"] == "local-file-broken")
+    assert [step.count("is managed by Ansible") for step in (problem["hint"], check["warnings"][0]["cure"], note["hint"])] == [1, 1, 1]
 
 
 def test_the_golden_cell_is_read():
