@@ -89,6 +89,15 @@ def test_wrong_names_missing_maps_and_absent_luns() -> None:
     assert "364" in findings.notes[0].message
 
 
+def test_a_map_that_the_rollback_restores_is_not_reported_as_missing() -> None:
+    names = {"361": "361", "362": "362"}
+    findings = verify_host(WantedState(MAIN, names, working=names, attached={"362"}), snapshot(orphans=("361",)))
+    assert [error.wwid for error in findings.broken] == ["361", "362"]
+    assert [(error.code, error.message) for error in findings.luns] == [
+        ("wwid-blacklisted", "multipathd ignored the disks of 362 when the configuration was loaded")
+    ]
+
+
 def test_a_lun_whose_devices_are_arriving_is_not_called_blacklisted() -> None:
     assert not verify_host(WantedState(MAIN, {"363": "363"}, attached={"363"}, arriving={"363"}), snapshot(orphans=())).luns
 
