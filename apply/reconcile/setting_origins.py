@@ -16,6 +16,7 @@ from apply.syntax.reader import Statement, read_conf
 from store.text_decoding import escape_undecoded_bytes
 
 DETECTED, BUILT_IN, DEFAULT, UNKNOWN = "detected", "built in", "default", "origin unknown"
+FALLBACK = "fallback without ALUA"
 _DEFAULTS = {"path_grouping_policy": "failover", "prio": "const", "failback": "manual", "no_path_retry": "fail", "detect_prio": "yes"}
 """The defaults from multipath.conf(5)."""
 
@@ -67,21 +68,23 @@ class SettingOrigins:
             for section in (section for parent in root.sections("multipaths") for section in parent.sections("multipath")):
                 self._by_lun.setdefault(section.values("wwid").get("wwid", ""), {}).update(_written([(path, section)]))
 
-    def of(self, mpath: Map) -> ArraySettings:
-        """Return the settings of a map that has paths."""
+    def of(self, mpath: Map, *, supports_alua: bool | None = None) -> ArraySettings:
+        """Return the settings of a map that has paths. `supports_alua` is what its disks state, if that is known."""
         levels = self._levels_of(mpath)
         grouping, prio, failback, retry, detect_prio = (self._select(keyword, levels) for keyword in _DEFAULTS)
 
-        has_priorities = any(path.pri > 1 for _, path in mpath.paths())
-        if detect_prio.value == "yes" and has_priorities:
-            if any(path.dev.startswith("nvme") for _, path in mpath.paths()):
-                prio = Setting("prio", "ana", DETECTED)
-            elif "alua" in mpath.hwhandler.split() or prio.value == "const":
-                prio = Setting("prio", "alua", DETECTED)
+        if detect_prio.value == "yes":
+            prio = _detected_prio(mpath, prio, supports_alua) or prio
+        if prio.value == "alua" and supports_alua is False:
+            prio = Setting(prio.keyword, _DEFAULTS[prio.keyword], FALLBACK)
+        ranks_by_alua = prio.value in ("alua", "sysfs")
         # Releases before 0.9.6 do not print this keyword.
-        if self._select("detect_pgpolicy", levels).value == "yes" and prio.value in ("alua", "sysfs") and has_priorities:
+        detects_grouping = self._select("detect_pgpolicy", levels).value == "yes"
+        if detects_grouping and ranks_by_alua and (supports_alua is not None or _has_priorities(mpath)):
             by_port_group = self._select("detect_pgpolicy_use_tpg", levels).value == "yes"
             grouping = Setting(grouping.keyword, "group_by_tpg" if by_port_group else "group_by_prio", DETECTED)
+        elif grouping.value == "group_by_tpg" and not ranks_by_alua:
+            grouping = Setting(grouping.keyword, _DEFAULTS[grouping.keyword], FALLBACK)
         features = self._select("features", levels)
         if QUEUE_FEATURE in features.value.split() and not any("no_path_retry" in level.loaded for level in levels):
             retry = Setting(retry.keyword, "queue", features.origin)
@@ -133,6 +136,21 @@ class SettingOrigins:
         if level is None:
             return Setting(keyword, _DEFAULTS.get(keyword, ""), DEFAULT)
         return Setting(keyword, sanitize(level.loaded[keyword]), _origin(keyword, level) if self._complete else UNKNOWN)
+
+
+def _has_priorities(mpath: Map) -> bool:
+    return any(path.pri > 1 for _, path in mpath.paths())
+
+
+def _detected_prio(mpath: Map, configured: Setting, supports_alua: bool | None) -> Setting | None:
+    """Return the prioritizer that multipathd has detected, if any. It does not print that, so the paths must show it."""
+    if not _has_priorities(mpath) or supports_alua is False:
+        return None
+    if any(path.dev.startswith("nvme") for _, path in mpath.paths()):
+        return Setting("prio", "ana", DETECTED)
+    if supports_alua or "alua" in mpath.hwhandler.split() or configured.value == "const":
+        return Setting("prio", "alua", DETECTED)
+    return None
 
 
 def _deciding_level(keyword: str, levels: Iterable[_Level]) -> _Level | None:

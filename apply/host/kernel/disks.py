@@ -140,10 +140,10 @@ def port_group(sysfs: Path, dev: str) -> int | None:
     return vpd_page83.port_group(identification_page(sysfs, dev))
 
 
-def denies_alua(sysfs: Path, dev: str) -> bool:
-    """Return whether the INQUIRY data of a SCSI device state that it does not support ALUA."""
+def supports_alua(sysfs: Path, dev: str) -> bool | None:
+    """Return whether the INQUIRY data of a SCSI device state that it supports ALUA, or None without such data."""
     inquiry = read_bytes_or_empty(f"{sysfs}/block/{dev}/device/inquiry")
-    return len(inquiry) > _TPGS_BYTE and not inquiry[_TPGS_BYTE] & _TPGS_MASK
+    return bool(inquiry[_TPGS_BYTE] & _TPGS_MASK) if len(inquiry) > _TPGS_BYTE else None
 
 
 def serial(sysfs: Path, dev: str) -> str:

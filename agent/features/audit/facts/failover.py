@@ -63,7 +63,7 @@ def failover_facts(sysfs: Path, paths: HostPaths, daemon: DaemonSnapshot | None)
                 map_request_kb=disks.request_kb(sysfs, mpath.sysfs),
                 path_request_kb=min(disks.request_kb(sysfs, dev) for dev in devices),
                 alua=_alua(sysfs, devices),
-                array=origins.of(mpath),
+                array=origins.of(mpath, supports_alua=disks.supports_alua(sysfs, devices[0])),
             )
             luns[group].append(sanitize(wwid))
             if group.has_failover:
@@ -83,7 +83,7 @@ def _alua(sysfs: Path, devices: Sequence[str]) -> str:
     if len({disks.port_group(sysfs, dev) for dev in devices} - {None}) < 2:
         return ""
     # Some arrays name their port groups even for a host type without ALUA.
-    if any(disks.denies_alua(sysfs, dev) for dev in devices):
+    if any(disks.supports_alua(sysfs, dev) is False for dev in devices):
         return ""
     states = {disks.access_state(sysfs, dev) for dev in devices}
     return UNIFORM if len(states) == 1 and "" not in states else ASYMMETRIC

@@ -249,6 +249,26 @@ def test_each_setting_has_its_origin(tmp_path, loaded, file, words):
     assert words in host.notes(SETTINGS)
 
 
+@pytest.mark.parametrize(
+    ("tpgs", "lines", "words"),
+    [
+        (0, ["prio alua"], "prio const (fallback without ALUA)"),
+        (0, ["prio alua", "detect_pgpolicy yes", "path_grouping_policy multibus"], "multibus (built in)"),
+        (0, ["prio sysfs", "detect_pgpolicy yes"], "group_by_prio (detected); prio sysfs (built in)"),
+        (0, ["path_grouping_policy group_by_tpg"], "failover (fallback without ALUA)"),
+        (0x10, ["path_grouping_policy group_by_tpg"], "group_by_tpg (built in)"),
+        (0x10, ["path_grouping_policy group_by_tpg", "detect_prio no"], "failover (fallback without ALUA)"),
+        (0x10, ["prio ontap", "hardware_handler 0"], "prio alua (detected)"),
+    ],
+)
+def test_the_prioritizer_and_the_grouping_depend_on_whether_the_disk_has_alua(tmp_path, tpgs, lines, words):
+    host = Host(tmp_path, priorities=(50, 10) if tpgs else (1, 1))
+    for directories in host.directories:
+        (directories[0] / "inquiry").write_bytes(bytes([0, 0, 6, 2, 91, tpgs]))
+    host.loaded += device(*lines)
+    assert words in host.notes(SETTINGS)
+
+
 @pytest.mark.parametrize(("detect", "count"), [("yes", 2), ("no", 1)])
 def test_pure_has_a_note_unless_detection_is_off(tmp_path, detect, count):
     host = Host(tmp_path)
