@@ -3,14 +3,17 @@
 Each node decides for itself (`apply.reconcile.names.keeper`), so an outdated report cannot harm a node that has that rule.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.cluster.view.queries.unapplied import apply_detail
 from agent.cluster.view.reported_cells import ReportedCells
-from agent.edits.renames import NameChange, Renames, configured_name, map_name, name_facts
+from agent.edits.renames import NameChange, Renames, configured_name, map_name
+from apply.cells.audit.facts import read_facts
 from apply.cells.map_names import KeptName, MapNameFacts
 from apply.cells.multipath_map import MapDetail
+from apply.volumes.names.filters import filter_obstacle
+from apply.volumes.names.model import Obstacle, Rename, step_for_tools
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.host import NAME_KEPT
@@ -20,6 +23,8 @@ from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS
 
 _MAX_LISTED = 8
+_MAX_STEPS = 4
+_UPGRADE = "Upgrade Pathmesh there first"
 
 
 class _Node:
@@ -43,7 +48,14 @@ class _Node:
 
     @cached_property
     def _facts(self) -> MapNameFacts:
-        return name_facts(self._cells, self.name)
+        # An agent that has not read its facts yet must not look like an older one.
+        cell = self._cells.cell(self.name, AUDIT_FACTS, MapNameFacts.SUBJECT)
+        return read_facts(cell, MapNameFacts).facts or MapNameFacts(cluster_tools={})
+
+    @property
+    def checks_cluster_files(self) -> bool:
+        """Whether the node's agent knows of Pacemaker, SBD and LVM's filters."""
+        return self._facts.cluster_tools is not None
 
     def uses(self, wwid: str) -> list[str]:
         """Return the users of a map in the form of `apply.volumes.usage`."""
@@ -58,6 +70,24 @@ class _Node:
             return self.kept[wwid].reason
         return next((f"it is mounted on {use.removeprefix('mount:')}" for use in self.uses(wwid) if use.startswith("mount:")), "")
 
+    def obstacles(self, wwid: str, new_name: str) -> list[Obstacle]:
+        """Return why a map would not get a new name. An empty step stands for the general advice."""
+        by_filter = self._filter_obstacle(Rename(wwid, map_name(self.maps, wwid), new_name))
+        obstacles = [by_filter] if by_filter else []
+        kept = self.kept.get(wwid) if wwid not in self._facts.obstacles else None
+        # The step of a kept name is for an earlier rename, and the facts are newer.
+        if not (kept and kept.step) and (reason := self.obstacle(wwid)):
+            obstacles.insert(0, Obstacle(reason, step_for_tools((self._facts.cluster_tools or {}).get(wwid, ()))))
+        return obstacles
+
+    def _filter_obstacle(self, rename: Rename) -> Obstacle | None:
+        if self._facts.filters is None:
+            return None
+        try:
+            return filter_obstacle(self._facts.filters, rename, self._facts.filtered.get(rename.wwid, ()))
+        except ValueError:  # a pattern that only a later version can read
+            return None
+
 
 def moves_a_name(renames: Renames, cells: ReportedCells) -> bool:
     """Return whether a LUN gets a name that another one has on any node."""
@@ -69,8 +99,10 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
     errors = []
     for change, node, holder in _moves(renames, cells):
         reason = node.obstacle(holder)
-        is_configured = bool(configured_name(holder, after.get(WWID_PREFIX + holder)))
-        if not reason and not is_configured and node.uses(holder):
+        next_name = configured_name(holder, after.get(WWID_PREFIX + holder))
+        if not reason and next_name:
+            reason = "; ".join(obstacle.reason for obstacle in node.obstacles(holder, next_name))
+        if not reason and not next_name and node.uses(holder):
             reason = f"it is in use ({abbreviate_list(node.uses(holder), 3)})"
         if reason:
             message = f"the name {change.new!r} would mean two disks: on {node.name}, the map of {holder} keeps it, because {reason}"
@@ -89,21 +121,40 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
 def rename_warnings(renames: Renames, cells: ReportedCells) -> Iterator[Finding]:
     """Yield a warning for each LUN whose rename waits somewhere, and for each that an older agent renames without a check."""
     waiting: dict[str, list[str]] = {}
+    steps: dict[str, dict[str, list[str]]] = {}
     unguarded: dict[str, list[str]] = {}
+    partly_guarded: dict[str, list[str]] = {}
     for change, node in _renamed_maps(renames, cells):
         if node.is_older:
             unguarded.setdefault(change.wwid, []).append(node.name)
-        elif reason := node.obstacle(change.wwid):
-            waiting.setdefault(change.wwid, []).append(f"{node.name} keeps the name {map_name(node.maps, change.wwid)!r} ({reason})")
+        elif obstacles := node.obstacles(change.wwid, renames.next_name(change, node.name)):
+            reasons = "; ".join(obstacle.reason for obstacle in obstacles)
+            waiting.setdefault(change.wwid, []).append(f"{node.name} keeps the name {map_name(node.maps, change.wwid)!r} ({reasons})")
+            for obstacle in obstacles:
+                steps.setdefault(change.wwid, {}).setdefault(obstacle.step, []).append(node.name)
+        if not node.checks_cluster_files:
+            partly_guarded.setdefault(change.wwid, []).append(node.name)
     for wwid, places in waiting.items():
         message = f"LUN {wwid}: the rename will wait: {abbreviate_list(places, _MAX_LISTED)}"
-        yield finding_at("rename-waits", WWID_PREFIX + wwid, message, "alias", hint_for(NAME_KEPT), Severity.WARNING)
+        yield finding_at("rename-waits", WWID_PREFIX + wwid, message, "alias", _joined_steps(steps[wwid]), Severity.WARNING)
+        # The nodes of a cluster usually have the same filters and resources.
+        if wwid in partly_guarded and any(steps[wwid]):
+            names = abbreviate_list(partly_guarded[wwid], _MAX_LISTED)
+            message = f"LUN {wwid}: the older agent on {names} checks neither LVM's filters, nor Pacemaker, nor SBD before a rename"
+            yield finding_at("rename-unguarded", WWID_PREFIX + wwid, message, "alias", _UPGRADE, Severity.WARNING)
     for wwid, nodes in unguarded.items():
         message = (
             f"LUN {wwid}: the older agent on {abbreviate_list(nodes, _MAX_LISTED)} renames the map immediately, "
             f"which closes an encrypted volume on it and ends any mount that the node has not reported"
         )
-        yield finding_at("rename-unguarded", WWID_PREFIX + wwid, message, "alias", "Upgrade Pathmesh there first", Severity.WARNING)
+        yield finding_at("rename-unguarded", WWID_PREFIX + wwid, message, "alias", _UPGRADE, Severity.WARNING)
+
+
+def _joined_steps(nodes_by_step: Mapping[str, Sequence[str]]) -> str:
+    steps = {step or hint_for(NAME_KEPT): nodes for step, nodes in nodes_by_step.items()}
+    if len(steps) == 1:
+        return next(iter(steps))
+    return ". ".join([f"For {abbreviate_list(nodes, _MAX_LISTED)}: {step}" for step, nodes in steps.items()][:_MAX_STEPS])
 
 
 def _managing_nodes(renames: Renames, cells: ReportedCells) -> Iterator[_Node]:

@@ -105,7 +105,7 @@ class HostAccess:
             node=self._node,
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
-            renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None),
+            renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None, self.has_tools),
             attached=guarded.attached_wwids,
             arriving=arriving,
             udev=self._udev(self.programs),

@@ -19,6 +19,7 @@ No constructor may call these methods.
 import asyncio
 import os
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -81,6 +82,7 @@ from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.reconciler import Reconciler
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.direct.disks import HostDisks
+from apply.volumes.names.model import Rename
 from apply.volumes.unmounts import Unmounts
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -268,7 +270,7 @@ class Host:
             self._paths,
             self._access.daemon_control(self._reply_cache),
             records,
-            host=self._access.reconcile_host(lambda: self._state.arriving),
+            host=replace(self._access.reconcile_host(lambda: self._state.arriving), on_rename=self._record_rename),
             accept_renames=multipath.accept_renames,
         )
         loop_class = MonitorLoop if self.monitor_only else ApplyLoop
@@ -317,6 +319,11 @@ class Host:
         node = self._state.name
         message = f"LUN {wwid} on {node} was unmounted and removed in an unknown order, and counts as detached"
         self._events.append("detach-presumed", message, node=node, wwid=wwid)
+
+    def _record_rename(self, rename: Rename) -> None:
+        node = self._state.name
+        message = f"the map of LUN {rename.wwid} on {node} was renamed from {rename.old} to {rename.new}"
+        self._events.append("map-renamed", message, node=node, wwid=rename.wwid, old_name=rename.old, new_name=rename.new)
 
     def _on_mounts_changed(self) -> None:
         self._storage_loop.on_mounts_changed()

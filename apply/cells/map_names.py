@@ -1,11 +1,14 @@
 """The names that a node's maps keep against the configuration, and the facts that show beforehand where a rename would wait."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
 
 from apply.cells.audit.facts import Facts
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import NAME_KEPT
 from store.health.detail import Detail
+
+NAME_PREFIXES = ("/dev/mapper/", "/dev/disk/by-id/dm-name-")
 
 
 class KeptName(Detail, frozen=True, omit_defaults=True):
@@ -18,11 +21,45 @@ class KeptName(Detail, frozen=True, omit_defaults=True):
     """A clause that follows "because"."""
     needed_by: str = ""
     """The description of a file that already has the wanted name."""
+    step: str = ""
+    """What the admin must do, if the code's own advice does not apply."""
 
     def to_finding(self) -> Finding:
         """Return the note about the name."""
         message = f"the map keeps the name {self.name!r} instead of {self.wanted!r}, because {self.reason}"
-        return finding(NAME_KEPT, message, about=Subject.LUN, ids=[self.wwid])
+        return finding(NAME_KEPT, message, self.step, about=Subject.LUN, ids=[self.wwid])
+
+
+class LvmFilters(Detail, frozen=True, omit_defaults=True):
+    """The filters by which a host's LVM chooses devices."""
+
+    patterns: Mapping[str, Sequence[str]] = {}
+    """By the name of the setting."""
+    directories: Sequence[str] = ("/dev",)
+    """The directories in which LVM looks for a device's names."""
+    unknown: str = ""
+    """Why the filters could not be read."""
+
+
+class Content(StrEnum):
+    """Whether a device is a physical volume."""
+
+    VOLUME = "volume"
+    OTHER = "other"
+    UNKNOWN = ""
+
+
+class FilteredDevice(Detail, frozen=True, omit_defaults=True):
+    """A map or one of its partitions, with the facts from which the filters' verdict on any new name follows."""
+
+    name: str = ""
+    partition: int = 0
+    content: str = ""
+    """A value of `Content`."""
+    fixed: Mapping[str, str] = {}
+    """What each filter does with the paths that no rename changes: `a` or `r`, by setting."""
+    prefixes: Sequence[str] = NAME_PREFIXES
+    """The beginnings of the paths that end with the name."""
 
 
 class MapNameFacts(Facts, frozen=True):
@@ -34,3 +71,8 @@ class MapNameFacts(Facts, frozen=True):
     """Why a map would keep its name, by WWID. Units that exist only in systemd's memory are not included."""
     local_aliases: Mapping[str, str] = {}
     """The aliases in the host's own files, by WWID. They apply to the LUNs for which Pathmesh sets none."""
+    cluster_tools: Mapping[str, Sequence[str]] | None = None
+    """The cluster tools that use a map's name, by WWID. It is None if the agent is too old to check them and LVM's filters."""
+    filters: LvmFilters | None = None
+    filtered: Mapping[str, Sequence[FilteredDevice]] = {}
+    """The devices of the LUNs on which a new name may change the filters' verdict, by WWID."""

@@ -8,7 +8,7 @@ from apply.host.udev import NoUdev, UdevNotifier
 from apply.reconcile.maps.missing import DirectUse
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
 from apply.volumes.in_use import NullUsageCheck, UsageCheck
-from apply.volumes.names.model import NullRenameCheck, RenameCheck
+from apply.volumes.names.model import NullRenameCheck, Rename, RenameCheck
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,6 +20,8 @@ class ReconcileHost:
     read_only: bool = False
     in_use: UsageCheck = field(default_factory=NullUsageCheck)
     renames: RenameCheck = field(default_factory=NullRenameCheck)
+    on_rename: Callable[[Rename], None] = lambda _: None
+    """Called after a map has got another name."""
     attached: Callable[[], Collection[str]] = frozenset
     """Returns the WWIDs that the kernel has."""
     arriving: Callable[[], Collection[str]] = frozenset

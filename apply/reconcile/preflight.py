@@ -242,7 +242,7 @@ async def with_names_in_use(
         return desired, {}
     leaving = await run_in_thread(leaving_names, desired, verified, owned)
     names = await names_in_use(leaving, in_use)
-    verdicts = await renames.verdicts([Rename(wwid, name, "") for wwid, name in leaving.items() if wwid not in names])
+    verdicts = await renames.verdicts([Rename(wwid, name, "", is_quick=True) for wwid, name in leaving.items() if wwid not in names])
     obstacles = {wwid: verdict.obstacle for wwid, verdict in verdicts.items() if verdict.obstacle}
     names |= {wwid: (leaving[wwid], obstacle) for wwid, obstacle in obstacles.items()}
     if not names:

@@ -62,6 +62,7 @@ from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_section
 from apply.reconcile.maps.side_effects import is_undone
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
 from apply.reconcile.names.keeper import NameKeeper
+from apply.reconcile.names.rename_log import RenameLog
 from apply.reconcile.overridden import needs_restart
 from apply.reconcile.plan import (
     DesiredState,
@@ -130,7 +131,8 @@ class Reconciler:
         self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
         self._checkers = CheckerGuard(paths, records)
         self._renames = host.renames
-        self._names = NameKeeper(paths, host.renames, clock, accept_renames=accept_renames)
+        self._rename_log = RenameLog(host.on_rename)
+        self._names = NameKeeper(paths, host.renames, self._rename_log, clock, accept_renames=accept_renames)
         self._steps = ReconcileSteps(
             paths,
             self._dropins,
@@ -207,6 +209,7 @@ class Reconciler:
                 cause = error.__cause__ if isinstance(error.__cause__, AgentOverloaded) else error
                 state = ApplyState.PENDING if isinstance(error, ReconfigurePending | AgentOverloaded) else ApplyState.FAILED
                 outcome = next_outcome(desired, records, state, [to_finding(cause)], now=self._clock())
+            await self._rename_log.finish(self._daemon)
             outcome = self._with_side_effects(outcome, side_effects, None if force else records.outcome)
             if outcome != records.outcome:
                 await self._store.record(outcome)
@@ -345,6 +348,7 @@ class Reconciler:
             attempt.before = await self._daemon.read()
         except NotInstalled as error:
             return await self._without_tools(attempt, error)
+        self._rename_log.observe(attempt.before.names)
         if not attempt.force and (rejected := await self._checkers.errors(attempt)):
             return await self._transaction.refuse(attempt, rejected)
         attempt.restart_pid = self._restart_pid(attempt, attempt.before)

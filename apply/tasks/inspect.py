@@ -163,7 +163,7 @@ class LunInspector:
 
     async def _tied_users(self, wwid: str, name: str) -> tuple[list[str], list[str]]:
         """Return the users that systemd would stop with the map although they do not have it open, and why they are unknown."""
-        tie = (await HostRenameCheck(self._root, self._programs).verdicts([Rename(wwid, name, "")]))[wwid]
+        tie = (await HostRenameCheck(self._root, self._programs).verdicts([Rename(wwid, name, "", is_quick=True)]))[wwid]
         reasons = [tie.obstacle] if tie.may_stop_user else []
         return ([], reasons) if tie.is_unknown else (reasons, [])
 

@@ -14,6 +14,8 @@ import msgspec
 from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.lvm_errors import lvm_error
+from apply.volumes.lvm_patterns import FILTERS, Action, action_for
+from apply.volumes.lvm_settings import strings_in
 from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_GARBAGE
@@ -124,13 +126,10 @@ class Lvm:
         return EVENTS_ONLY_VERSION <= await self._read_version() < LINKS_AT_BOOT_VERSION
 
     async def _rejects_maps_at_boot(self) -> bool:
-        """Return whether a filter lets maps pass only because of their links, which this version of LVM misses at boot.
-
-        No report shows that, so this is the only place that reads a filter.
-        """
+        """Return whether a filter lets maps pass only because of their links, which this version of LVM misses at boot."""
         if not await self.misses_links_at_boot() or await self._setting("devices/use_devicesfile") == "1":
             return False
-        return any([_rejects(await self._setting(f"devices/{name}") or "", "/dev/dm-1") for name in ("filter", "global_filter")])
+        return any([_rejects(await self._setting(f"devices/{name}") or "", "/dev/dm-1") for name in FILTERS])
 
     async def _activation_obstacles(self, devices: Sequence[str], lists: Sequence[str]) -> dict[str, list[str]]:
         """Return the fields of each volume's report, and those of these `lists` in lvm.conf, that forbid its autoactivation."""
@@ -237,11 +236,8 @@ class Lvm:
 
 
 def _rejects(patterns: str, name: str) -> bool:
-    """Return whether the first of a filter's patterns that matches a name rejects it. A pattern that Python cannot read may accept it."""
-    for action, expression in re.findall(r'"([ar])[^"]([^"]*)[^"]"', patterns):
-        try:
-            if re.search(expression, name):
-                return bool(action == "r")
-        except re.error:
-            return False
-    return False
+    """Return whether a filter, as `lvmconfig` prints it, rejects a name. An invalid one makes every other command of LVM fail."""
+    try:
+        return action_for(strings_in(patterns), [name]) is Action.REJECT
+    except ValueError:
+        return False

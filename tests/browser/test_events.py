@@ -209,6 +209,7 @@ SAMPLES: dict[str, dict[str, Any]] = {
     "detach-presumed": {"node": "n2", "wwid": LUN_B},
     "direct-use": {"node": "n2", "wwids": [LUN_B]},
     "apply": {"node": "n2", "before": "in-sync", "after": "in-sync", "codes": ["x"]},
+    "map-renamed": {"node": "n2", "wwid": LUN_B, "old_name": "mpatha", "new_name": "db"},
     "edit": {"author": "n1", "keys": ["defaults", f"wwid/{LUN_A}", "storage/s", "overrides"], "more_keys": 3, "reason": "why"},
     "late-edit": {"author": "n1", "keys": ["defaults"], "more_keys": 0, "reason": ""},
     "conflict-opened": {"key": f"wwid/{LUN_A}"},

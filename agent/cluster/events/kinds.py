@@ -223,6 +223,17 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "apply",
         "Anwendung",
     ),
+    "map-renamed": EventKind(
+        CONFIGURATION,
+        "A map on this node got another name. Fields: `node`, `wwid`, `old_name`, `new_name`.",
+        "map renamed",
+        "Map umbenannt",
+        (
+            EventTemplate("The map {old_name} on {node} was renamed to {new_name}"),
+            EventTemplate("Die Map {old_name} auf {node} wurde in {new_name} umbenannt"),
+        ),
+        log_level=logging.INFO,
+    ),
     "task-created": EventKind(
         TASKS,
         "This node received a rescan, a resize or a retirement. Fields: `task` (its ID), `operation`, `wwid`, `name`, `author`, `reason`.",

@@ -1,11 +1,16 @@
 """The reader of the facts from which any node can predict the effect of a new alias on this host."""
 
 from itertools import islice
+from typing import TypeVar
+
+import msgspec
 
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.map_names import MapNameFacts
+from apply.cells.map_names import Content, LvmFilters, MapNameFacts
 from apply.files.friendly_names import aliases_in, can_preserve_name
 from apply.multipathd.topology import sanitize
+from apply.volumes.names.filter_facts import filtered_devices, read_filters
+from apply.volumes.names.filters import may_change
 from apply.volumes.names.systemd import SystemdState
 from apply.volumes.names.users import NameUsers
 from store.limits import limit
@@ -13,6 +18,8 @@ from store.threads import run_in_thread
 
 READ_SECONDS = 3600.0
 """The interval matters little, because a write that changes a name asks for a reading."""
+_CELL_SHARE = 0.75
+_Value = TypeVar("_Value")
 
 
 class MapNameReader:
@@ -20,23 +27,47 @@ class MapNameReader:
 
     def __init__(self, host: AuditHost) -> None:
         self._host = host
+        self._programs = host.access.programs.sibling()
 
     async def read(self, requested: bool) -> MapNameFacts:
         """Return the current facts."""
-        return await run_in_thread(self._facts)
+        access = self._host.access
+        filters = await read_filters(root_of(self._host), self._programs if access.is_real and access.has_tools else None)
+        return await run_in_thread(self._facts, filters)
 
-    def _facts(self) -> MapNameFacts:
+    def _facts(self, filters: LvmFilters | None) -> MapNameFacts:
         users = NameUsers(root_of(self._host), SystemdState(), self._host.devices)
         obstacles = {}
+        tools = {}
         for wwid, name in sorted(users.map_names().items()):
-            if obstacle := users.running_user(wwid) or users.file_with(name):
+            if obstacle := users.running_user(wwid) or users.file_with(name) or users.unread_cluster_file():
                 obstacles[sanitize(wwid)] = sanitize(obstacle)
+            if using := users.cluster_tools_with(name):
+                tools[sanitize(wwid)] = using
         written = aliases_in(*self._host.access.paths.foreign_files().values())
         aliases = {sanitize(wwid): alias for wwid, alias in written.items() if can_preserve_name(wwid, alias)}
-        return MapNameFacts(_bounded(obstacles), _bounded(aliases))
+        facts = MapNameFacts(_bounded(obstacles), _bounded(aliases), _bounded(tools))
+        return facts if filters is None else _with_filters(facts, filters, users)
 
 
-def _bounded(values: dict[str, str]) -> dict[str, str]:
+def _with_filters(facts: MapNameFacts, filters: LvmFilters, users: NameUsers) -> MapNameFacts:
+    """Return the facts with the filters and as many LUNs as fit into the cell. Known physical volumes come first."""
+    room = limit("cell_bytes") * _CELL_SHARE - _size(facts) - _size(filters)
+    luns = {sanitize(wwid): filtered_devices(filters, users, wwid) for wwid in sorted(users.map_names())}
+    filtered = {}
+    for wwid, devices in sorted(luns.items(), key=lambda item: all(device.content != Content.VOLUME for device in item[1])):
+        size = _size((wwid, devices))
+        if size <= room and any(may_change(filters, device) for device in devices):
+            filtered[wwid] = devices
+            room -= size
+    return msgspec.structs.replace(facts, filters=filters, filtered=filtered) if filtered else facts
+
+
+def _size(value: object) -> int:
+    return len(msgspec.msgpack.encode(value))
+
+
+def _bounded(values: dict[str, _Value]) -> dict[str, _Value]:
     return dict(islice(values.items(), limit("map_name_facts")))
 
 

@@ -5,7 +5,9 @@ It compares each map's name with the one that the files would give it, so it doe
     state of a rename    event                                                next state
     new                  no obstacle                                          done
     new, kept, free      an obstacle                                          kept: the managed files have the old name
-    kept                 no obstacle                                          free: the managed files still have the old name
+    kept                 no obstacle, and no process has the map open         free: the managed files still have the old name
+    kept                 no obstacle, and `apply --now` or the boot needs it  done
+    free                 a process opens the map or a partition               kept
     free                 `FREE_SECONDS`, `apply --now`, or the boot needs it  done
     free                 the agent restarts, or cannot check for a while      kept
 
@@ -23,8 +25,9 @@ from apply.files.render import RenderedFile, rendered_text
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.names.prediction import NextMaps
+from apply.reconcile.names.rename_log import RenameLog
 from apply.reconcile.plan import wanted_names
-from apply.reconcile.unmanaged_maps import with_names_file
+from apply.reconcile.unmanaged_maps import allows_luns_automatically, with_names_file
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.names.model import Rename, RenameCheck, RenameVerdict
 from store.codes.finding import Finding
@@ -42,9 +45,10 @@ RECENTLY_FREED = "it has been free for less than two minutes"
 class NameKeeper:
     """The keeper of one host. `clock` returns unix seconds."""
 
-    def __init__(self, paths: HostPaths, check: RenameCheck, clock: Callable[[], float], *, accept_renames: bool) -> None:
+    def __init__(self, paths: HostPaths, check: RenameCheck, log: RenameLog, clock: Callable[[], float], *, accept_renames: bool) -> None:
         self._paths = paths
         self._check = check
+        self._log = log
         self._clock = clock
         self._accept_renames = accept_renames
         self._free_since: Mapping[str, float] = {}
@@ -66,13 +70,16 @@ class NameKeeper:
         errors += await self._path_errors(attempt, live)
         timers = self._running_timers()
         self._checked_at = self._clock()
-        self._free_since = {item.wwid: timers.get(item.wwid, self._checked_at) for item in own if not verdicts[item.wwid].obstacle}
+        free = [item.wwid for item in own if not verdicts[item.wwid].obstacle and not verdicts[item.wwid].opener]
+        self._free_since = {wwid: timers.get(wwid, self._checked_at) for wwid in free}
         kept = {}
         for rename in own:
             verdict = verdicts[rename.wwid]
             reason = verdict.obstacle or self._delay(attempt, rename, verdict)
             if reason and self._can_keep(attempt, rename):
-                kept[rename.wwid] = KeptName(rename.wwid, rename.old, rename.new, sanitize(reason), sanitize(verdict.needed_by))
+                kept[rename.wwid] = KeptName(
+                    rename.wwid, rename.old, rename.new, sanitize(reason), sanitize(verdict.needed_by), verdict.step
+                )
             elif verdict.obstacle:
                 errors.append(_refusal(rename, verdict))
         attempt.renames = {rename.wwid: rename for rename in own if rename.wwid not in kept}
@@ -85,9 +92,10 @@ class NameKeeper:
     async def last_check(self, attempt: Attempt, names: Mapping[str, str], installed: Mapping[str, RenderedFile]) -> list[Finding]:
         """Return why `reconfigure` must not run with the `installed` files. `names` are those that the maps have now, by WWID."""
         assert attempt.before is not None
+        self._log.observe(names)
         next_names = await run_in_thread(self._next_names, attempt.before, installed, names)
         planned = {wwid: item for wwid, item in attempt.renames.items() if names.get(wwid) == item.old != next_names[wwid]}
-        renames = [planned.get(item.wwid, item) for item in _renames(names, next_names)]
+        renames = [planned.get(item.wwid, item._replace(is_quick=True)) for item in _renames(names, next_names)]
         verdicts = await self._check.verdicts(renames)
         errors = []
         for rename in renames:
@@ -95,6 +103,10 @@ class NameKeeper:
             # Only a running user may prevent a rollback, or the second step of an exchange of names.
             if verdict.may_stop_user or (verdict.obstacle and rename.wwid in planned):
                 errors.append(_refusal(rename, verdict))
+            elif verdict.opener and rename.wwid in planned and _must_be_free(attempt, rename, verdict):
+                errors.append(_refusal(rename, verdict._replace(obstacle=verdict.opener)))
+        if renames and not errors:
+            self._log.expect_renames()
         return truncate_errors(errors)
 
     async def _path_errors(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
@@ -119,10 +131,18 @@ class NameKeeper:
         for rename in _renames(present, wanted):
             was_interrupted = attempt.records.journal is not None and rename.wwid in attempt.names
             if rename.new != saved[rename.wwid] or was_interrupted:
-                own.append(rename)
+                own.append(rename._replace(is_quick=self._loses_map(attempt, rename.wwid)))
             else:
-                foreign.append(rename)
+                foreign.append(rename._replace(is_quick=True))
         return own, foreign
+
+    def _loses_map(self, attempt: Attempt, wwid: str) -> bool:
+        """Return whether the attempt removes a LUN's map, and multipathd will not create it again. This call blocks."""
+        if wwid not in attempt.prunable:
+            return False
+        if attempt.desired.empty:
+            return not allows_luns_automatically(self._paths)
+        return not attempt.desired.find_multipaths.host_decides
 
     def _next_names(self, live: DaemonSnapshot, files: Mapping[str, RenderedFile], present: Mapping[str, str]) -> dict[str, str]:
         """Return the names that the `present` maps get from these managed files and the host's own. This call blocks."""
@@ -138,18 +158,27 @@ class NameKeeper:
 
     def _delay(self, attempt: Attempt, rename: Rename, verdict: RenameVerdict) -> str:
         """Return why a map without an obstacle keeps its name for now, or an empty string."""
-        last = attempt.records.outcome
-        was_kept = last is not None and rename.wwid in last.kept
-        if not was_kept or attempt.force or verdict.is_awaited:
+        if not _must_be_free(attempt, rename, verdict):
             return ""
+        if verdict.opener:
+            return verdict.opener
         return RECENTLY_FREED if self._checked_at - self._free_since[rename.wwid] < FREE_SECONDS else ""
 
     def _can_keep(self, attempt: Attempt, rename: Rename) -> bool:
         if rename.wwid in attempt.names:
             is_managed = self._accept_renames or rename.wwid in attempt.saved_main.luns
+        elif rename.wwid in attempt.saved_main.luns:  # the LUN was removed, and its map may stay as an unmanaged one
+            is_managed = not attempt.desired.empty and not rename.is_quick
         else:
-            is_managed = self._accept_renames and not attempt.desired.empty and rename.wwid not in attempt.saved_main.luns
+            is_managed = self._accept_renames and not attempt.desired.empty
         return is_managed and can_preserve_name(rename.wwid, rename.old)
+
+
+def _must_be_free(attempt: Attempt, rename: Rename, verdict: RenameVerdict) -> bool:
+    """Return whether the node itself chooses the moment of a rename."""
+    last = attempt.records.outcome
+    was_kept = last is not None and rename.wwid in last.kept
+    return was_kept and not attempt.force and not verdict.is_awaited
 
 
 def _renames(present: Mapping[str, str], wanted: Mapping[str, str]) -> list[Rename]:
@@ -186,4 +215,6 @@ def _refusal(rename: Rename, verdict: RenameVerdict) -> Finding:
         "Do not reconfigure or restart multipathd. Stop using the map, or give it its present name as an alias. "
         "If Pathmesh does not set the new name, check /etc/multipath.conf and /etc/multipath/conf.d"
     )
+    if verdict.step and not verdict.may_stop_user:
+        hint = verdict.step
     return Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(rename.wwid,))

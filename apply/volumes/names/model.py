@@ -1,6 +1,7 @@
 """A rename, the verdict on it, and the interface of the check. This module does no I/O."""
 
 from collections.abc import Collection, Mapping
+from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 
@@ -10,6 +11,39 @@ class Rename(NamedTuple):
     wwid: str
     old: str
     new: str
+    is_quick: bool = False
+    """Whether to leave out LVM's filters and the open files, because the map is removed, or only a running user may stop the rename."""
+
+
+class Obstacle(NamedTuple):
+    """A reason to keep a name, as a clause that follows "because", and the step that removes it."""
+
+    reason: str
+    step: str
+
+
+class ClusterTool(StrEnum):
+    """A program whose settings are the same on all nodes of a failover cluster. The values are reported to other nodes."""
+
+    SBD = "sbd"
+    PACEMAKER = "pacemaker"
+
+
+_STEPS: Mapping[str, str] = {
+    ClusterTool.SBD: (
+        "Replace the name in SBD's settings with the device's dm-uuid link in /dev/disk/by-id. SBD reads them only when it starts, so "
+        "restart the cluster services on one node after another. Then run `pathmesh apply --now` on every node"
+    ),
+    ClusterTool.PACEMAKER: (
+        "Stop the Pacemaker resource, and edit it to use the new name or the device's dm-uuid link in /dev/disk/by-id. "
+        "Run `pathmesh apply --now` on every node, and then start the resource"
+    ),
+}
+
+
+def step_for_tools(tools: Collection[str]) -> str:
+    """Return the step for a name that these cluster tools use. A tool that only a later version knows has none."""
+    return ". ".join(step for tool, step in _STEPS.items() if tool in tools)
 
 
 class RenameVerdict(NamedTuple):
@@ -25,6 +59,10 @@ class RenameVerdict(NamedTuple):
     """The description of a file that already has the new name."""
     is_awaited: bool = False
     """Whether the boot is waiting for the new name."""
+    step: str = ""
+    """What the admin must do, if the general advice for a kept name does not apply."""
+    opener: str = ""
+    """A clause about a process that has the map or a partition open, or may have. It is no obstacle, but the map is not free."""
 
 
 class RenameCheck(Protocol):

@@ -2,7 +2,7 @@
 
 systemd ties a mount from fstab to the name in /dev/mapper that the kernel's mount table shows, whatever name fstab has. When that name
 disappears, systemd stops the mount and its services. It does the same to an encrypted volume. Logical volumes, swap areas and processes
-that have the map open do not notice a rename, and are no obstacle.
+that have the map open do not notice a rename, and are no obstacle. LVM's next command can, through its filters (see `filters`).
 """
 
 from collections.abc import Collection, Mapping
@@ -11,7 +11,8 @@ from pathlib import Path
 
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.reader import describe_unread
-from apply.volumes.names.model import Rename, RenameVerdict
+from apply.volumes.names.filter_facts import find_filter_obstacle, read_filters
+from apply.volumes.names.model import Rename, RenameVerdict, step_for_tools
 from apply.volumes.names.systemd import SystemdState, read_systemd, running_bound_units
 from apply.volumes.names.users import NameUsers
 from store.errors import UnavailableError
@@ -20,15 +21,38 @@ from store.threads import run_in_thread
 
 @dataclass(frozen=True)
 class HostRenameCheck:
-    """The check of the host below `root`. Without `programs`, as on a simulated host, systemd is not asked."""
+    """The check of the host below `root`. Without `programs`, as on a simulated host, neither systemd nor LVM is asked."""
 
     root: Path
     programs: ProgramRunner | None
+    has_storage_tools: bool = True
+    """Whether the settings allow LVM and the programs that read disks."""
 
     async def verdicts(self, renames: Collection[Rename]) -> Mapping[str, RenameVerdict]:
         if not renames:
             return {}
         verdicts, users = await run_in_thread(self._judge_all, renames, SystemdState())
+        unhindered = [rename for rename in renames if not rename.is_quick and not verdicts[rename.wwid].obstacle]
+        first = verdicts | await self._slow_verdicts(unhindered, users)
+        final = await self._with_systemd(renames, verdicts, users)
+        # An obstacle that has vanished between the two readings still counts, because the filters were not checked for its map.
+        return {wwid: verdict if verdict.obstacle else _with_findings(verdict, first[wwid]) for wwid, verdict in final.items()}
+
+    async def _slow_verdicts(self, renames: Collection[Rename], users: NameUsers) -> dict[str, RenameVerdict]:
+        """Return what LVM's filters and the open files show. Neither counts as a running user, so neither prevents a rollback."""
+        programs = self.programs if self.has_storage_tools else None
+        filters = await read_filters(self.root, programs) if renames else None
+        verdicts = {}
+        for rename in renames:
+            if filters is not None and (obstacle := await find_filter_obstacle(filters, users, rename, programs)):
+                verdicts[rename.wwid] = RenameVerdict(obstacle.reason, step=obstacle.step)
+            else:
+                verdicts[rename.wwid] = RenameVerdict(opener=await run_in_thread(users.opener, rename.wwid))
+        return verdicts
+
+    async def _with_systemd(
+        self, renames: Collection[Rename], verdicts: dict[str, RenameVerdict], users: NameUsers
+    ) -> dict[str, RenameVerdict]:
         # A name can be kept for months, and its checks should start no program.
         undecided = {rename.wwid: rename for rename in renames if not verdicts[rename.wwid].may_stop_user}
         if self.programs is None or not undecided or not await self._runs_systemd():
@@ -65,7 +89,8 @@ class HostRenameCheck:
 def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> RenameVerdict:
     """Return the verdict on one rename. This call blocks."""
     needed_by = users.file_with(rename.new, rename.old) if rename.new else ""
-    verdict = RenameVerdict(needed_by=needed_by, is_awaited=systemd.is_booting and bool(needed_by))
+    step = step_for_tools(users.cluster_tools_with(rename.old, rename.new))
+    verdict = RenameVerdict(needed_by=needed_by, is_awaited=systemd.is_booting and bool(needed_by), step=step)
     if user := users.running_user(rename.wwid) or users.bound_unit(rename):
         return verdict._replace(obstacle=user, may_stop_user=True)
     file = users.file_with(rename.old, rename.new)
@@ -73,6 +98,8 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
         return _unknown(verdict, describe_unread(users.unread)[0])
     if file:
         return verdict._replace(obstacle=file)
+    if unread := users.unread_cluster_file():
+        return verdict._replace(obstacle=unread, step="Make the file readable. Then run `pathmesh apply --now` on that node")
     if systemd.is_stopping:
         return verdict._replace(obstacle="the host is shutting down")
     # A pending mount may lead to any map, because its device or its link may not exist yet.
@@ -80,6 +107,10 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
     if systemd.is_booting and may_get_user and not verdict.is_awaited:
         return verdict._replace(obstacle="the host is still booting, and may be about to mount it")
     return verdict
+
+
+def _with_findings(verdict: RenameVerdict, earlier: RenameVerdict) -> RenameVerdict:
+    return verdict._replace(obstacle=earlier.obstacle, step=earlier.step, opener=earlier.opener)
 
 
 def _unknown(verdict: RenameVerdict, cause: str) -> RenameVerdict:

@@ -1,27 +1,31 @@
 """One scan of the users that would notice the rename of a map: those that systemd would stop, and the files that contain the name."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 
 from apply.host.kernel.files import KernelFiles
-from apply.host.udev_database import record_links
+from apply.host.udev_database import record_links, record_properties
 from apply.volumes.boot.entries import device_path, present_device, read_entries
 from apply.volumes.boot.systemd_syntax import logical_lines
 from apply.volumes.boot.units import path_of
 from apply.volumes.in_use import refers_to_name
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import BlockDevice, UseKind
-from apply.volumes.inventory.reader import Inventory
-from apply.volumes.names.model import Rename
+from apply.volumes.inventory.processes import Processes
+from apply.volumes.inventory.reader import Inventory, describe_unread
+from apply.volumes.names.model import ClusterTool, Rename
 from apply.volumes.names.systemd import SystemdState
+from apply.volumes.pacemaker import SBD_FILES, cib_parameters, sbd_settings
 
 _UNIT_DIRECTORY = "etc/systemd/system"
 _UNIT_SUFFIXES = (".mount", ".automount", ".swap", ".service", ".socket", ".target", ".path")
 _NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
 _DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
-_STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
+STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
+_REMARKS = ("description", "comment")
+"""The parameters of a Pacemaker resource that have no effect."""
 _DESCRIPTION = re.compile(r"Description\s*=")
 
 
@@ -33,6 +37,10 @@ class NameUsers:
         self._systemd = systemd
         self._inventory = Inventory(root, cache)
         self._files = KernelFiles(root)
+        # A failure to read these two must not count as a running user, which would prevent a rollback.
+        self._cluster_files = KernelFiles(root)
+        self._process_files = KernelFiles(root)
+        self._processes = Processes(self._process_files)
         self._entries, self._unread_entries = read_entries(root)
 
     @property
@@ -44,17 +52,33 @@ class NameUsers:
         """Return the kernel's name of each map, by WWID."""
         return {device.wwid: device.name for devices in self._devices.values() for device in devices if device.is_map}
 
+    def devices_of(self, wwid: str) -> Sequence[BlockDevice]:
+        """Return a LUN's map and partitions."""
+        return self._devices.get(wwid, ())
+
+    def links(self, device: BlockDevice) -> list[str]:
+        """Return a device's node and the links that udev has created for it."""
+        return [f"/dev/{device.kernel}", *record_links(self._udev_record(device))]
+
+    def udev_properties(self, device: BlockDevice) -> dict[str, str]:
+        """Return the properties that udev has recorded for a device."""
+        return record_properties(self._udev_record(device))
+
+    def has_logical_volume(self, device: BlockDevice) -> bool:
+        """Return whether an active logical volume is stacked directly on a device."""
+        return any(holder.uuid.startswith("LVM-") for holder in self._inventory.holders(device))
+
     def endangered_paths(self, rename: Rename) -> list[str]:
         """Return the paths in /dev that the map and its partitions may lose. An admin's udev rule can derive a link from the name."""
         paths = set()
         for device in self._devices.get(rename.wwid, ()):
             paths |= {f"/dev/mapper/{device.name}", f"/dev/disk/by-id/dm-name-{device.name}"}
-            paths |= {link for link in self._links(device) if not (rename.new and _STABLE_LINK.match(link))}
+            paths |= {link for link in self.links(device) if not (rename.new and STABLE_LINK.match(link))}
         return sorted(paths)
 
     def links_of_disks(self, disks: Iterable[str]) -> set[str]:
         """Return all paths in /dev of these disks and their partitions."""
-        return {link for disk in disks for device in self._inventory.with_partitions(disk) for link in self._links(device)}
+        return {link for disk in disks for device in self._inventory.with_partitions(disk) for link in self.links(device)}
 
     def bound_unit(self, rename: Rename) -> str:
         """Describe a unit that would stop with one of the `endangered_paths`, or return an empty string."""
@@ -74,15 +98,34 @@ class NameUsers:
                 return f"its partition {device.name} is {use}" if device.partition else f"it is {use}"
         return ""
 
+    def opener(self, wwid: str) -> str:
+        """Describe a process that has the map or a partition open, or return an empty string. The first call scans all processes."""
+        for device in self.devices_of(wwid):
+            for process in self._processes.openers(device.number):
+                if not process.is_probe:
+                    return f"{process.program} has {device.name} open"
+        if self._process_files.unread:
+            return f"a process may have it open ({describe_unread(sorted(self._process_files.unread))[0]})"
+        return ""
+
     def file_with(self, name: str, other_map: str = "") -> str:
-        """Describe an entry or a unit that has the name of a map or of one of its partitions, or return an empty string.
+        """Describe a file that has the name of a map or of one of its partitions, or return an empty string.
 
         `other_map` is a name that is known to mean no partition, although no map may have it.
         """
-        for path, file in self._written_names:
+        of_cluster = [(path, file) for path, file, _ in self._cluster_names]
+        for path, file in (*of_cluster, *self._written_names):
             if self._has_name(path, name, other_map):
                 return f"{file} uses {path}"
         return ""
+
+    def cluster_tools_with(self, name: str, other_map: str = "") -> list[str]:
+        """Return the values of `ClusterTool` whose settings have the name. See `file_with`."""
+        return sorted({tool.value for path, _, tool in self._cluster_names if self._has_name(path, name, other_map)})
+
+    def unread_cluster_file(self) -> str:
+        """Describe a file of a cluster tool that `file_with` could not read, or return an empty string."""
+        return min(describe_unread(self._cluster_files.unread), default="")
 
     def has_mount_entry(self, wwid: str) -> bool:
         """Return whether an entry other than swap may lead to the map or to one of its partitions, by any name."""
@@ -90,8 +133,8 @@ class NameUsers:
             return True
         return any(device.kernel in self._entry_devices for device in self._devices.get(wwid, ()))
 
-    def _links(self, device: BlockDevice) -> list[str]:
-        return [f"/dev/{device.kernel}", *record_links(self._files.text(f"run/udev/data/b{device.number}"))]
+    def _udev_record(self, device: BlockDevice) -> str:
+        return self._files.text(f"run/udev/data/b{device.number}")
 
     def _use_of(self, device: BlockDevice) -> str:
         for use in self._inventory.uses(device, ()):
@@ -142,6 +185,15 @@ class NameUsers:
         for file in self._unit_files():
             lines = [line for line in logical_lines(self._files.text(file)) if not _DESCRIPTION.match(line)]
             written += [(path, f"/{file}") for path in _devices_in("\n".join(lines))]
+        return written
+
+    @cached_property
+    def _cluster_names(self) -> list[tuple[str, str, ClusterTool]]:
+        """Each path of a device in the settings of a cluster tool, with their description. A passive node shows no other use."""
+        values = [value for name, value in cib_parameters(self._cluster_files) if name not in _REMARKS]
+        written = [(path, "Pacemaker's configuration", ClusterTool.PACEMAKER) for path in _NAMED_DEVICE.findall(" ".join(values))]
+        for file in SBD_FILES:
+            written += [(path, f"/{file}", ClusterTool.SBD) for path in _NAMED_DEVICE.findall(sbd_settings(self._cluster_files, file))]
         return written
 
     def _unit_files(self) -> Iterator[str]:

@@ -7,7 +7,7 @@ import msgspec
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState, apply_cell
 from apply.cells.audit.facts import facts_cell
 from apply.cells.local_values import LocalValue
-from apply.cells.map_names import KeptName, MapNameFacts
+from apply.cells.map_names import FilteredDevice, KeptName, LvmFilters, MapNameFacts
 
 OUTCOME = ApplyOutcome(
     ApplyState.IN_SYNC,
@@ -17,6 +17,15 @@ OUTCOME = ApplyOutcome(
     local_values=(LocalValue("/etc/multipath.conf", "no_path_retry", "queue", ("36001",)),),
 )
 MAP_NAMES = MapNameFacts({"36001": "it is mounted on /srv"}, {"36001": "old"})
+OUTCOME_WITH_STEP = ApplyOutcome(
+    ApplyState.IN_SYNC, "d", "d", kept={"36001": KeptName("36001", "old", "new", "LVM's filter would hide it", step="Change the filter")}
+)
+FILTERED_NAMES = MapNameFacts(
+    obstacles={"36002": "/etc/default/sbd uses /dev/mapper/fence"},
+    cluster_tools={"36002": ["pacemaker", "sbd"]},
+    filters=LvmFilters({"filter": ["a|old|", "r|.*|"]}, ["/dev/mapper"]),
+    filtered={"36001": [FilteredDevice("old-part1", 1, "volume", {"filter": "r"}, ["/dev/mapper/"])]},
+)
 
 
 def kept_name_files() -> Iterator[tuple[str, bytes]]:
@@ -24,3 +33,10 @@ def kept_name_files() -> Iterator[tuple[str, bytes]]:
     yield "outcome.record", msgspec.msgpack.encode(OUTCOME, order="deterministic")
     yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME, 0.0))
     yield "map-names.cell", msgspec.msgpack.encode(facts_cell(MAP_NAMES.SUBJECT, MAP_NAMES))
+
+
+def name_filter_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file with a step, LVM's filters or cluster tools."""
+    yield "outcome.record", msgspec.msgpack.encode(OUTCOME_WITH_STEP, order="deterministic")
+    yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME_WITH_STEP, 0.0))
+    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(FILTERED_NAMES.SUBJECT, FILTERED_NAMES))

@@ -1,6 +1,7 @@
 """Renames and unset options as an admin sees them, on two complete agents in virtual time."""
 
 import json
+import re
 
 import pytest
 
@@ -80,7 +81,7 @@ def test_a_rename_waits_on_the_node_with_the_mount_and_every_command_says_so(clu
     assert (name_on(n1), name_on(n2)) == ("books", "ledger")
     for command in (("config", "rollout", "--wait"), ("lun", "show", "books")):
         text = " ".join(n1.run(*command, check=False).stdout.split())
-        assert "'ledger'" in text and "/srv/0" in text and "A reboot renames nothing" in text
+        assert "'ledger'" in text and "/srv/0" in text and "pathmesh apply --now" in text
     assert n1.run("config", "rollout", "--wait", check=False).returncode == 1
     assert [finding["nodes"] for finding in findings(n1, "name-kept")] == [["n2"]]
     assert n1.run("check", check=False).returncode == 0
@@ -136,6 +137,47 @@ def test_a_kept_name_is_a_warning_if_something_needs_the_new_one(cluster, file, 
     cluster.wait(30)
     assert [finding["nodes"] for finding in findings(n1, "name-needed")] == [["n2"]]
     assert n1.run("check", check=False).returncode == 1
+
+
+def test_the_dry_run_prints_the_rule_that_lets_a_filtered_group_be_renamed(cluster):
+    n1, n2 = cluster.nodes
+    write_luns(n2)
+    n1.luns.write_text(n1.luns.read_text().replace('"vg"', '"vg"\nguest = [{id = 101, disk = "lv"}]', 1))
+    cluster.wait(40)
+    conf = 'devices {{ filter = [ {}"a|/dev/mapper/ledger|", "r|.*|" ] }}'
+    write_on_host(n1, "etc/lvm/lvm.conf", conf.format(""))
+    assert "rename-waits" not in warnings(n2, "lun", "set", "ledger", "alias=ledger-b", "--dry-run")
+    swapped = f"wwid: {A}\n\talias spare\n\nwwid: {B}\n\talias ledger\n"
+    assert "LVM's filter" in n2.run("config", "apply", "-", stdin=swapped, check=False).stderr
+    text = n2.run("lun", "set", "ledger", "alias=books", "--dry-run").stderr
+    [rule] = re.findall(r'"a\|\S+\|"', text)
+    assert "n1 keeps the name" in text and "older agent" not in text
+
+    n2.run("lun", "set", "ledger", "alias=books")
+    assert rollout(cluster) == {**APPLIED, "n1": ("failed", "name-kept")}
+    assert rule in n2.run("lun", "show", "books").stdout.replace("\n", " ")
+    write_on_host(n1, "etc/lvm/lvm.conf", conf.format(f"{rule}, "))
+    n1.run("apply", "--now")
+    assert name_on(n1) == "books"
+    renames = [event for event in n1.get("/v1/events")["events"] if event["kind"] == "map-renamed"]
+    assert [(event["wwid"], event["old_name"], event["new_name"]) for event in renames][-1] == (A, "ledger", "books")
+
+
+def test_the_dry_run_has_the_step_for_pacemaker_and_names_an_agent_that_does_not_check_it(cluster, monkeypatch):
+    n1, n2 = cluster.nodes
+    write_on_host(n2, "var/lib/pacemaker/cib/cib.xml", '<nvpair name="device" value="/dev/mapper/ledger"/><nvpair value="s3cret"/>')
+    read = map_names.MapNameReader.read
+
+    async def read_as_released_on_n1(reader, requested):
+        facts = await read(reader, requested)
+        return map_names.MapNameFacts(facts.obstacles) if reader._host.node == "n1" else facts
+
+    monkeypatch.setattr(map_names.MapNameReader, "read", read_as_released_on_n1)
+    found = {warning["code"]: warning for warning in ask(n1, "lun", "set", "ledger", "alias=books", "--dry-run")["warnings"]}
+    assert found["rename-waits"]["hint"].startswith("Stop the Pacemaker resource")
+    assert "older agent on n1" in found["rename-unguarded"]["message"]
+    assert "rename-unguarded" not in warnings(n1, "lun", "set", "spare", "alias=extra", "--dry-run")
+    assert "s3cret" not in n1.run("dump").stdout
 
 
 def test_names_that_do_not_fit_into_the_report_still_fail_their_rollout(cluster, monkeypatch):

@@ -29,6 +29,9 @@ class OldHost(SimulatedHost):
         self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "host", root / "machine-id")
         self.now = 1_000_000.0
         self.obstacles: dict[str, RenameVerdict] = {}
+        self.filtered: dict[str, RenameVerdict] = {}
+        """The verdicts that a quick check does not find."""
+        self.renamed: list[tuple[str, str]] = []
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
         self.write("10-local.conf", FRIENDLY_HOST)
@@ -50,7 +53,8 @@ class OldHost(SimulatedHost):
 
     async def verdicts(self, renames):
         """Return the `obstacles`. This makes the host its own check of renames."""
-        return {rename.wwid: self.obstacles.get(rename.wwid, RenameVerdict()) for rename in renames}
+        filtered = {rename.wwid: self.filtered[rename.wwid] for rename in renames if rename.wwid in self.filtered and not rename.is_quick}
+        return {rename.wwid: self.obstacles.get(rename.wwid, RenameVerdict()) for rename in renames} | filtered
 
     def write(self, name: str, text: str) -> None:
         (self.paths.conf_dir / name).write_text(text)
@@ -63,7 +67,7 @@ class OldHost(SimulatedHost):
             lambda: self.now,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            host=ReconcileHost(in_use=self, renames=self),
+            host=ReconcileHost(in_use=self, renames=self, on_rename=lambda rename: self.renamed.append((rename.old, rename.new))),
         )
 
     async def converge(self, *luns: Lun, accept_renames: bool = False, **wanted: object) -> ApplyOutcome:

@@ -3,13 +3,13 @@
 While one runs, a mount, volume or array that the boot would not set up is not checked, unless a resource of Pacemaker names it.
 """
 
-import re
 from collections.abc import Collection
 from functools import cached_property
 from pathlib import Path
 
 from apply.host.daemon_process import DaemonProcess
-from apply.host.kernel.files import read_bytes_or_empty
+from apply.host.kernel.files import KernelFiles
+from apply.volumes.pacemaker import cib_parameters
 
 _DAEMONS = {
     "pacemakerd": "Pacemaker",
@@ -20,8 +20,7 @@ _DAEMONS = {
 }
 """By the name of the process, which the kernel cuts to 15 characters."""
 _UNITS = {"pacemakerd": "pacemaker.service", "pacemaker-remot": "pacemaker_remote.service"}
-_PARAMETER = re.compile(rb"<nvpair\b[^>]*>")
-_PARAMETERS = (b"directory", b"vgname", b"volgrpname", b"crypt_dev", b"md_dev", b"raiddev", b"pool")
+_PARAMETERS = ("directory", "vgname", "volgrpname", "crypt_dev", "md_dev", "raiddev", "pool")
 """The parameters of Pacemaker's resource agents that name a mount point, a volume group, a LUKS volume, an array or a ZFS pool."""
 
 
@@ -51,9 +50,4 @@ class ClusterManager:
 
     @cached_property
     def _values(self) -> Collection[str]:
-        values = set()
-        for element in _PARAMETER.findall(read_bytes_or_empty(self._root / "var/lib/pacemaker/cib/cib.xml")):
-            attributes = dict(re.findall(rb'(\w+)="([^"]*)"', element))
-            if attributes.get(b"name") in _PARAMETERS:
-                values.add(attributes.get(b"value", b"").decode("utf-8", "replace").rstrip("/"))
-        return values
+        return {value.rstrip("/") for name, value in cib_parameters(KernelFiles(self._root)) if name in _PARAMETERS}

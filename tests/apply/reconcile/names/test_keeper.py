@@ -7,6 +7,8 @@ import pytest
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.render import MAIN_DROP_IN
+from apply.multipathd.control import ReconfigureFailed
+from apply.reconcile.steps import ReconcileSteps
 from apply.volumes.names.model import RenameVerdict
 
 pytestmark = pytest.mark.anyio
@@ -15,6 +17,8 @@ A = "360014050000000000000000000000001"
 B = A[:-1] + "2"
 MOUNTED = RenameVerdict("it is mounted on /srv", may_stop_user=True)
 IN_FSTAB = RenameVerdict("/etc/fstab uses /dev/mapper/old")
+FILTERED = RenameVerdict("LVM's filter would then hide it", step="Change the filter")
+CHECKED = RenameVerdict(opener="e2fsck has old open")
 
 
 def lun(wwid, alias=None, **options):
@@ -238,3 +242,83 @@ async def test_a_new_lun_gets_no_map_while_that_would_stop_a_user_of_its_paths(h
     host.obstacles[new] = RenameVerdict("the unit db.service is bound to /dev/sdad")
     assert codes(await host.converge(lun(B, "b"), lun(new))) == ["foreign-map-affected"]
     assert new not in host.active
+
+
+async def test_the_two_minutes_run_only_while_no_process_has_the_map_open(host, keeping):
+    del host.obstacles[A]
+    await let_pass(host, *keeping, 90)
+    host.obstacles[A] = CHECKED
+    assert await let_pass(host, *keeping, 300) == "old"
+    assert "e2fsck" in (await keeping[0].converge(keeping[1])).kept[A].reason
+    del host.obstacles[A]
+    assert await let_pass(host, *keeping, 90) == "old"
+    assert await let_pass(host, *keeping, 30) == "new"
+
+
+async def test_a_process_that_opens_the_map_just_before_the_delayed_rename(host, keeping):
+    del host.obstacles[A]
+    agent = host.agent(lambda point: host.obstacles.update({A: CHECKED} if point == "apply.installed" else {}))
+    assert await let_pass(host, agent, keeping[1], 150) == "old"
+    assert host.obstacles and await name_after_reconfigure(host) == "old"
+
+
+async def test_an_open_map_delays_neither_apply_now_nor_a_new_rename(host, keeping):
+    host.obstacles[A] = CHECKED
+    await host.converge(lun(A, "new"), force=True)
+    await host.converge(lun(A, "third"))
+    assert host.renamed[-2:] == [("old", "new"), ("new", "third")]
+
+
+async def test_every_rename_is_reported_once(host, keeping):
+    host.renamed.clear()
+    del host.obstacles[A]
+    await let_pass(host, *keeping, 90)
+    assert not host.renamed
+    await let_pass(host, *keeping, 30)
+    assert host.renamed == [("old", "new")]
+    host.write("99-names.conf", local_alias(B, "by-hand"))
+    await host.client.ask("reconfigure")
+    await let_pass(host, *keeping, 60)
+    assert host.renamed == [("old", "new"), ("mpathb", "by-hand")]
+
+
+async def test_a_filter_prevents_no_rollback_and_both_renames_are_reported(host, monkeypatch):
+    await host.converge(lun(A, "old"))
+    host.renamed.clear()
+
+    async def fail(*_, **__):
+        host.filtered[A] = FILTERED
+        raise ReconfigureFailed("the daemon rejects the files")
+
+    monkeypatch.setattr(ReconcileSteps, "read_back", fail)
+    outcome = await host.converge(lun(A, "new"))
+    assert outcome.state is ApplyState.FAILED and len(outcome.errors) == 1
+    assert host.renamed == [("old", "new"), ("new", "old")]
+
+
+async def test_the_step_of_a_filter_is_in_the_note_and_in_the_refusal_of_a_take_over(host):
+    await host.converge(lun(A, "old"))
+    host.filtered = {A: FILTERED, B: FILTERED}
+    outcome = await host.converge(lun(A, "new"), force=True)
+    assert [note.hint for note in outcome.notes if note.code == "name-kept"] == [FILTERED.step]
+    assert [error.hint for error in (await host.converge(lun(A, "new"), lun(B, "b"))).errors] == [FILTERED.step]
+    assert await host.names() == {A: "old", B: "mpathb"}
+
+
+async def test_a_filter_does_not_delay_the_removal_of_a_map(host):
+    new = A[:-1] + "3"
+    await host.converge(lun(new, "old"), lun(B, "b"))
+    host.visible(A, B, new)
+    host.filtered[new] = FILTERED
+    outcome = await host.converge(lun(B, "b"))
+    assert outcome.removed == (new,) and not outcome.errors and not outcome.kept
+
+
+async def test_a_map_that_outlasts_its_lun_keeps_the_name_that_a_filter_needs(host):
+    await host.converge(lun(A, "old"), lun(B, "b"))
+    host.filtered[A] = FILTERED
+    for _ in range(2):
+        assert (await host.converge(lun(B, "c"))).state is ApplyState.IN_SYNC
+        assert await name_after_reconfigure(host) == "old"
+    assert codes(await host.converge()) == ["foreign-map-affected"]
+    assert await name_after_reconfigure(host) == "old"

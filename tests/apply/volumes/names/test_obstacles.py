@@ -2,56 +2,14 @@
 
 import pytest
 
-from apply.host.run_command import ProgramOutput
-from apply.volumes.names.model import Rename, RenameVerdict
+from apply.volumes.names.model import RenameVerdict
 from apply.volumes.names.obstacles import HostRenameCheck
+from tests.apply.volumes.names.rename_host import MOUNTS, Host
 
 pytestmark = pytest.mark.anyio
 
-WWID = "36001405000000000000000000000000a"
-MOUNTS = "proc/self/mountinfo"
 ARMED = "33 1 0:29 / /srv rw - autofs systemd-1 rw\n"
 PENDING = "97 srv.mount start waiting"
-
-
-class Host:
-    """A host with the map `my-data` (dm-0) and its partition (dm-1), which has the UUID `u1`. It is also its own systemctl."""
-
-    def __init__(self, root):
-        self.root = root
-        self.state = "running"
-        self.units = {}
-        self.jobs = ""
-        self.status = 0
-        self.calls = 0
-        self.write(MOUNTS, "")
-        self.write("run/systemd/system/.keep", "")
-        self.add(0, "my-data", f"mpath-{WWID}")
-        self.add(1, "my-data-part1", f"part1-mpath-{WWID}", on=0)
-        (root / "dev/disk/by-uuid").mkdir(parents=True)
-        (root / "dev/disk/by-uuid/u1").symlink_to("../../dm-1")
-
-    def write(self, name, text):
-        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / name).write_text(text)
-
-    def add(self, minor, name, uuid, on=None):
-        self.write(f"dev/dm-{minor}", "")
-        for file, text in {"dev": f"254:{minor}", "dm/name": name, "dm/uuid": uuid}.items():
-            self.write(f"sys/block/dm-{minor}/{file}", text)
-        if on is not None:
-            self.write(f"sys/block/dm-{on}/holders/dm-{minor}", "")
-
-    def mount(self, minor):
-        self.write(MOUNTS, f"40 1 254:{minor} / /srv rw - ext4 /dev/dm-{minor} rw\n")
-
-    async def run(self, *argv, **_):
-        self.calls += 1
-        shown = "\n\n".join(f"Id={unit}\n{self.units.get(unit, 'BoundBy=')}" for unit in argv[4:])
-        return ProgramOutput(self.status, {"is-system-running": self.state, "list-jobs": self.jobs, "show": shown}[argv[1]], "")
-
-    async def verdict(self, new="books"):
-        return (await HostRenameCheck(self.root, self).verdicts([Rename(WWID, "my-data", new)]))[WWID]
 
 
 @pytest.fixture
@@ -192,3 +150,59 @@ async def test_a_running_unit_that_is_bound_to_a_path_prevents_a_new_map(host, s
     host.units = {r"dev-disk-by\x2did-scsi\x2d36.device": "BoundBy=db.service", "db.service": f"ActiveState={state}"}
     host.status = status
     assert bool(await HostRenameCheck(host.root, host).users_of_paths({"36": ["sda"]})) == is_refused
+
+
+CIB = "var/lib/pacemaker/cib/cib.xml"
+
+
+def cib(*parameters, status=""):
+    pairs = "".join(f'<nvpair id="p" name="{name}" value="{value}"/>' for name, value in parameters)
+    return f"<cib><configuration><instance_attributes>{pairs}</instance_attributes></configuration><status>{status}</status></cib>"
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "path", "step"),
+    [
+        (CIB, cib(("passwd", "s3cret"), ("device", "/dev/mapper/my-data-part1")), "/dev/mapper/my-data-part1", "Stop the Pacemaker"),
+        (CIB, cib(("devices", "/dev/mapper/s3cret,/dev/mapper/my-data")), "/dev/mapper/my-data", "Stop the Pacemaker"),
+        (CIB, "<nvpair value='-p s3cret> /dev/disk/by-id/dm-name-my-data'\n name='o'/>", "/dev/disk/by-id/dm-name-my-data", "Pacemaker"),
+        ("etc/default/sbd", 'SBD_DEVICE="/dev/mapper/s3cret;/dev/mapper/my-data"', "/dev/mapper/my-data", "SBD"),
+        ("etc/sysconfig/sbd", 'SBD_OPTS="-d /dev/mapper/my-data-part1"', "/dev/mapper/my-data-part1", "SBD"),
+    ],
+)
+async def test_a_cluster_tool_keeps_the_name_and_only_the_path_is_published(host, file, text, path, step):
+    host.write(file, text)
+    verdict = await host.verdict()
+    assert verdict.obstacle.endswith(f"uses {path}") and step in verdict.step and "on every node" in verdict.step
+    assert "s3cret" not in repr(verdict) and not verdict.may_stop_user
+
+
+async def test_former_configurations_remarks_and_the_status_of_a_cluster_are_no_obstacle(host):
+    used = cib(("device", "/dev/mapper/my-data"))
+    host.write("var/lib/pacemaker/cib/cib-7.raw", used)
+    host.write(CIB, f"<!-- {used} -->" + cib(("comment", "/dev/mapper/my-data"), ("device", "/dev/mapper/books"), status=used))
+    host.write("etc/default/sbd", '#SBD_DEVICE="/dev/mapper/my-data"\nSBD_DEVICE=/dev/sdz # was /dev/mapper/my-data')
+    assert await host.verdict() == RenameVerdict(needed_by="Pacemaker's configuration uses /dev/mapper/books")
+
+
+async def test_an_unreadable_configuration_of_pacemaker_keeps_the_name_but_prevents_no_rollback(host):
+    (host.root / CIB).mkdir(parents=True)
+    verdict = await host.verdict()
+    assert CIB in verdict.obstacle and not verdict.may_stop_user
+
+
+@pytest.mark.parametrize(("program", "minor", "counts"), [("e2fsck", 0, True), ("e2fsck", 1, True), ("blkid", 0, False), ("kvm", 2, False)])
+async def test_a_process_that_has_the_map_or_a_partition_open_is_reported_but_no_obstacle(host, program, minor, counts):
+    host.add(2, "vg-lv", "LVM-" + "a" * 64, on=1)
+    host.write("proc/70/comm", program)
+    (host.root / "proc/70/fd").mkdir()
+    (host.root / "proc/70/fd/3").symlink_to(host.root / f"dev/dm-{minor}")
+    verdict = await host.verdict()
+    assert (program in verdict.opener) == counts and not verdict.obstacle
+
+
+async def test_a_process_that_cannot_be_read_may_have_the_map_open(host):
+    (host.root / "proc/70").mkdir()
+    (host.root / "proc/70/fd").symlink_to("fd")
+    verdict = await host.verdict()
+    assert "/proc/PID/fd" in verdict.opener and not verdict.obstacle
