@@ -5,14 +5,15 @@ from collections.abc import Mapping
 DETAILS: Mapping[str, str] = {
     "name-kept": (
         "A node keeps the old name while the map or one of its partitions is mounted, has an armed automount, or is below an encrypted "
-        "volume. It also keeps it while fstab, crypttab, a unit, Pacemaker's configuration or SBD's settings have the old name, or a "
-        "unit is bound to a link that your own udev rule gives to the map. The name also stays if LVM's filters would treat the map "
-        "or a partition differently, unless LVM uses a devices file. The same applies if the node cannot read these facts, or is "
-        "shutting down. A booting node keeps the name if it may be about to mount the map, unless an entry already has the new name. "
-        "Active logical volumes, swap and processes that have the map open do not notice a rename. The two minutes run only while no "
-        "process has the map open, but `apply --now` does not wait for that. A reboot brings the map up under its old name. If nothing "
-        "mounts it then, it is free, and is renamed two minutes later. A mount that begins during the rename itself can still end. A "
-        "kept name sends no alert, unless a guest or an entry on that node needs the new one (`name-needed`)."
+        "volume. It also keeps it while fstab, crypttab, a unit, Pacemaker's configuration or SBD's settings have the old name, or a unit "
+        "is bound to a link that your own udev rule gives to the map. The name also stays if LVM's filters would hide or expose a "
+        "physical volume on the map or a partition, unless LVM uses a devices file. A LUN that cannot be read counts as a physical "
+        "volume. The same applies if the node cannot read these facts, or is shutting down. A booting node keeps the name if it may be "
+        "about to mount the map, unless an entry already has the new name. Active logical volumes, swap and processes that have the map "
+        "open do not notice a rename. The two minutes run only while no process has the map or a partition open, but `apply --now` does "
+        "not wait for that. A reboot brings the map up under its old name. If nothing mounts it then, it is free, and is renamed two "
+        "minutes later. A mount that begins during the rename itself can still end. A kept name sends no alert, unless a guest or an "
+        "entry on that node needs the new one (`name-needed`)."
     ),
     "alias-conflict": (
         "You cannot give a name to another LUN while any node keeps it or would keep it. Such a change can still arrive, for example "
@@ -20,13 +21,13 @@ DETAILS: Mapping[str, str] = {
     ),
     "prune-deferred": (
         "A node keeps a map that is held by another device, mounted, used as swap or open. It keeps a map that /etc/fstab, /etc/crypttab "
-        "or an enabled mount unit in /etc/systemd/system names, and also waits if one of these files cannot be read. A unit that is "
-        "bound to any link of the map delays the removal, and so does anything that would delay a rename (`name-kept`). The node also "
-        "waits while an enabled storage refers to the LUN, or the LUN's section has a conflict. Before any removal, it must have caught "
-        "up with another node since its agent started, if the cluster has one. It must also have all changes that it had at its last "
-        "apply, which a restored node cannot know. `pathmesh apply --now` confirms that those changes are lost. A map in use keeps its "
-        "name and its options. To hand back a map that is never free, such as the boot disk's, unset its options before you remove the "
-        "LUN."
+        "or an enabled mount unit in /etc/systemd/system names, and also waits if one of these files cannot be read. A unit that is bound "
+        "to any link of the map delays the removal, and so does anything but LVM's filters that would delay a rename (`name-kept`). The "
+        "node also waits while an enabled storage refers to the LUN, or the LUN's section has a conflict. Before any removal, it must "
+        "have caught up with another node since its agent started, if the cluster has one. It must also have all changes that it had at "
+        "its last apply, which a restored node cannot know. `pathmesh apply --now` confirms that those changes are lost. A map in use "
+        "keeps its name and its options. To hand back a map that is never free, such as the boot disk's, unset its options before you "
+        "remove the LUN."
     ),
     "checker-rejected": (
         "The node blames the checker if an apply has changed `path_checker` or `detect_checker` for a working map, and the map has then "
