@@ -1,7 +1,7 @@
 """The host facts that validation uses: each node's release of multipath-tools, and how the nodes see each LUN."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from apply.options.option import ToolsVersion
@@ -32,6 +32,11 @@ class ArrayModel:
     """The values, by keyword, that take precedence over `defaults`. They come from the built-in hardware table or from a file."""
     alua: bool = False
     """Whether the array reports its preferred ports through ALUA."""
+    revision: str = ""
+    """Empty if it is unknown, or if the LUNs differ in it."""
+    loaded_defaults: Mapping[str, str] = field(default_factory=dict)
+    loaded_overrides: Mapping[str, str] = field(default_factory=dict)
+    """multipathd's sections `defaults` and `overrides`, which include the values of the host's own files."""
 
     @property
     def name(self) -> str:

@@ -7,6 +7,7 @@ one array model.
 """
 
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 
 from apply.config.backports import oldest_without_backport
 from apply.config.defaults_placement import overridden_keywords
@@ -26,13 +27,12 @@ from store.errors import abbreviate_list
 from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL
 from store.shell import shell_command
 
-_DETECTED_VALUES: Mapping[str, frozenset[str]] = {
-    "prio": frozenset({"alua", "sysfs"}),
-    "path_grouping_policy": frozenset({"group_by_prio", "group_by_tpg"}),
-}
-"""The autodetected options, each with the values that are equivalent to autodetection."""
+_ALUA_PRIORITIZERS = ("alua", "sysfs")
 _DETECT_KEYWORDS: Mapping[str, str] = {"prio": "detect_prio", "path_grouping_policy": "detect_pgpolicy"}
 _POLICY_DETECTED_SINCE = (0, 9, 6)
+
+_read_overrides = lru_cache(maxsize=2)(read_conf)
+"""Cached, because each LUN with a detected option needs the same text."""
 
 _BY_ALUA = "detected through ALUA"
 _PER_LUN = {option.keyword for option in OPTION_TABLES[Scope.WWID].values()}
@@ -42,27 +42,38 @@ def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Report the LUN options that have no effect on the arrays that this node knows."""
     luns = [lun for lun in model.luns.values() if lun.enabled and ("prio" in lun.options or "path_grouping_policy" in lun.options)]
     for lun in sorted(luns, key=lambda lun: lun.wwid):
-        explicit = [key for key in _DETECTED_VALUES if key in lun.options and not _equals_autodetected(key, lun.options[key])]
-        if explicit and (array := hosts.array_of(lun.wwid)) is not None:
-            detected = autodetected_keywords(model, array, lun.options)
-            yield from (_autodetected_problem(lun, array, keyword, hosts) for keyword in explicit if keyword in detected)
-
-
-def _equals_autodetected(keyword: str, value: str) -> bool:
-    """Return whether a value equals what multipathd detects on ALUA arrays anyway."""
-    return value in _DETECTED_VALUES.get(keyword, ())
+        if (array := hosts.array_of(lun.wwid)) is None:
+            continue
+        for keyword, equivalents in _detected_values(model, array, lun.options).items():
+            if keyword in lun.options and lun.options[keyword] not in equivalents:
+                yield _autodetected_problem(lun, array, keyword, hosts)
 
 
 def autodetected_keywords(model: Model, array: ArrayModel, options: Mapping[str, str]) -> frozenset[str]:
     """Return the keywords that multipathd autodetects for this array, regardless of the LUN's options."""
+    return frozenset(_detected_values(model, array, options))
+
+
+def _detected_values(model: Model, array: ArrayModel, options: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
+    """Return the autodetected keywords, each with the values that are equivalent to the result."""
     if not array.alua:
-        return frozenset()
-    settings = {**model.defaults, **array.settings}
-    if model.overrides:
-        root = read_conf(model.overrides)
-        settings |= {**array_settings(root, array.vendor, array.product), **root.merged("overrides")}
-    by_alua = settings.get("detect_prio") != "no" or _equals_autodetected("prio", {**settings, **options}.get("prio", ""))
-    return frozenset(keyword for keyword, switch in _DETECT_KEYWORDS.items() if by_alua and settings.get(switch) != "no")
+        return {}
+    settings = _array_settings(model, array)
+    detected: dict[str, tuple[str, ...]] = {}
+    if settings.get("detect_prio") != "no":
+        detected["prio"] = _ALUA_PRIORITIZERS
+    ranks_by_alua = "prio" in detected or {**settings, **options}.get("prio") in _ALUA_PRIORITIZERS
+    if ranks_by_alua and settings.get("detect_pgpolicy") != "no":
+        detected["path_grouping_policy"] = ("group_by_tpg" if settings.get("detect_pgpolicy_use_tpg") == "yes" else "group_by_prio",)
+    return detected
+
+
+def _array_settings(model: Model, array: ArrayModel) -> dict[str, str]:
+    """Return the values that an array gets from this configuration together with the host's files."""
+    root = _read_overrides(model.overrides)
+    defaults = {**array.loaded_defaults, **model.defaults, **root.merged("defaults")}
+    of_devices = {**array.settings, **array_settings(root, array.vendor, array.product, array.revision)}
+    return {**defaults, **of_devices, **array.loaded_overrides, **root.merged("overrides")}
 
 
 def _node_without_detection(hosts: HostFacts, keyword: str) -> str:
@@ -125,8 +136,9 @@ def ignores_default(model: Model, hosts: HostFacts, keyword: str, wwid: str) -> 
 
 def _shadowing_value(model: Model, hosts: HostFacts, array: ArrayModel, keyword: str, value: str) -> str:
     """Return the value that an array uses instead of a default, or "" if it uses the default."""
-    if keyword in autodetected_keywords(model, array, {}) and not _node_without_detection(hosts, keyword):
-        return "" if _equals_autodetected(keyword, value) else _BY_ALUA
+    detected = _detected_values(model, array, {})
+    if keyword in detected and not _node_without_detection(hosts, keyword):
+        return "" if value in detected[keyword] else _BY_ALUA
     array_value = array.settings.get(keyword)
     return "" if array_value is None or same_value(keyword, value, array_value) else array_value
 

@@ -51,6 +51,7 @@ def test_effective_options_of_a_lun_and_of_its_array_model() -> None:
     netapp, pure = daemon.arrays
     assert (netapp.name, netapp.alua) == ("NETAPP LUN", True) and (pure.name, pure.alua) == ("PURE FlashArray", False)
     assert netapp.settings == {"path_checker": "tur", "no_path_retry": "12", "prio": "ontap"}
+    assert (netapp.loaded_defaults["prio"], netapp.loaded_overrides) == ("const", {"failback": "7"})
     assert daemon.effective_settings(A) == {"failback": "7", "no_path_retry": "12", "path_checker": "tur", "prio": "random", "wwid": A}
     assert daemon.effective_settings(B) == {"failback": "7", "no_path_retry": "fail", "prio": "alua"}
     assert daemon.effective_settings(C) is None and daemon.effective_settings("local") is None

@@ -52,7 +52,17 @@ class LocalMultipathd:
         """The array models that are attached to this node, sorted by vendor and product."""
         maps = self.snapshot.maps if self.snapshot is not None else {}
         alua = {self._array_models[wwid] for wwid, mpath in maps.items() if "alua" in mpath.hwhandler.split()}
-        return [ArrayModel(*model, array_settings(self._config, *model), model in alua) for model in sorted({*self._array_models.values()})]
+        revisions: dict[tuple[str, str] | None, set[str]] = {}
+        for wwid, mpath in maps.items():
+            revisions.setdefault(self._array_models.get(wwid), set()).add(mpath.revision)
+        defaults = self._config.merged("defaults")
+        overrides = self._config.merged("overrides")
+        arrays = []
+        for model in sorted({*self._array_models.values()}):
+            revision = min(revisions[model]) if len(revisions.get(model, ())) == 1 else ""
+            settings = array_settings(self._config, *model, revision)
+            arrays.append(ArrayModel(*model, settings, model in alua, revision, defaults, overrides))
+        return arrays
 
     @cached_property
     def _luns(self) -> Mapping[str, Mapping[str, str]]:

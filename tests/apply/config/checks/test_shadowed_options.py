@@ -60,6 +60,31 @@ def test_a_stored_shadowed_option_does_not_block_other_edits() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("array", "overrides", "is_refused"),
+    [
+        ({"loaded_defaults": {"detect_prio": "no"}}, "", False),
+        ({"loaded_overrides": {"detect_prio": "no"}}, SECTION.format("detect_prio yes"), False),
+        ({"loaded_defaults": {"detect_prio": "no"}}, SECTION.format("detect_prio yes"), True),
+        ({}, "defaults {\n\tdetect_prio no\n}\n", False),
+        ({"revision": "4.0"}, SECTION.format('revision "^9"\n\t\tdetect_prio no'), True),
+    ],
+)
+def test_every_section_that_can_turn_the_detection_off_counts(array, overrides, is_refused):
+    hosts = SingleArray(ArrayModel("NETAPP", "LUN", {}, alua=True, **array))
+    stored = {"overrides": {"text": overrides}} if overrides else {}
+    assert detection_findings(stored, {**stored, KEY: {"prio": "const"}}, hosts) == [("error", "prio")] * is_refused
+
+
+@pytest.mark.parametrize(
+    ("use_tpg", "detected", "other"), [("no", "group_by_prio", "group_by_tpg"), ("yes", "group_by_tpg", "group_by_prio")]
+)
+def test_only_the_grouping_that_is_detected_has_an_effect(use_tpg, detected, other):
+    stored = {"defaults": {"detect-pgpolicy-use-tpg": use_tpg}}
+    assert detection_findings(stored, {**stored, KEY: {"path-grouping-policy": detected}}) == []
+    assert detection_findings(stored, {**stored, KEY: {"path-grouping-policy": other}}) == [("error", "path-grouping-policy")]
+
+
 def test_the_option_applies_when_detection_is_off() -> None:
     own = {KEY: {"prio": "const", "path-grouping-policy": "multibus"}}
     assert detection_findings({}, {**own, "defaults": {"detect-prio": "no"}}) == [], (
