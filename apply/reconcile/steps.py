@@ -232,11 +232,10 @@ class ReconcileSteps:
         await self.ownership.withdraw(added)
         await self.trigger(attempt, added)
 
-    async def recheck_prunable(self, attempt: Attempt) -> None:
-        """Repeat `check_prunable` after a `reconfigure`. udev briefly opens each renamed map, which must not count as a use."""
-        if attempt.prunable:
+    async def wait_for_udev(self, attempt: Attempt) -> None:
+        """Wait until a renamed map has its new links, and udev has closed the maps that it probes, which must not count as a use."""
+        if attempt.renames or attempt.prunable:
             await self.udev.settle()
-        await self.check_prunable(attempt)
 
     async def check_prunable(self, attempt: Attempt) -> None:
         """Determine which unwanted lines may be removed now."""

@@ -171,7 +171,8 @@ class ApplyTransaction:
     async def _commit(self, attempt: Attempt, findings: VerifyResult) -> ApplyOutcome:
         files = attempt.desired.rendered.files
         await self.ownership.record_names(attempt.records.owned, attempt.names)
-        await self.steps.recheck_prunable(attempt)
+        await self.steps.wait_for_udev(attempt)
+        await self.steps.check_prunable(attempt)
         ready = () if findings.overridden else attempt.prunable
         outcome = verified_outcome(attempt, findings, self.clock())
         await self.store.commit(outcome, await self._committed_files(attempt, files), ready)

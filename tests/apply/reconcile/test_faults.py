@@ -310,6 +310,16 @@ async def test_a_map_that_udev_is_probing_after_its_rename_is_still_removed(node
     assert (outcome.removed, outcome.errors) == ((B,), ())
 
 
+async def test_an_apply_that_renames_a_map_ends_only_when_udev_has_made_its_links(node):
+    """The steps for a kept name tell the admin to start the map's users directly after `apply --now`."""
+    settled = []
+    node.udev.when_settled = lambda: settled.append(True)
+    await node.converge(desired(Lun(A, "a")))
+    assert not settled
+    await node.converge(desired(Lun(A, "z"), digest="d2"))
+    assert settled
+
+
 async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -> None:
     """A LUN that was removed from the configuration has no alias there, but fstab may still use the alias."""
     await node.converge(desired(Lun(A, "a"), Lun(B, "first")))
