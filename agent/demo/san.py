@@ -223,9 +223,9 @@ class SimulatedSan:
                 allow_list.write_text(f"/{raid_wwid(node)}/\n")
 
     def write_device_table(self) -> None:
-        """Give each host a multipath.conf that groups the arrays' paths by priority, as the table built into multipathd does.
+        """Give each host a multipath.conf that groups the arrays' paths by priority.
 
-        The simulated multipathd has no such table. It would put each path into a group of its own, where no path can be found slow.
+        multipathd has no built-in entry for some arrays. It would put each path into a group of its own, where no path can be found slow.
         """
         text = "devices {\n"
         for vendor, product in sorted({(pool.vendor, pool.product) for pool in self.wiring.pools}):

@@ -1,11 +1,14 @@
 """A simulated host with multipathd, for demonstrations and tests. To a client of its socket, it looks like the real daemon.
 
-It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4. It follows that version's semantics
-for `conf.d`, `wwids` and `bindings` in one directory, and for the main file beside it. A TOML file describes the LUNs and paths that the
-host sees. A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest `id`, a path `dev`, and a host port `wwpn` or
+It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4, and the configuration language of the
+chosen release. `conf.d`, `wwids` and `bindings` are in one directory, and the main file is beside it. Tests compare `show config` with the
+real parsers of 0.9.4 and 0.11.1. `tests/apply/simulated/real_parser.py` lists the differences that they allow.
+
+A TOML file describes the LUNs and paths that the host sees.
+A LUN requires `wwid`, `vendor`, `product` and `size_bytes`, a guest `id`, a path `dev`, and a host port `wwpn` or
 `address`. These are all fields, with their defaults and effects:
 
-    release = "0.11.1"              # the multipath-tools release whose quirks to simulate (see `releases`); default: 0.9.4, no quirks
+    release = "0.11.1"              # the multipath-tools release to simulate (see `releases`); default: 0.9.4 without its quirks
     backports = "recheck_wwid"      # keywords of later releases that it supports anyway, separated by spaces
 
     [[lun]]
@@ -95,7 +98,9 @@ Root and the user that runs the simulator may send any command. Other users may 
 
 The following are deliberately not simulated:
 
-- The built-in device table. `devices` contains only the entries from the files.
+- Built-in device entries for other arrays than the demo's (see `conf.dialect`).
+- The effect of a prioritizer or a hardware handler that is configured. The LUN file decides a path's priority and a map's handler.
+- `auto_resize`, and back-references in regular expressions.
 - NVMe and udev properties.
 - Files in other places. `wwids_file` and `bindings_file` are shown but not followed.
 - The reload loop that the real daemon enters for an alias with characters that device-mapper mangles.

@@ -170,12 +170,14 @@ class SimulatedMap:
 def group_paths(policy: str, paths: Sequence[SimulatedPath], *, isolate_failed: bool = False) -> list[SimulatedGroup]:
     """Group paths in table order: by descending priority, then by descending number of usable paths.
 
-    With `isolate_failed`, a failed path has an unknown priority, so `group_by_prio` puts it into a separate group.
+    With `isolate_failed`, a failed path has an unknown priority, so `group_by_prio` puts it into a separate group. If the LUN file
+    names no port group, paths with equal priorities count as one.
     """
     if policy == "multibus":
         return [SimulatedGroup(list(paths))] if paths else []
     keys: dict[str, Callable[[SimulatedPath], object]] = {
         "group_by_prio": lambda p: p.prio if p.state.alive or not isolate_failed else None,
+        "group_by_tpg": lambda p: (p.spec.port_group, p.spec.prio if p.spec.port_group is None else None),
         "group_by_serial": lambda p: p.lun.serial,
         "group_by_node_name": lambda p: p.spec.target_wwnn,
     }

@@ -296,15 +296,13 @@ class SimulatedDaemon:
         files = []
         for file in config_files(self._etc):
             try:
-                files.append(parser.parse_conf_file(file.read_bytes(), str(file)))
+                files.append(parser.parse_conf_file(file.read_bytes(), str(file), self.release))
             except OSError as error:
                 log.warning("%s: %s", file, error.strerror)
-        config, alias_errors = without_duplicate_aliases(merge_config_files(files))
+        config, alias_errors = without_duplicate_aliases(merge_config_files(files, self.release))
         for line in (*config.warnings, *alias_errors):
             log.warning("%s", line)
-        unknown = self.release.unknown_keywords
-        defaults, overrides = ({k: v for k, v in section.items() if k not in unknown} for section in (config.defaults, config.overrides))
-        return replace(config, defaults=defaults, overrides=overrides)
+        return config
 
     def _rediscover(self) -> None:
         """Rebuild the path list in discovery order. The kernel's tables keep the paths that still exist."""
@@ -533,7 +531,7 @@ def config_files(etc_dir: FilePath) -> list[FilePath]:
     """Return the configuration files in reading order. Those in `conf.d` come last, in byte order and including hidden files.
 
     The main file is beside the directory, as /etc/multipath.conf is beside /etc/multipath. A `multipath.conf` inside the directory
-    stands for the daemon's built-in settings, because no agent reads it.
+    stands for further built-in settings, because no agent reads it.
     """
     built_in, main = etc_dir / "multipath.conf", FilePath(f"{etc_dir}.conf")
     try:

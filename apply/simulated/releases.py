@@ -4,7 +4,17 @@ from dataclasses import dataclass
 
 _DATES = {(0, 9, 4): "12/19, 2022", (0, 11, 1): "01/24, 2025"}
 
-_KEYWORDS_SINCE = {"allow_usb_devices": (0, 8, 5), "eh_deadline": (0, 8, 6), "recheck_wwid": (0, 8, 6)}
+_USUAL_NUMBER = (0, 9, 4)
+
+_KEYWORDS_SINCE = {
+    "allow_usb_devices": (0, 8, 5),
+    "eh_deadline": (0, 8, 6),
+    "recheck_wwid": (0, 8, 6),
+    "detect_pgpolicy": (0, 9, 6),
+    "detect_pgpolicy_use_tpg": (0, 9, 6),
+    "auto_resize": (0, 9, 7),
+    "max_retries": (0, 9, 7),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,16 +25,20 @@ class ReleaseQuirks:
     backports: tuple[str, ...] = ()
     """The keywords of later releases that the distribution has added."""
 
+    def is_at_least(self, *number: int) -> bool:
+        """Return whether this release has the configuration language of that one."""
+        return (self.number or _USUAL_NUMBER) >= number
+
     @property
     def unknown_keywords(self) -> frozenset[str]:
-        """The keywords that this release ignores in `defaults` and `overrides`, and never lists there."""
-        newer = (keyword for keyword, since in _KEYWORDS_SINCE.items() if self.number is not None and self.number < since)
+        """The keywords that this release ignores, and never lists."""
+        newer = (keyword for keyword, since in _KEYWORDS_SINCE.items() if not self.is_at_least(*since))
         return frozenset(newer).difference(self.backports)
 
     @property
     def heading(self) -> str:
         """The first line of the help text."""
-        number = self.number or (0, 9, 4)
+        number = self.number or _USUAL_NUMBER
         return f"multipath-tools v{'.'.join(map(str, number))} ({_DATES.get(number, '01/01, 2025')})"
 
     @property
@@ -76,3 +90,6 @@ class ReleaseQuirks:
     def isolates_failed_paths(self) -> bool:
         """Whether a table that is built while a path is failed gives it a separate group, where it stays after it recovers."""
         return self.number is not None
+
+
+USUAL_RELEASE = ReleaseQuirks()

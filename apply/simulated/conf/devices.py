@@ -5,7 +5,8 @@ The table is ordered by rising precedence.
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from apply.options.posix_regex import ExpressionError, compile_regex
+from apply.options.posix_regex import compile_regex
+from apply.options.posix_regex_parser import ExpressionError
 from apply.simulated.conf.keywords import ConfValue
 from apply.simulated.lun_file import LunSpec
 

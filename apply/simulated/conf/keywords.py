@@ -3,7 +3,9 @@
 Only the simulator uses it. It is separate from `apply.syntax.keywords` and `apply.options.multipath`, so that the simulator does
 not share the mistakes of the code that it tests.
 
-Source: multipath.conf(5) of multipath-tools 0.9.4.
+The tables have the keywords of all simulated releases, and the values of 0.9.4. `dialect` adapts them to a release.
+
+Source: multipath.conf(5) and the parsers of multipath-tools 0.9.4 and 0.11.1.
 """
 
 import pwd
@@ -17,6 +19,9 @@ C_INT_MAX = 2**31 - 1
 C_UINT_MAX = 2**32 - 1
 INVALID_POLLING_INTERVAL = C_UINT_MAX - 1
 """The value in seconds that an invalid `polling_interval` gets. It effectively stops path checks."""
+MAX_OPEN_FILES = 2**20
+"""The simulated kernel's `fs.nr_open`, which is Linux's default."""
+GROUPING_POLICIES = ("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +41,8 @@ class ValueResult:
 
     value: ConfValue | None
     warning: str = ""
+    unsets: bool = False
+    """Whether the daemon stores the value as "not set", which also undoes an earlier value in the same place."""
 
 
 ValueParser = Callable[[str, str], ValueResult]
@@ -102,7 +109,7 @@ def number(low: int, high: int = C_INT_MAX, words: Mapping[str, ConfValue] | Non
     def read(keyword: str, raw: str) -> ValueResult:
         if words and raw in words:
             return ValueResult(words[raw])
-        match = re.fullmatch(r"\s*([+-]?\d{1,40})", raw)
+        match = re.fullmatch(r"\s*([+-]?\d{1,40})\s*", raw)
         if match is None:
             return _invalid_value(keyword, raw)
         value = int(match[1])
@@ -119,24 +126,57 @@ def unsigned(high: int) -> ValueParser:
     """Return a parser for an unsigned integer that is rejected, not clamped, if it is out of range."""
 
     def read(keyword: str, raw: str) -> ValueResult:
-        if re.fullmatch(r"\d{1,40}", raw) is None or int(raw) > high:
+        if re.fullmatch(r"\s*\d{1,40}\s*", raw) is None or int(raw) > high:
             return _invalid_value(keyword, raw)
         return ValueResult(ConfValue(str(int(raw)), quoted=False))
 
     return read
 
 
+def unless_zero(parser: ValueParser) -> ValueParser:
+    """Return a parser for a number that the daemon stores as "not set" if it is 0."""
+
+    def read(keyword: str, raw: str) -> ValueResult:
+        result = parser(keyword, raw)
+        is_zero = result.value is not None and result.value.text == "0"
+        return ValueResult(None, result.warning, unsets=True) if is_zero else result
+
+    return read
+
+
 def loss_timeout(keyword: str, raw: str) -> ValueResult:
-    if raw == "infinity":
-        return ValueResult(ConfValue(raw))
-    match = re.match(r"\s*(\d{1,40})", raw)
-    return ValueResult(ConfValue(str(min(int(match[1]), C_UINT_MAX)), quoted=False)) if match else _invalid_value(keyword, raw)
+    """Parse `dev_loss_tmo` as scanf does: ignore the text after the number, and wrap around. The largest value means infinity."""
+    match = re.match(r"\s*([+-]?\d{1,40})", str(C_UINT_MAX) if raw == "infinity" else raw)
+    if match is None:
+        return _invalid_value(keyword, raw)
+    seconds = min(int(match[1]), 2**64 - 1) & C_UINT_MAX
+    return ValueResult(ConfValue("infinity") if seconds == C_UINT_MAX else ConfValue(str(seconds), quoted=False))
+
+
+def open_files(keyword: str, raw: str) -> ValueResult:
+    """Parse `max_fds`. The kernel's limit is printed as `max`."""
+    result = number(0, MAX_OPEN_FILES)(keyword, str(MAX_OPEN_FILES) if raw == "max" else raw)
+    is_limit = result.value is not None and result.value.text == str(MAX_OPEN_FILES)
+    return ValueResult(ConfValue("max"), result.warning) if is_limit else result
+
+
+def uid_attributes(keyword: str, raw: str) -> ValueResult:
+    """Parse `uid_attrs`. Only words such as `sd:ID_SERIAL` are kept, and they are printed without quotes."""
+    records = [word for word in raw.split() if ":" in word]
+    return ValueResult(ConfValue(" ".join(records), quoted=False)) if records else ValueResult(None, unsets=True)
+
+
+def vendor_page(keyword: str, raw: str) -> ValueResult:
+    if raw == "undef":
+        return ValueResult(None, unsets=True)
+    return ValueResult(ConfValue(raw)) if raw == "hp3par" else _invalid_value(keyword, raw)
 
 
 def octal_mode(keyword: str, raw: str) -> ValueResult:
-    if re.fullmatch(r"[0-7]{1,5}", raw) is None or int(raw, 8) > 0o777:
+    match = re.match(r"\s*([0-7]{1,40})", raw)
+    if match is None or int(match[1], 8) > 0o777:
         return _invalid_value(keyword, raw)
-    return ValueResult(ConfValue(f"0{int(raw, 8):o}", quoted=False))
+    return ValueResult(ConfValue(f"0{int(match[1], 8):o}", quoted=False))
 
 
 def user(keyword: str, raw: str) -> ValueResult:
@@ -153,7 +193,7 @@ def user(keyword: str, raw: str) -> ValueResult:
 def reservation_key(keyword: str, raw: str) -> ValueResult:
     if raw == "file":
         return ValueResult(ConfValue(raw))
-    match = re.fullmatch(r"(?:0[xX])?([0-9a-fA-F]{1,16})(:aptpl)?", raw)
+    match = re.fullmatch(r"[xX]?([0-9a-fA-F]{1,16})(:aptpl)?", raw.removeprefix("0"))
     return (
         ValueResult(ConfValue(f"0x{int(match[1], 16):x}{match[2] or ''}", quoted=False)) if match else ValueResult(None, "parsing failed")
     )
@@ -167,17 +207,18 @@ _YES_NO: Mapping[str, str] = {"yes": "yes", "1": "yes", "no": "no", "0": "no"}
 _ON_OFF: Mapping[str, str] = {"off": "off", "no": "off", "0": "off", "on": "on", "yes": "on", "1": "on"}
 yes_no = one_of(_YES_NO)
 no_or_number = number(1, words={"no": ConfValue("no"), "0": ConfValue("no")})
-off_or_number = number(0, words={"off": ConfValue("off")})
+_OFF_OR_ZERO = {word: ConfValue(word, quoted=False) for word in ("off", "0")}
+off_or_number = number(1, words=_OFF_OR_ZERO)
 
 DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "verbosity": number(0, 4),
     "polling_interval": unsigned(INVALID_POLLING_INTERVAL),
-    "max_polling_interval": unsigned(C_UINT_MAX),
+    "max_polling_interval": unless_zero(unsigned(C_UINT_MAX)),
     "reassign_maps": yes_no,
     "multipath_dir": deprecated,
     "path_selector": counted_words(1),
-    "path_grouping_policy": one_of(_words("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name")),
-    "uid_attrs": text,
+    "path_grouping_policy": one_of(_words(*GROUPING_POLICIES)),
+    "uid_attrs": uid_attributes,
     "uid_attribute": text,
     "getuid_callout": deprecated,
     "prio": text,
@@ -186,14 +227,14 @@ DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "path_checker": text,
     "checker": text,
     "alias_prefix": text_without_slash,
-    "failback": number(0, words={w: ConfValue(w) for w in ("manual", "immediate", "followover")}),
-    "rr_min_io": number(0),
-    "rr_min_io_rq": number(0),
-    "max_fds": number(0, words={"max": ConfValue("max")}),
+    "failback": unless_zero(number(0, words={w: ConfValue(w) for w in ("manual", "immediate", "followover")})),
+    "rr_min_io": unless_zero(number(0)),
+    "rr_min_io_rq": unless_zero(number(0)),
+    "max_fds": open_files,
     "rr_weight": one_of(_words("priorities", "uniform")),
     "no_path_retry": number(1, words={"fail": ConfValue("fail"), "0": ConfValue("fail"), "queue": ConfValue("queue")}),
     "queue_without_daemon": yes_no,
-    "checker_timeout": number(0),
+    "checker_timeout": unless_zero(number(0)),
     "allow_usb_devices": yes_no,
     "pg_timeout": deprecated,
     "flush_on_last_del": yes_no,
@@ -202,8 +243,9 @@ DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "uid": user,
     "gid": user,
     "fast_io_fail_tmo": off_or_number,
-    "dev_loss_tmo": loss_timeout,
+    "dev_loss_tmo": unless_zero(loss_timeout),
     "eh_deadline": off_or_number,
+    "max_retries": number(1, 5, _OFF_OR_ZERO),
     "bindings_file": state_file,
     "wwids_file": state_file,
     "prkeys_file": state_file,
@@ -213,6 +255,8 @@ DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "retain_attached_hw_handler": yes_no,
     "detect_prio": yes_no,
     "detect_checker": yes_no,
+    "detect_pgpolicy": yes_no,
+    "detect_pgpolicy_use_tpg": yes_no,
     "force_sync": yes_no,
     "strict_timing": yes_no,
     "deferred_remove": yes_no,
@@ -235,9 +279,10 @@ DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "skip_kpartx": yes_no,
     "disable_changed_wwids": ignored_value,
     "remove_retries": number(0),
-    "max_sectors_kb": number(0),
+    "max_sectors_kb": unless_zero(number(0)),
     "ghost_delay": no_or_number,
-    "find_multipaths_timeout": number(-C_INT_MAX - 1),
+    "auto_resize": one_of(_words("never", "grow_only", "grow_shrink")),
+    "find_multipaths_timeout": unless_zero(number(-C_INT_MAX - 1)),
     "enable_foreign": text,
     "marginal_pathgroups": one_of({**_ON_OFF, "fpin": "fpin"}),
     "recheck_wwid": yes_no,
@@ -259,18 +304,19 @@ DEVICE_KEYWORDS = _parsers(
     "vendor product revision product_blacklist path_grouping_policy uid_attribute getuid_callout path_selector path_checker checker"
     " alias_prefix features hardware_handler prio prio_args failback rr_weight no_path_retry rr_min_io rr_min_io_rq pg_timeout"
     " flush_on_last_del fast_io_fail_tmo dev_loss_tmo eh_deadline user_friendly_names retain_attached_hw_handler detect_prio"
-    " detect_checker deferred_remove " + _SHARED_TAIL + " all_tg_pt vpd_vendor recheck_wwid",
-    vendor=regex,
-    product=regex,
-    revision=regex,
+    " detect_checker detect_pgpolicy detect_pgpolicy_use_tpg deferred_remove " + _SHARED_TAIL + " all_tg_pt vpd_vendor recheck_wwid",
+    vendor=text,
+    product=text,
+    revision=text,
     product_blacklist=regex,
     hardware_handler=counted_words(0),
-    vpd_vendor=one_of(_words("hp3par")),
+    vpd_vendor=vendor_page,
 )
 OVERRIDES_KEYWORDS = _parsers(
     "path_grouping_policy uid_attribute getuid_callout path_selector path_checker checker alias_prefix features prio prio_args failback"
     " rr_weight no_path_retry rr_min_io rr_min_io_rq flush_on_last_del fast_io_fail_tmo dev_loss_tmo eh_deadline user_friendly_names"
-    " retain_attached_hw_handler detect_prio detect_checker deferred_remove " + _SHARED_TAIL + " all_tg_pt recheck_wwid"
+    " retain_attached_hw_handler detect_prio detect_checker detect_pgpolicy detect_pgpolicy_use_tpg deferred_remove"
+    f" {_SHARED_TAIL} all_tg_pt recheck_wwid"
 )
 PROTOCOLS = (
     "undef", "ccw", "cciss", "scsi:fcp", "scsi:spi", "scsi:ssa", "scsi:sbp", "scsi:srp", "scsi:iscsi", "scsi:sas", "scsi:adt", "scsi:ata",
@@ -315,6 +361,8 @@ INITIAL_DEFAULTS: Mapping[str, ConfValue] = {
     "retain_attached_hw_handler": ConfValue("yes"),
     "detect_prio": ConfValue("yes"),
     "detect_checker": ConfValue("yes"),
+    "detect_pgpolicy": ConfValue("yes"),
+    "detect_pgpolicy_use_tpg": ConfValue("no"),
     "force_sync": ConfValue("no"),
     "strict_timing": ConfValue("no"),
     "deferred_remove": ConfValue("no"),
@@ -328,6 +376,7 @@ INITIAL_DEFAULTS: Mapping[str, ConfValue] = {
     "disable_changed_wwids": ConfValue("ignored"),
     "remove_retries": ConfValue("0", quoted=False),
     "ghost_delay": ConfValue("no"),
+    "auto_resize": ConfValue("never"),
     "find_multipaths_timeout": ConfValue("-10", quoted=False),
     "enable_foreign": ConfValue("NONE"),
     "marginal_pathgroups": ConfValue("off"),

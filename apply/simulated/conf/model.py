@@ -7,21 +7,19 @@ from typing import NamedTuple
 
 from apply.options.posix_regex import Regex, try_compile_regex
 from apply.simulated.conf.devices import QUEUE_IF_NO_PATH, RETAIN_HANDLER, Device, device_key, matching_devices, merge_devices
+from apply.simulated.conf.dialect import Dialect, dialect_of
 from apply.simulated.conf.keywords import (
     C_UINT_MAX,
-    DEFAULTS_KEYWORDS,
-    DEVICE_KEYWORDS,
+    FILTER_DEVICE_KEYWORDS,
     FILTER_KEYWORDS,
-    INITIAL_DEFAULTS,
     INVALID_POLLING_INTERVAL,
-    MULTIPATH_KEYWORDS,
-    OVERRIDES_KEYWORDS,
-    PROTOCOL_KEYWORDS,
     ConfValue,
     ValueParser,
+    ValueResult,
 )
 from apply.simulated.conf.parser import Block, ConfSetting, ConfWarning, ParsedFile
 from apply.simulated.lun_file import LunSpec, PathSpec
+from apply.simulated.releases import USUAL_RELEASE, ReleaseQuirks
 
 ConfOptions = Mapping[str, ConfValue]
 
@@ -115,12 +113,18 @@ class SimulatedConfig:
 
         features = tuple(pick("features").split()[1:])
         retry = pick("no_path_retry", "queue" if QUEUE_IF_NO_PATH in features else "undef")
+        policy = pick("path_grouping_policy")
+        has_alua_priorities = self.for_path(lun).prio in ("alua", "sysfs")
+        if has_alua_priorities and pick("detect_pgpolicy") == "yes":
+            policy = "group_by_tpg" if pick("detect_pgpolicy_use_tpg") == "yes" else "group_by_prio"
+        elif policy == "group_by_tpg" and not has_alua_priorities:
+            policy = "failover"
         alias = own.get("alias")
         return MapOptions(
             alias=alias.text if alias else None,
             friendly_prefix=pick("alias_prefix") if pick("user_friendly_names") == "yes" else None,
             selector=pick("path_selector"),
-            policy=pick("path_grouping_policy"),
+            policy=policy,
             features=tuple(w for w in features if w not in (QUEUE_IF_NO_PATH, RETAIN_HANDLER)),
             no_path_retry=retry,
             failback=pick("failback"),
@@ -132,8 +136,10 @@ class SimulatedConfig:
         def pick(keyword: str) -> str:
             return next(layer[keyword].text for layer in layers if keyword in layer)
 
-        is_detected = "alua" in lun.hwhandler and pick("detect_checker") == "yes"
-        return PathOptions(checker="tur" if is_detected else pick("path_checker"), prio=pick("prio"))
+        has_alua = "alua" in lun.hwhandler
+        checker = "tur" if has_alua and pick("detect_checker") == "yes" else pick("path_checker")
+        prio = "alua" if has_alua and pick("detect_prio") == "yes" else pick("prio")
+        return PathOptions(checker, prio)
 
     def is_blacklisted(self, lun: LunSpec, path: PathSpec) -> bool:
         """Return whether the daemon ignores the path. An exception overrides only blacklist rules on the same attribute."""
@@ -154,9 +160,9 @@ def _rule(text: str) -> Regex:
     return rule
 
 
-def merge_config_files(files: Iterable[ParsedFile]) -> SimulatedConfig:
+def merge_config_files(files: Iterable[ParsedFile], release: ReleaseQuirks = USUAL_RELEASE) -> SimulatedConfig:
     """Merge the files in the daemon's reading order. Later settings take precedence, and filter rules accumulate."""
-    builder = _ConfigBuilder()
+    builder = _ConfigBuilder(dialect_of(release))
     for parsed in files:
         builder.add(parsed)
     return builder.config()
@@ -165,13 +171,14 @@ def merge_config_files(files: Iterable[ParsedFile]) -> SimulatedConfig:
 class _ConfigBuilder:
     """Accumulates the settings and warnings of the configuration files, one file at a time."""
 
-    def __init__(self) -> None:
+    def __init__(self, dialect: Dialect) -> None:
+        self._dialect = dialect
         self.warnings: list[str] = []
         self._defaults: dict[str, ConfValue] = {}
         self._filters: dict[str, tuple[dict[str, list[str]], list[DeviceRule]]] = {
             name: ({w: [] for w in FILTER_ATTRIBUTES}, []) for name in ("blacklist", "blacklist_exceptions")
         }
-        self._devices: dict[tuple[str | None, ...], Device] = {}
+        self._devices: dict[tuple[str | None, ...], Device] = {device_key(device): device for device in dialect.devices}
         self._overrides: dict[str, ConfValue] = {}
         self._protocols: dict[str, dict[str, ConfValue]] = {}
         self._multipaths: list[dict[str, ConfValue]] = []
@@ -181,18 +188,19 @@ class _ConfigBuilder:
         self._file_warnings = list(parsed.warnings)
         self._end = parsed.lines + 1
         for block in parsed.blocks:
+            grammar = self._dialect.grammar.sections[block.name]
             if block.name == "defaults":
-                self._read(block, DEFAULTS_KEYWORDS, self._defaults)
+                self._read(block, grammar.keywords, self._defaults)
             elif block.name == "overrides":
-                self._read(block, OVERRIDES_KEYWORDS, self._overrides)
+                self._read(block, grammar.keywords, self._overrides)
                 for inner in _blocks(block):
-                    self._add_protocol(inner)
+                    self._add_protocol(self._read(inner, grammar.sections["protocol"].keywords, {}))
             elif block.name == "devices":
                 for inner in _blocks(block):
-                    self._add_device(inner)
+                    self._add_device(self._read(inner, grammar.sections["device"].keywords, {}))
             elif block.name == "multipaths":
                 for inner in _blocks(block):
-                    self._multipaths.append(self._read(inner, MULTIPATH_KEYWORDS, {}))
+                    self._multipaths.append(self._read(inner, grammar.sections["multipath"].keywords, {}))
             else:
                 self._add_filter(block)
         # The real daemon reads a file in one pass, so its syntax and value warnings are interleaved in line order.
@@ -204,7 +212,7 @@ class _ConfigBuilder:
     def config(self) -> SimulatedConfig:
         return SimulatedConfig(
             defaults=self._final_defaults(),
-            blacklist=self._final_filter("blacklist", _BUILT_IN_DEVNODE, "", _BUILT_IN_DEVICES),
+            blacklist=self._final_filter("blacklist", _BUILT_IN_DEVNODE, "", [*_BUILT_IN_DEVICES, *self._rules_of_devices()]),
             exceptions=self._final_filter("blacklist_exceptions", "", _BUILT_IN_PROPERTY, ()),
             devices=tuple(self._devices.values()),
             overrides=self._overrides,
@@ -216,15 +224,17 @@ class _ConfigBuilder:
     def _read(self, block: Block, parsers: Mapping[str, ValueParser], into: dict[str, ConfValue]) -> dict[str, ConfValue]:
         for item in block.items:
             if isinstance(item, ConfSetting):
-                value = self._value(item, parsers[item.keyword])
+                result = self._parse(item, parsers[item.keyword])
                 keyword = "path_checker" if item.keyword == "checker" else item.keyword
-                if value is not None:
-                    into[keyword] = value
+                if result.value is not None:
+                    into[keyword] = result.value
+                elif result.unsets:
+                    into.pop(keyword, None)
                 elif keyword == "polling_interval":
                     into.setdefault(keyword, ConfValue(str(INVALID_POLLING_INTERVAL), quoted=False))
         return into
 
-    def _value(self, setting: ConfSetting, parser: ValueParser) -> ConfValue | None:
+    def _parse(self, setting: ConfSetting, parser: ValueParser) -> ValueResult:
         result = parser(setting.keyword, setting.value)
         if result.warning == "parsing failed":
             self._warn(setting.line, f"{self._file} line {setting.line}, parsing failed: {setting.source}")
@@ -232,17 +242,16 @@ class _ConfigBuilder:
             self._warn(setting.line, f"{self._file} line {setting.line}: {result.warning}")
         elif result.warning:
             self._warn(setting.line, f"{self._file} line {setting.line}, {result.warning}")
-        return result.value
+        return result
 
-    def _add_protocol(self, block: Block) -> None:
-        options = self._read(block, PROTOCOL_KEYWORDS, {})
+    def _add_protocol(self, options: ConfOptions) -> None:
         if "type" not in options:
             self._warn(self._end, "protocol section in overrides missing type")
             return
-        self._protocols.setdefault(options["type"].text, {}).update(options)
+        protocol = options["type"].text
+        self._protocols[protocol] = {**self._protocols.pop(protocol, {}), **options}
 
-    def _add_device(self, block: Block) -> None:
-        options = self._read(block, DEVICE_KEYWORDS, {})
+    def _add_device(self, options: ConfOptions) -> None:
         if "vendor" not in options or "product" not in options:
             self._warn(self._end, f"device config in {self._file.rpartition('/')[2]} missing vendor or product parameter")
             return
@@ -254,11 +263,11 @@ class _ConfigBuilder:
         rules, devices = self._filters[block.name]
         for item in block.items:
             if isinstance(item, ConfSetting):
-                value = self._value(item, FILTER_KEYWORDS[item.keyword])
+                value = self._parse(item, FILTER_KEYWORDS[item.keyword]).value
                 if value is not None:
                     rules[item.keyword].append(value.text)
             else:
-                pair = self._read(item, {"vendor": FILTER_KEYWORDS["wwid"], "product": FILTER_KEYWORDS["wwid"]}, {})
+                pair = self._read(item, FILTER_DEVICE_KEYWORDS, {})
                 if pair:
                     devices.append((pair["vendor"].text if "vendor" in pair else None, pair["product"].text if "product" in pair else None))
 
@@ -277,12 +286,21 @@ class _ConfigBuilder:
             "polling_interval": ConfValue(str(interval), quoted=False),
             "max_polling_interval": ConfValue(str(longest), quoted=False),
         }
-        return {**INITIAL_DEFAULTS, **given, **intervals}
+        defaults = {**self._dialect.defaults, **given, **intervals}
+        if defaults["max_fds"].text == "0":
+            del defaults["max_fds"]
+        return defaults
 
-    def _final_filter(self, name: str, devnode: str, prop: str, devices: Sequence[tuple[str, ...]]) -> Filter:
+    def _rules_of_devices(self) -> list[DeviceRule]:
+        """Return the blacklist rules that `product_blacklist` makes."""
+        devices = [device for device in self._devices.values() if "product_blacklist" in device]
+        return [(device["vendor"].text, device["product_blacklist"].text) for device in devices if try_compile_regex(device["vendor"].text)]
+
+    def _final_filter(self, name: str, devnode: str, prop: str, devices: Sequence[tuple[str | None, ...]]) -> Filter:
         rules, pairs = self._filters[name]
         built_in = {"devnode": devnode, "property": prop}
         merged = {w: tuple(dict.fromkeys([*rules[w], *filter(None, [built_in.get(w)])])) for w in FILTER_ATTRIBUTES}
+        merged["protocol"] = tuple(rules["protocol"])  # The daemon keeps duplicates only of this kind.
         return Filter(merged, tuple(dict.fromkeys([*pairs, *((v, p) for v, p in devices)])))
 
     def _final_multipaths(self) -> dict[str, ConfOptions]:

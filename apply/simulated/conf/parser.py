@@ -10,7 +10,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from apply.simulated.conf.keywords import GRAMMAR, ConfSectionGrammar
+from apply.simulated.conf.dialect import dialect_of
+from apply.simulated.conf.keywords import ConfSectionGrammar
+from apply.simulated.releases import USUAL_RELEASE, ReleaseQuirks
 
 LINE_BUFFER_BYTES = 1023
 """The size of the daemon's line buffer. A longer line is split, and each piece is parsed as a separate line."""
@@ -54,10 +56,10 @@ class ParsedFile:
     lines: int
 
 
-def parse_conf_file(content: bytes, file: str) -> ParsedFile:
+def parse_conf_file(content: bytes, file: str, release: ReleaseQuirks = USUAL_RELEASE) -> ParsedFile:
     """Parse one file. `file` is the name used in warnings."""
     reader = _Parser(content, file)
-    blocks = reader.parse_section(GRAMMAR, "", top=True)
+    blocks = reader.parse_section(dialect_of(release).grammar, "", top=True)
     return ParsedFile(file, tuple(b for b in blocks if isinstance(b, Block)), tuple(reader.warnings), reader.line)
 
 

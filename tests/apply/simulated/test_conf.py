@@ -21,7 +21,7 @@ from apply.simulated.multipathd import config_files
 
 CASES: dict[str, Any] = json.loads((Path(__file__).parents[2] / "data" / "captures" / "config_cases.json").read_text())
 
-# Cases that cannot be reproduced, because the recorded output includes the real parser's built-in device table.
+# The recorded difference of this case depends on the neighbours of an entry in the real parser's built-in device table.
 BUILT_IN_DEVICES = {"053_device_section"}
 
 
@@ -62,7 +62,7 @@ def test_device_sections_merge_by_vendor_product_and_revision_and_print_in_order
     )
     assert config.warnings == ("device config in 0.conf missing vendor or product parameter",)
     section = '\tdevice {\n\t\tvendor "LAB"\n\t\tproduct "SAN.*"\n\t\tpath_grouping_policy "multibus"\n\t\tno_path_retry 9\n\t}\n'
-    assert f"devices {{\n{section}}}\n" in show_config(config)
+    assert f"\t}}\n{section}}}\n" in show_config(config)
     assert f"devices {{\n{section}}}\n" in show_config(config, LocalView([], [a_lun("x", product="SAN7")]))
     assert "devices {\n}\n" in show_config(config, LocalView([], [a_lun("x", product="OTHER")]))
 

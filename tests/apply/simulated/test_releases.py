@@ -85,3 +85,40 @@ def test_loading_a_map_brings_back_the_queueing_that_is_configured(started: Call
     host.ask(f"reload map {W}")
     assert host.maps("%Q %f") == ["- 0"]
     assert host.ask("reload map nothing") == "fail\n"
+
+
+@pytest.mark.parametrize(
+    ("release", "defaults", "expected"),
+    [
+        ("0.9.4", "", [1, 1, 1]),
+        ("0.11.1", "", [3]),
+        ("0.11.1", "detect_pgpolicy no", [1, 1, 1]),
+        ("0.11.1", "detect_prio no", [1, 1, 1]),
+        ("0.11.1", "detect_pgpolicy_use_tpg yes", [2, 1]),
+        ("0.11.1", "detect_pgpolicy no\npath_grouping_policy group_by_tpg", [2, 1]),
+        ("0.11.1", "detect_prio no\npath_grouping_policy group_by_tpg", [1, 1, 1]),
+    ],
+)
+def test_alua_decides_the_groups_since_0_9_6(host: Any, release: str, defaults: str, expected: list[int]) -> None:
+    paths = [{"dev": dev, "port_group": port_group} for dev, port_group in (("sda", 1), ("sdb", 1), ("sdc", 2))]
+    host.release = release
+    host.write_luns({**make_lun(W, "sda", "sdb", hwhandler="1 alua"), "path": paths})
+    host.allow([W])
+    host.conf(f"defaults {{\n{defaults}\n}}\n")
+    assert groups(host.start()) == expected
+
+
+def test_a_built_in_entry_takes_precedence_over_the_defaults(host: Any) -> None:
+    host.write_luns(make_lun(W, "sda", "sdb", vendor="NETAPP", product="LUN C-Mode"))
+    host.allow([W])
+    host.conf("defaults {\nno_path_retry 5\n}\n")
+    assert host.start().maps("%Q|%f") == ["on|3 queue_if_no_path pg_init_retries 50"]
+
+
+def test_product_blacklist_hides_the_disks_of_that_vendor(host: Any) -> None:
+    host.write_luns(make_lun(W, "sda", "sdb"))
+    host.allow([W])
+    assert len(host.start().maps()) == 1
+    host.conf("devices {\ndevice {\nvendor LAB\nproduct OTHER\nproduct_blacklist SAN\n}\n}\n")
+    host.reconfigure()
+    assert host.maps() == []

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.anyio
 
 MANAGED, BOOT = "3600000000000000a", "3600000000000000b"
 DEVICES = {MANAGED: ("sdaa", "sdab"), BOOT: ("sdba", "sdbb")}
-GROUPED = 'defaults {\n\tpath_grouping_policy "group_by_prio"\n}\n'
+GROUPED = 'defaults {\n\tpath_grouping_policy "group_by_prio"\n\tdetect_pgpolicy "no"\n}\n'
 
 
 class Host:
