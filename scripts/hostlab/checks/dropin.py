@@ -3,6 +3,9 @@
 `multipath -t` always reads /etc/multipath.conf and /etc/multipath/conf.d, so it runs in a private mount namespace with a temporary
 directory as /etc. Its exit status is always 0. It prints one warning per line on standard error, and the effective configuration on
 standard output. The program is unpacked once from the machine's package archive.
+
+The parameter `of` selects the tools of a Debian release by its codename. The default is the machine's release. The tools of another
+release run with that release's C library.
 """
 
 import os
@@ -18,6 +21,7 @@ from pathlib import Path
 
 from scripts.hostlab import cache
 from scripts.hostlab.errors import LabError
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.packages import Archive, release, sources
 
 REQUIRE = "PATHMESH_REQUIRE_LAB"
@@ -26,14 +30,18 @@ _TIMESTAMP = re.compile(r"^[0-9]+\.[0-9]+ \| ", re.MULTILINE)
 _ACCOUNTS = (Path("/etc/passwd"), Path("/etc/group"), Path("/etc/nsswitch.conf"))  # The parser looks up owner names.
 _PARSE_SCRIPT = """
 mount --bind "$1" /etc || exit
+shift
 for each in /etc/sets/*; do
     ln -sfn "$each" /etc/current || exit
-    "$2" -t > "$each/out" 2> "$each/err"
+    timeout 15 "$@" -t > "$each/out" 2> "$each/err"
     echo $? > "$each/status"
 done
 """
 _NO_PROGRAM = ("", "126", "127")
-"""Exit statuses that mean the program did not run. A crash, in contrast, is blamed on the file."""
+"""Exit statuses that mean the program did not run. A crash or a hang, in contrast, is blamed on the file.
+
+Since 0.10.0, the parser never ends after an invalid `polling_interval`.
+"""
 _RELEASE = re.compile(r"multipath-tools v([0-9]+)\.([0-9]+)\.([0-9]+)")
 
 
@@ -45,16 +53,27 @@ class ParserResult:
     effective: str
 
 
-def tools() -> Path:
+def tools(of: str = "") -> Path:
     """Return the directory of the unpacked tools, downloading them if needed. Raises LabError if they are unavailable."""
-    target = cache.entry_path("multipath", release(), [path.read_text() for path in sources()])
-    return cache.build_entry(target, _unpack)
+    return cache.build_entry(_cache_entry(of), lambda directory: _unpack(directory, of))
 
 
-def _unpack(directory: Path) -> None:
+def _is_foreign(of: str) -> bool:
+    return of not in ("", release())
+
+
+def _cache_entry(of: str) -> Path:
+    kind = f"{of}-multipath" if _is_foreign(of) else "multipath"
+    return cache.entry_path(kind, release(), [path.read_text() for path in sources()])
+
+
+def _unpack(directory: Path, of: str) -> None:
     work = directory / "work"
     work.mkdir()
-    Archive(work).unpack(["multipath-tools"], directory, with_libraries=True)
+    if _is_foreign(of):
+        Archive(work, of).unpack(["multipath-tools", "libc6", "libgcc-s1"], directory, with_libraries=True)
+    else:
+        Archive(work).unpack(["multipath-tools"], directory, with_libraries=True)
     shutil.rmtree(work)
     for unneeded in ("etc", "usr/share", "var"):
         shutil.rmtree(directory / unneeded, ignore_errors=True)
@@ -76,7 +95,7 @@ def check_files(files: Mapping[str, bytes], shown: str = "") -> ParserResult:
     return check_each([files], shown)[0]
 
 
-def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[ParserResult]:
+def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "", of: str = "") -> list[ParserResult]:
     """Parse several independent sets of files. They share one namespace, so a set takes only a few hundredths of a second."""
     with tempfile.TemporaryDirectory(prefix="pathmesh-dropin-") as directory:
         etc = Path(directory) / "etc"
@@ -91,7 +110,7 @@ def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[Par
             (set_dir / "multipath" / "conf.d").mkdir(parents=True)
             for name, content in files.items():
                 (set_dir / name if name == "multipath.conf" else set_dir / "multipath" / name).write_bytes(content)
-        result = _run(["sh", "-c", _PARSE_SCRIPT, "sh", str(etc), str(_program(tools()))], _SECONDS + _SECONDS_EACH * len(sets))
+        result = _run(["sh", "-c", _PARSE_SCRIPT, "sh", str(etc), *_command(of)], _SECONDS + _SECONDS_EACH * len(sets))
         outputs = [tuple(_read(set_dir / name) for name in ("status", "err", "out")) for set_dir in set_dirs]
     failure = next((f"exit {status.strip()}: {err}" for status, err, _ in outputs if status.strip() in _NO_PROGRAM), "")
     if result.returncode or failure:
@@ -112,10 +131,10 @@ def _parser_result(status: str, errors: str, effective: str, prefix: str) -> Par
     return ParserResult((*warnings, *crashed), effective)
 
 
-@lru_cache(maxsize=1)
-def version() -> tuple[int, int, int]:
+@lru_cache
+def version(of: str = "") -> tuple[int, int, int]:
     """Return the version of the tools. Raises LabError if they are unavailable or do not report it."""
-    result = _run([str(_program(tools())), "-h"], _SECONDS)
+    result = _run([*_command(of), "-h"], _SECONDS)
     match = _RELEASE.search(result.stdout + result.stderr)
     if match is None:
         raise LabError("the tools do not report their version")
@@ -123,13 +142,12 @@ def version() -> tuple[int, int, int]:
     return major, minor, patch
 
 
-def why_not() -> str:
+def why_not(of: str = "") -> str:
     """Return the reason why the parser cannot run, or an empty string. Downloads it only if `PATHMESH_REQUIRE_LAB` is set."""
     try:
-        target = cache.entry_path("multipath", release(), [path.read_text() for path in sources()])
-        if not target.is_dir() and not os.environ.get(REQUIRE):
+        if not _cache_entry(of).is_dir() and not os.environ.get(REQUIRE):
             return "multipath-tools are not unpacked: ./scripts/check-dropin --fetch"
-        check_files({"multipath.conf": b"defaults {\n}\n"})
+        check_each([{"multipath.conf": b"defaults {\n}\n"}], of=of)
     except LabError as error:
         return error.message
     return ""
@@ -142,13 +160,25 @@ def _program(root: Path) -> Path:
     raise LabError(f"{root} holds no multipath", f"rm -r {root}")
 
 
+def _command(of: str) -> list[str]:
+    """Return the command that runs `multipath` with its own libraries."""
+    root = tools(of)
+    directories = [root / "lib", root / "usr/lib", *root.glob("lib/*-linux-gnu"), *root.glob("usr/lib/*-linux-gnu")]
+    libraries = ":".join(map(str, directories))
+    if not _is_foreign(of):
+        return ["env", f"LD_LIBRARY_PATH={libraries}", str(_program(root))]
+    for directory in directories:
+        for loader in directory.glob("ld-linux*.so.*"):
+            if not loader.is_symlink():
+                return [str(loader), "--library-path", libraries, str(_program(root))]
+    raise LabError(f"{root} holds no dynamic loader", f"rm -r {root}")
+
+
 def _run(command: Sequence[str], seconds: float) -> "subprocess.CompletedProcess[str]":
-    """Run a command with the tools' libraries in a private mount namespace."""
-    root = tools()
-    libraries = [str(path) for path in (root / "lib", *root.glob("lib/*-linux-gnu"), *root.glob("usr/lib/*-linux-gnu")) if path.is_dir()]
+    """Run a command in a private mount namespace."""
     private = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
     cache.require_tools(["unshare", "mount"], "the parser's mount namespace")
-    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LD_LIBRARY_PATH": ":".join(libraries), "LC_ALL": "C"}
+    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C"}
     try:
         return subprocess.run(
             [*private, *command], capture_output=True, text=True, errors="replace", timeout=seconds, check=False, env=environment
@@ -164,7 +194,8 @@ def main(args: list[str]) -> int:
         return 2
     try:
         if args[0] == "--fetch":
-            print(tools())
+            for name in dict.fromkeys((release(), *RELEASES)):
+                print(tools(name))
             return 0
         verdict = check_directory(Path(args[0]))
     except (LabError, OSError) as error:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 import pytest
 
 from apply.files.render import OVERRIDES_DROP_IN
+from apply.multipathd.config_reply import read_config_reply
 from apply.options.values import Choice, Features, Integer, ReservationKey
 from apply.syntax.effective_value import same_value
 from apply.syntax.keywords import (
@@ -37,6 +38,7 @@ from apply.syntax.reader import Statement, read_conf
 from scripts.hostlab.checks import dropin
 from scripts.hostlab.checks.rendered_files import UNSUPPORTED_VALUES, unexpected_warnings
 from store.codes.entry import Severity
+from tests.apply.simulated.real_parser import simulator_differences
 
 pytestmark = pytest.mark.usefixtures("real_parser")
 
@@ -121,10 +123,10 @@ class TextGenerator:
                 yield self._line(depth, name, roll.choice(("5", "yes", "x", "a b", "")))
             else:
                 yield roll.choice(("", "   ", "# comment", "! x", "\t# x }"))
-        # The parser prints an exception or a blacklist of a vendor alone without its closing brace, so both are always there.
-        if "vendor" in names:
-            yield self._line(depth, "vendor", f"V{roll.randint(0, 3)}")
-            yield self._line(depth, "product", "P")
+        # A section of `devices` needs both keywords. For a blacklist entry, one is enough.
+        for name, value in (("vendor", f"V{roll.randint(0, 3)}"), ("product", "P")):
+            if name in names and (grammar is DEVICE or roll.random() < 0.7):
+                yield self._line(depth, name, value)
         if "type" in names and roll.random() < 0.7:
             yield self._line(depth, "type", roll.choice(("scsi:fcp", "nvme:tcp")))
 
@@ -163,13 +165,15 @@ class Case(NamedTuple):
     verdict: dropin.ParserResult
 
 
+def files_of(text: str) -> dict[str, bytes]:
+    return {f"conf.d/{OVERRIDES_DROP_IN}": (text if text.endswith("\n") else text + "\n").encode()}
+
+
 @lru_cache(maxsize=1)
 def parsed_cases() -> list[Case]:
     """Return all cases. One run of the parser checks each text separately."""
     texts = [TextGenerator(seed).text() for seed in SEEDS]
-    verdicts = dropin.check_each(
-        [{f"conf.d/{OVERRIDES_DROP_IN}": (text if text.endswith("\n") else text + "\n").encode()} for text in texts]
-    )
+    verdicts = dropin.check_each([files_of(text) for text in texts])
     return [Case(*each) for each in zip(SEEDS, texts, verdicts, strict=True)]
 
 
@@ -232,15 +236,20 @@ def same(keyword: str, wanted: str, got: str | None) -> bool:
     return same_value(keyword, wanted.strip().removeprefix("+"), got)
 
 
-def unlisted(text: str, effective: str) -> list[str]:
+def filter_values(root: Statement) -> set[tuple[str, str, str]]:
+    """Return the section, keyword and value of each filter rule, and of the vendor and the product of each device rule."""
+    values = set()
+    for section in root.sections(*FILTERS):
+        keywords = FILE_GRAMMAR.sections[section.keyword].keywords
+        values |= {(section.keyword, each.keyword, each.value) for each in section.children if each.keyword in keywords}
+        for device in section.sections("device"):
+            values |= {(section.keyword, *setting) for setting in device.values("vendor", "product").items()}
+    return values
+
+
+def unlisted(text: str, effective: Statement) -> list[tuple[str, str, str]]:
     """Return the filter rules that are not in effect."""
-    return [
-        each.keyword
-        for section in read_conf(text).children
-        for each in section.children
-        if section.keyword in FILTERS and each.value is not None and each.keyword in FILE_GRAMMAR.sections[section.keyword].keywords
-        if f"\t{each.keyword} {quote(each.value)}\n" not in effective.partition(f"\n{section.keyword} {{")[2]
-    ]
+    return sorted(filter_values(read_conf(text)) - filter_values(effective))
 
 
 # -- the tests --------------------------------------------------------------------------------------------------------
@@ -258,16 +267,27 @@ def test_an_accepted_text_has_no_unreported_problem() -> None:
 
 def test_an_accepted_text_takes_effect_as_written() -> None:
     compared = set()
+    unbalanced = 0
     for case in parsed_cases():
         if is_refused(case.text):
             continue
-        effective = read_conf(case.verdict.effective)
+        effective = read_config_reply(case.verdict.effective)
         for (place, keyword), value in settings(case.text).items():
             got = found(effective, place, keyword)
             assert same(keyword, value, got), f"seed {case.seed}: {place} {keyword} {value!r} is {got!r}:\n{case.text}"
             compared.add((place[0], keyword))
-        assert unlisted(case.text, case.verdict.effective) == [], f"seed {case.seed}:\n{case.text}"
+        assert unlisted(case.text, effective) == [], f"seed {case.seed}:\n{case.text}"
+        unbalanced += case.verdict.effective.count("{\n") != case.verdict.effective.count("}\n")
+    assert unbalanced > 5, "too few blacklist entries lack a vendor or a product"
     assert len(compared) > 60, "too few settings were compared to prove anything"
+
+
+def test_each_release_gives_a_readable_reply_for_an_accepted_text_and_the_simulator_the_same(debian: str) -> None:
+    accepted = [case for case in parsed_cases() if not is_refused(case.text)]
+    verdicts = dropin.check_each([files_of(case.text) for case in accepted], of=debian)
+    for case, verdict in zip(accepted, verdicts, strict=True):
+        assert unlisted(case.text, read_config_reply(verdict.effective)) == [], f"seed {case.seed}:\n{case.text}"
+        assert simulator_differences(files_of(case.text), verdict.effective, debian) == [], f"seed {case.seed}:\n{case.text}"
 
 
 def test_parser_warnings_about_a_refused_text_were_reported_too() -> None:
