@@ -15,9 +15,6 @@ from apply.options.values import ValueType, YesNo
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import Statement
 
-_MISPRINTED = frozenset({"force_sync", "retrigger_tries"})
-"""multipath-tools 0.9.4 always prints `yes` and `0` for these. It also prints `max` for a `max_fds` that equals the system limit."""
-
 _TYPES: Mapping[str, ValueType] = {
     **{keyword: option.type for keyword, option in OPTIONS_BY_KEYWORD.items()},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
@@ -88,8 +85,8 @@ def same_value(key: str, wanted: str, actual: str | None) -> bool:
     """Return whether `actual` (None if the keyword is not set) is equivalent to `wanted`."""
     if actual is None:
         return False
-    if key in _MISPRINTED or (key == "max_fds" and actual == "max"):
-        return True
+    if key == "max_fds" and actual == "max":
+        return True  # multipathd prints this for any number that reaches the system's limit
     if key == "reservation_key":
         return _normalize_hex(wanted) == _normalize_hex(actual)
     return wanted == actual or (key not in _VERBATIM and _canonical(key, wanted) == _canonical(key, actual))

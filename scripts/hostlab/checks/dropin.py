@@ -142,6 +142,11 @@ def version(of: str = "") -> tuple[int, int, int]:
     return major, minor, patch
 
 
+def misprinted_keywords(of: str = "") -> frozenset[str]:
+    """Return the defaults that `multipath -t` overwrites before it prints them. The daemon prints them correctly."""
+    return frozenset({"force_sync", "retrigger_tries"} if version(of) <= (0, 9, 4) else ())
+
+
 def why_not(of: str = "") -> str:
     """Return the reason why the parser cannot run, or an empty string. Downloads it only if `PATHMESH_REQUIRE_LAB` is set."""
     try:

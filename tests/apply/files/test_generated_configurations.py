@@ -108,9 +108,10 @@ def rules_of(sections):
 # -- What the daemon makes of it --------------------------------------------------------------------------------------
 
 
-def kept_settings(case, version):
+def kept_settings(case, debian):
     """Return the settings of the files, as the daemon keeps them."""
-    ignored = IGNORED_KEYWORDS | STATE_FILES if version >= (0, 9, 7) else IGNORED_KEYWORDS
+    ignored = IGNORED_KEYWORDS | STATE_FILES if dropin.version(debian) >= (0, 9, 7) else IGNORED_KEYWORDS
+    ignored = ignored | dropin.misprinted_keywords(debian)
     settings = {(place, keyword): value for (place, keyword), value in settings_of(case.sections).items() if keyword not in ignored}
     interval, longest = (("defaults",), "polling_interval"), (("defaults",), "max_polling_interval")
     if interval in settings and longest in settings:
@@ -141,11 +142,11 @@ def as_printed(rules):
     return [rule for number, rule in enumerate(printed) if rule not in printed[:number]]
 
 
-def misread(case, version):
+def misread(case, debian):
     """Return everything that Pathmesh reads from the reply otherwise than the files have it."""
     reply = as_section(read_config_reply(case.result.effective)).sections
     read = settings_of(reply)
-    written = kept_settings(case, version)
+    written = kept_settings(case, debian)
     wrong = []
     for (place, keyword), value in written.items():
         if not is_read_as_written(place, keyword, value, read):
@@ -184,7 +185,7 @@ def assert_all_pass(all_cases, judge):
 
 @each_sample
 def test_pathmesh_reads_what_the_files_contain(debian, seeds):
-    assert_all_pass(cases(debian, seeds), lambda case: misread(case, dropin.version(debian)))
+    assert_all_pass(cases(debian, seeds), lambda case: misread(case, debian))
 
 
 @each_sample
@@ -215,7 +216,7 @@ def test_the_seeds_reach_the_quirks_of_the_reply(debian):
 def test_both_judges_notice_a_changed_reply(debian, line, changed):
     case = next(case for case in cases(debian, SEEDS) if "\t\talias " in case.result.effective)
     reply = re.sub(line, changed, case.result.effective, count=1)
-    assert misread(case._replace(result=dropin.ParserResult(case.result.warnings, reply)), dropin.version(debian))
+    assert misread(case._replace(result=dropin.ParserResult(case.result.warnings, reply)), debian)
     assert simulator_differences(case.files, reply, debian)
 
 

@@ -95,7 +95,7 @@ def assert_parser_accepts(model: Model) -> None:
     wrong = {
         key: (value, effective.get(key))
         for key, value in wanted.merged("defaults").items()
-        if not same_value(key, value, effective.get(key))
+        if not same_value(key, value, effective.get(key)) and key not in dropin.misprinted_keywords()
     }
     over = found.merged("overrides")
     wrong |= {key: (value, over.get(key)) for key, value in wanted.merged("overrides").items() if not same_value(key, value, over.get(key))}

@@ -8,7 +8,7 @@ from apply.options.option import Option, Scope
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.effective_value import same_value
 from apply.syntax.reader import read_conf
-from scripts.hostlab.checks.dropin import check_files, why_not
+from scripts.hostlab.checks.dropin import check_files, misprinted_keywords, why_not
 
 TOOLS = (0, 9, 4)
 NOT_BUILT_IN = "is not compiled in"
@@ -51,10 +51,10 @@ def test_defaults() -> None:
         assert [line for line in verdict.warnings if NOT_BUILT_IN not in line] == []
         effective = read_conf(verdict.effective).merged("defaults")
         for key, value in read_conf(content.decode()).merged("defaults").items():
-            if not (value == "fpin" and verdict.warnings):
+            if not (value == "fpin" and verdict.warnings) and key not in misprinted_keywords():
                 assert same_value(key, value, effective.get(key)), (key, value, effective.get(key))
                 seen.add(key)
-    assert {option.keyword for option in options(Scope.DEFAULTS)} - {"prio_args"} <= seen
+    assert {option.keyword for option in options(Scope.DEFAULTS)} - {"prio_args", *misprinted_keywords()} <= seen
 
 
 def test_luns() -> None:

@@ -28,7 +28,9 @@ def _without_other_arrays(reply: str, debian: str) -> str:
 
 
 def _without_forced_values(reply: str, debian: str) -> str:
-    return re.sub(r"\n\t(force_sync|retrigger_tries) .*", "", reply) if dropin.version(debian) == (0, 9, 4) else reply
+    for keyword in dropin.misprinted_keywords(debian):
+        reply = re.sub(rf"\n\t{keyword} .*", "", reply)
+    return reply
 
 
 def _without_fpin(reply: str, debian: str) -> str:

@@ -27,8 +27,6 @@ EQUAL = [
     ("marginal_pathgroups", "on", "yes"),
     ("polling_interval", "007", "7"),
     ("hardware_handler", "1 alua", "1 alua"),
-    ("force_sync", "no", "yes"),
-    ("retrigger_tries", "7", "0"),
     ("max_fds", "1048576", "max"),
 ]
 DIFFERENT = [
@@ -50,6 +48,8 @@ DIFFERENT = [
     ("alias", "on", "yes"),
     ("alias", "1", "queue"),
     ("alias", "a", None),
+    ("force_sync", "no", "yes"),
+    ("retrigger_tries", "7", "0"),
     ("retrigger_delay", "7", "0"),
     ("max_fds", "1048576", "1024"),
     ("max_fds", "2048", None),

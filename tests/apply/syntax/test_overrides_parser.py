@@ -273,6 +273,8 @@ def test_an_accepted_text_takes_effect_as_written() -> None:
             continue
         effective = read_config_reply(case.verdict.effective)
         for (place, keyword), value in settings(case.text).items():
+            if keyword in dropin.misprinted_keywords():
+                continue
             got = found(effective, place, keyword)
             assert same(keyword, value, got), f"seed {case.seed}: {place} {keyword} {value!r} is {got!r}:\n{case.text}"
             compared.add((place[0], keyword))
