@@ -38,7 +38,7 @@ def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, access
     assert not key.is_visible()
     node(page, "n2").get_by_text("Technical details").click()
     assert key.is_visible()
-    assert found.locator("h3").all_inner_texts() == ["queueing: for a limited time", "Path group 1", "Path group 2"]
+    assert found.locator("h3").all_inner_texts() == ["queueing: for a limited time", "Path group 1 (2)"]
     line = found.locator(".path", has=page.locator(".dev:text-is('sda')")).element_handle()
     transport, _, ends = path_id(n2, 1).partition(":")
     port, _, target = ends.partition(">")
