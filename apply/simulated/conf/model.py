@@ -35,6 +35,7 @@ _BUILT_IN_DEVICES = tuple(
         "(Intel|INTEL):VTrak V-LUN", "Promise:VTrak V-LUN", "Promise:Vess V-LUN",
     )
 )  # fmt: skip
+_ACCESS_KEYWORDS = frozenset({"mode", "uid", "gid"})
 FILTER_ATTRIBUTES = ("devnode", "wwid", "property", "protocol")
 DeviceRule = tuple[str | None, str | None]
 
@@ -312,8 +313,21 @@ class _ConfigBuilder:
             wwid = entry["wwid"].text
             if wwid in merged:
                 self.warnings.append(f"merge_mptable: duplicate multipath config section for {wwid}")
-            merged.setdefault(wwid, {}).update(entry)
+            merged[wwid] = _merge_multipaths(merged.get(wwid, {}), entry)
         return {wwid: merged[wwid] for wwid in sorted(merged)}
+
+
+def _merge_multipaths(earlier: ConfOptions, later: ConfOptions) -> dict[str, ConfValue]:
+    """Merge two sections for one WWID. If the later one has `mode`, `uid` or `gid`, it decides which of the three are set."""
+    merged = {**earlier, **later}
+    if later.keys().isdisjoint(_ACCESS_KEYWORDS):
+        return merged
+    for keyword in _ACCESS_KEYWORDS & earlier.keys():
+        if keyword not in later:
+            del merged[keyword]
+        elif int(later[keyword].text, 8) == 0:
+            merged[keyword] = earlier[keyword]
+    return merged
 
 
 def without_duplicate_aliases(config: SimulatedConfig) -> tuple[SimulatedConfig, tuple[str, ...]]:

@@ -4,7 +4,7 @@ Pathmesh must read from the reply what the files contain, and the simulator must
 """
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from functools import cache
 from typing import NamedTuple
 
@@ -32,6 +32,7 @@ pytestmark = pytest.mark.slow
 FILTERS = ("blacklist", "blacklist_exceptions")
 IDENTIFIERS = {"device": ("vendor", "product", "revision"), "protocol": ("type",), "multipath": ("wwid",)}
 IGNORED_KEYWORDS = {"config_dir", "multipath_dir", "getuid_callout", "pg_timeout", "disable_changed_wwids"}
+ACCESS_KEYWORDS = {"mode", "uid", "gid"}
 STATE_FILES = {"bindings_file", "wwids_file", "prkeys_file"}
 
 
@@ -121,6 +122,13 @@ def kept_settings(case, debian):
     return settings
 
 
+def contested_access(sections):
+    """Return the owners and modes of the WWIDs for which several sections set some. The daemon does not merge them one by one."""
+    multipaths = [dict(section.settings) for top in sections if top.name == "multipaths" for section in top.sections]
+    uses = Counter(values["wwid"] for values in multipaths if values.keys() & ACCESS_KEYWORDS)
+    return {(("multipath", wwid), keyword) for wwid, count in uses.items() if count > 1 for keyword in ACCESS_KEYWORDS}
+
+
 def is_read_as_written(place, keyword, written, read):
     actual = read.get((place, keyword))
     if same_value(keyword, written, actual):
@@ -147,9 +155,10 @@ def misread(case, debian):
     reply = as_section(read_config_reply(case.result.effective)).sections
     read = settings_of(reply)
     written = kept_settings(case, debian)
+    contested = contested_access(case.sections)
     wrong = []
     for (place, keyword), value in written.items():
-        if not is_read_as_written(place, keyword, value, read):
+        if (place, keyword) not in contested and not is_read_as_written(place, keyword, value, read):
             wrong.append(f"{place} {keyword}: wrote {value!r}, read {read.get((place, keyword))!r}")
     for place, keyword in read.keys() - written.keys():
         has_built_in_values = place[0] in ("defaults", "device")
@@ -196,6 +205,13 @@ def test_no_setting_of_the_files_is_reported_as_unread(debian, seeds):
 @each_sample
 def test_the_simulator_gives_the_same_reply(debian, seeds):
     assert_all_pass(cases(debian, seeds), lambda case: simulator_differences(case.files, case.result.effective, debian))
+
+
+@pytest.mark.parametrize("later", ["gid 0", "uid 7", "mode 0660\ngid 3", "failback manual"])
+def test_the_simulator_merges_owners_and_modes_as_the_parser_does(debian, later):
+    sections = "".join(f"multipath {{\nwwid w\n{settings}\n}}\n" for settings in ("mode 0600\ngid 6", later))
+    files = {MAIN_FILE: f"multipaths {{\n{sections}}}\n".encode()}
+    assert simulator_differences(files, dropin.check_each([files], of=debian)[0].effective, debian) == []
 
 
 def test_the_seeds_reach_the_quirks_of_the_reply(debian):
