@@ -21,7 +21,7 @@ def _direct_use(devices: Collection[str], root: Path) -> str:
         for device in inventory.with_partitions(name):
             if use := first_use(inventory.holders(device), inventory.uses(device)):
                 return f"{device.kernel} is {use}"
-            if programs := {process.program for process in inventory.processes.openers(device.number) if not process.is_multipathd}:
+            if programs := {process.program for process in inventory.processes.openers(device.number) if not process.is_probe}:
                 return f"{device.kernel} is opened by {', '.join(sorted(programs))}"
     return f"its paths may be in use, and {describe_unread(inventory.unread)[0]}" if inventory.unread else ""
 

@@ -36,11 +36,12 @@ async def test_a_mounted_partition_and_a_holder_are_direct_uses(root: Path) -> N
     assert await direct_use(["sda"], root) == "sda is held by dm-7"
 
 
-async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(tmp_path: Path) -> None:
+async def test_an_open_device_is_a_direct_use_unless_it_is_only_inspected(tmp_path: Path) -> None:
     root = tmp_path
     host = DiskHost(root)
     host.disks("sda sdb")
     host.process(5, "multipathd", "sda", "sdb")
+    host.process(4, "(udev-worker)", "sda")  # An apply itself makes udev inspect the paths.
     host.process(7, "kvm", "sdb", cgroup="0::/qemu.slice/100.scope")
     assert await direct_use(["sda"], root) == ""
     assert await direct_use(["sda", "sdb"], root) == "sdb is opened by kvm 100"
