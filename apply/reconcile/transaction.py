@@ -142,7 +142,9 @@ class ApplyTransaction:
             return await self._roll_back(attempt, [to_finding(error)])
         if findings.broken or findings.failed_checkers:
             rejected = await self.checkers.reject(attempt, findings.failed_checkers)
-            return await self._roll_back(attempt, [*rejected, *findings.errors])
+            # The errors outlast the rollback, which creates the missing maps from the previous files.
+            causes = [error for error in findings.errors if error.code != WWID_CREATE_FAILED]
+            return await self._roll_back(attempt, [*rejected, *causes])
         self.failpoint("apply.verified")
         return await self._commit(attempt, findings)
 

@@ -147,18 +147,13 @@ def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
 def _without_map(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     errors = []
     for wwid in sorted(keys_not_in(wanted.names, live.maps)):
-        is_visible = wwid in live.lun_paths
-        is_ignored = not is_visible and wwid in wanted.attached and wwid not in wanted.arriving
-        if wwid in wanted.working:
-            # The rollback restores this map, and the errors outlast it. Only a blacklist adds something to the report of the loss.
-            if is_ignored:
-                message = f"multipathd ignored the disks of {wwid} when the configuration was loaded"
-                errors.append(Finding(WWID_BLACKLISTED, message, ids=(wwid,)))
-        elif is_visible:
+        if wwid in live.lun_paths:
             message = f"the paths of {wwid} are visible, but multipathd did not create a map"
             errors.append(Finding(WWID_CREATE_FAILED, message, ids=(wwid,)))
-        elif is_ignored:
+        elif wwid in wanted.attached and wwid not in wanted.arriving:
             message = f"the disks of {wwid} are attached, but multipathd ignores them"
+            if wwid in wanted.working:  # the rollback restores this map, and the error outlasts it
+                message = f"multipathd ignored the disks of {wwid} when the configuration was loaded"
             errors.append(Finding(WWID_BLACKLISTED, message, ids=(wwid,)))
     return errors
 

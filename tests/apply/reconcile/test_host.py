@@ -290,7 +290,7 @@ async def test_a_configuration_that_kills_maps_is_rolled_back(host: RestartableH
         host.timing = IMPATIENT
         outcome = await host.converge(broken())
         assert outcome.state is ApplyState.FAILED
-        assert {e.code for e in outcome.errors} >= {"reconfigure-failed"}
+        assert {e.code for e in outcome.errors} == {"reconfigure-failed"}, "the map is back, so it is not missing"
         assert "apply.rollback.restored" in host.points
         assert {**await host.state(), "outcome": None} == {**good, "outcome": None}
         assert (outcome.desired, outcome.applied) == ("bad", "d1")

@@ -89,10 +89,10 @@ def test_wrong_names_missing_maps_and_absent_luns() -> None:
     assert "364" in findings.notes[0].message
 
 
-def test_a_map_that_the_rollback_restores_is_not_reported_as_missing() -> None:
-    names = {"361": "361", "362": "362"}
-    findings = verify_host(WantedState(MAIN, names, working=names, attached={"362"}), snapshot(orphans=("361",)))
-    assert [error.wwid for error in findings.broken] == ["361", "362"]
+def test_a_blacklist_that_the_rollback_removes_is_reported_as_past() -> None:
+    names = {"362": "362"}
+    findings = verify_host(WantedState(MAIN, names, working=names, attached={"362"}), snapshot())
+    assert [error.wwid for error in findings.broken] == ["362"]
     assert [(error.code, error.message) for error in findings.luns] == [
         ("wwid-blacklisted", "multipathd ignored the disks of 362 when the configuration was loaded")
     ]
