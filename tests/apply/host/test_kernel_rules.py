@@ -24,8 +24,8 @@ UNRELATED = {
 }
 """The reads that do not concern storage devices: each module with the end of the one path that it may build."""
 
-_BELOW_THE_KERNEL = re.compile(r"(?:^|/)(?:sys|proc|class|block)/|\{[^{}]*(?:sysfs|proc\b|device\.directory)[^{}]*\}/")
-"""A path through a mount point, through a top directory of sysfs, or from a variable that is named after one."""
+_BELOW_THE_KERNEL = re.compile(r"(?:^|(?<!/dev)/)(?:sys|proc|class|block)/|\{[^{}]*(?:sysfs|proc\b|device\.directory)[^{}]*\}/")
+"""A path through a mount point, through a top directory of sysfs, or from a variable that is named after one. /dev/block is udev's."""
 _WORDS = re.compile(r"sys\b|sysfs|proc\b|\bclass/|\"class\"|block[/\"]|\.directory")
 
 
