@@ -236,7 +236,7 @@ class Lvm:
 
 
 def _rejects(patterns: str, name: str) -> bool:
-    """Return whether a filter, as `lvmconfig` prints it, rejects a name. An invalid one makes every other command of LVM fail."""
+    """Return whether a filter, as `lvmconfig` prints it, rejects a name. A malformed filter may accept it."""
     try:
         return action_for(strings_in(patterns), [name]) is Action.REJECT
     except ValueError:

@@ -43,7 +43,7 @@ _Branches = list[list[_Term]]
 
 
 def action_for(patterns: Sequence[str], names: Iterable[str]) -> Action:
-    """Return what a filter does with a device that has these names. Raises ValueError for a pattern that LVM would not accept.
+    """Return what a filter does with a device that has these names. Raises ValueError for a malformed pattern.
 
     The first pattern that matches decides on each name. One accepted name outweighs all rejected ones. LVM accepts a device for which
     the result is NONE.

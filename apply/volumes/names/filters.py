@@ -47,7 +47,7 @@ def filter_obstacle(filters: LvmFilters, rename: Rename, devices: Sequence[Filte
     if not affected:
         return None
     if filters.unknown:
-        return Obstacle(f"LVM's filters are unknown ({filters.unknown})", f"Correct lvm.conf, until `pvs` reports no error. {_APPLY}")
+        return Obstacle(f"LVM's filters are unknown ({filters.unknown})", f"Correct LVM's settings in /etc/lvm. {_APPLY}")
     first = affected[0]
     is_visible = _passes(filters, first, first.name)
     alike = [device for device in devices if _passes(filters, device, device.name) == is_visible]
