@@ -8,8 +8,9 @@
 | `archive` | an automount that is armed but not mounted | the file system's UUID |
 | `swap` | a swap area | its label |
 | `pool` | a logical volume, its mount and a writer | /dev/data/volume |
+| `fenced` | a volume group with an active volume | the map's name in /dev/mapper, in LVM's `global_filter` |
 
-The check asks only systemd and the kernel, and never Pathmesh.
+The check asks only systemd, LVM and the kernel, and never Pathmesh.
 """
 
 import time
@@ -46,6 +47,7 @@ _SETUPS = {
     "archive": "file_system $MAP UUID=$(uuid) x-systemd.automount",
     "swap": "mkswap -L paging $MAP; udevadm trigger --settle $MAP",
     "pool": "vgcreate data $MAP; lvcreate -n volume -L 16M data; file_system /dev/data/volume /dev/data/volume",
+    "fenced": "vgcreate machines $MAP; lvcreate -n disk -L 8M machines",
 }
 _SWAP_UNIT = "dev-disk-by\\x2dlabel-paging.swap"
 _UNITS = {
@@ -55,6 +57,7 @@ _UNITS = {
     "archive": ("srv-archive.automount",),
     "swap": (_SWAP_UNIT,),
     "pool": ("srv-pool.mount", "writer@pool.service"),
+    "fenced": (),
 }
 _UNIT_FILES = {
     "writer@.service": """
@@ -77,6 +80,7 @@ What=/dev/disk/by-label/paging
 WantedBy=multi-user.target
 """,
 }
+_FENCED_VOLUME = "machines/disk"
 _DAEMONS = ("multipathd.service", "iscsid.service", "systemd-udevd.service")
 _MAY_STOP = ("pathmesh.service", "systemd-fsckd.service")
 """Some steps stop the agent. The progress display of fsck in Debian 12 exits when it is idle."""
@@ -123,7 +127,13 @@ class Bystanders:
         for lun, commands in _SETUPS.items():
             self._run_steps(lun, commands)
         self.guest.run(["systemctl", "enable", _SWAP_UNIT, *_writers(LUNS)], seconds=SECONDS)
+        self.filter_by_name()
         self.start(*LUNS)
+
+    def filter_by_name(self, first_rule: str = "") -> None:
+        """Make LVM accept `fenced` only by the name that it has now, or by `first_rule`. Other LUNs match no pattern, and pass."""
+        rules = [first_rule, f'"a|^/dev/mapper/{self.names()["fenced"]}$|"', f'"r|{self.wwids["fenced"]}|"']
+        self.guest.write("/etc/lvm/lvm.conf", f"devices {{\n global_filter = [ {', '.join(filter(None, rules))} ]\n}}\n")
 
     def start(self, *luns: str) -> None:
         """Start the users of these LUNs, as an admin would."""
@@ -167,7 +177,7 @@ class Bystanders:
 
     @contextmanager
     def unharmed_by(self, step: str) -> Iterator[None]:
-        """Assert afterwards that no unit has stopped or restarted, no mount has ended and no write has failed.
+        """Assert afterwards that no unit has stopped or restarted, no mount has ended, LVM sees its volumes, and no write has failed.
 
         The check also runs if the step has failed, because harm is the more important result.
         """
@@ -190,10 +200,11 @@ class Bystanders:
         self._expected = self._state()
         inactive = set(_units(self._in_use)) - self._expected
         assert not inactive, f"not active: {sorted(inactive)}"
+        assert _FENCED_VOLUME in self._expected, "LVM does not see the group behind its filter"
         assert not stalled, f"not writing: {stalled}"
 
     def _state(self) -> set[str]:
-        """Return the active units, the runs of the users and the daemons, the mounts and the swap areas."""
+        """Return the active units, the runs of the users and the daemons, the mounts, the swap areas and the filtered volume."""
         state = set()
         # multipathd's unit is `reloading` during a reconfigure. A restart would change the time at which the unit became active.
         types = "service,socket,target,mount,automount,swap"
@@ -207,6 +218,7 @@ class Bystanders:
         runs = self.guest.run(["systemctl", "show", "-p", "Id,ActiveEnterTimestampMonotonic", *_DAEMONS, *_units(self._in_use)]).out
         state.update(" ".join(run.split()) for run in runs.split("\n\n"))
         state.update(self.shell("findmnt -rn -t ext4,autofs -o TARGET,ID,MAJ:MIN,OPTIONS; cut -d ' ' -f 1 /proc/swaps").splitlines())
+        state.update(self.shell("lvs --readonly --noheadings -o lv_full_name -S vg_name=machines").split())
         return state
 
     def _stalled_writers(self) -> list[str]:

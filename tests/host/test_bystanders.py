@@ -147,6 +147,7 @@ def rename_all_maps(site):
     with site.unharmed_by("config apply"):
         change(site, "config apply -", stdin=configuration(site, "-c"), keeps_a_name=True)
         assert_names(site, ledger="accounts", swap="swap-c", pool="pool-c")
+        assert "global_filter" in pathmesh(site, "lun show fenced-c").out
     reconfigure_by_hand(site)
 
 
@@ -191,7 +192,7 @@ def take_over(site):
     with site.unharmed_by("a take-over with accept_renames"):
         restart_agent(site, accept_renames=True)
         pathmesh(site, "apply --now")
-        assert_names(site, ledger=generated["ledger"], sliced=generated["sliced"], archive=generated["archive"])
+        assert_names(site, **{lun: generated[lun] for lun in ("ledger", "sliced", "archive", "fenced")})
     with site.unharmed_by("lun add"):
         change(site, f"lun add {site.wwids['sliced']} --alias sliced", keeps_a_name=True)
     site.shell("rm /etc/multipath.conf")
@@ -199,7 +200,13 @@ def take_over(site):
     site.stop("ledger", "sliced", "archive")
     with site.unharmed_by("the end of the take-over"):
         pathmesh(site, "apply --now")
+        assert_names(site, fenced=generated["fenced"])
+    with site.unharmed_by("the printed rule for LVM's filter"):
+        [rule] = re.findall(r'"a\|\S+\|"', pathmesh(site, "lun show fenced").out)
+        site.filter_by_name(rule)
+        pathmesh(site, "apply --now")
         assert_names(site)
+    site.filter_by_name()
     site.start("ledger", "sliced", "archive")
 
 
@@ -329,6 +336,7 @@ def rename_after_two_free_minutes(site):
         wait_for("the free map is renamed", lambda: site.names() != before, FREE_SECONDS + SECONDS, 2)
         assert time.monotonic() - freed >= FREE_SECONDS
         assert_names(site, **before | {"archive": "archive-d"})
+        wait_for("the log has the rename", lambda: "renamed from archive to archive-d" in site.host.log(), SECONDS, 1)
     site.start("archive")
 
 
