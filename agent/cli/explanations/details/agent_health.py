@@ -20,7 +20,7 @@ DETAILS: Mapping[str, str] = {
         "run, or may have been started on another node."
     ),
     "not-connected": (
-        "The log (`connection failed`) and the JSON name the last failure. `unresolved`: the host name does not resolve. `no-answer`: "
+        'The log ("connection failed") and the JSON name the last failure. `unresolved`: the host name does not resolve. `no-answer`: '
         "nothing answers, there is no route, or a firewall rejects with ICMP. `refused`: the connection is refused. `handshake-timeout`, "
         "`handshake-failed`: TCP connects, but the handshake hangs or fails. `handshake-rejected`: the peer has rejected this node for 5 "
         "seconds. `silent`: the handshake succeeds, but no messages arrive. `repeated-silence`: the connection fell silent or broke three "

@@ -10,9 +10,10 @@ DETAILS: Mapping[str, str] = {
         "physical volume on the map or a partition, unless LVM uses a devices file. A LUN that cannot be read counts as a physical "
         "volume. The same applies if the node cannot read these facts, or is shutting down. A booting node keeps the name if it may be "
         "about to mount the map, unless an entry already has the new name. Active logical volumes, swap and processes that have the map "
-        "open do not notice a rename. The two minutes run only while no process has the map or a partition open, but `apply --now` does "
-        "not wait for that. A reboot brings the map up under its old name. If nothing mounts it then, it is free, and is renamed two "
-        "minutes later. A mount that begins during the rename itself can still end. A kept name sends no alert, unless a guest or an "
+        "open do not notice a rename. The two minutes run only while no process has the map or a partition open, but "
+        "`pathmesh apply --now` does not wait for that. A reboot brings the map up under its old name. If nothing mounts it then, "
+        "it is free, and is renamed two minutes later. "
+        "A mount that begins during the rename itself can still end. A kept name sends no alert, unless a guest or an "
         "entry on that node needs the new one (`name-needed`)."
     ),
     "alias-conflict": (
@@ -66,7 +67,8 @@ DETAILS: Mapping[str, str] = {
     ),
     "monitor-mode": (
         "The node sends multipathd nothing but queries, triggers no udev event, and does not change open-iscsi's records. It rejects "
-        "`apply --now`, `leave --purge`, `storage create-vg`, and the activation or deactivation of logical volumes. An apply that a "
+        "`pathmesh apply --now`, `pathmesh leave --purge`, `pathmesh storage create-vg`, "
+        "and the activation or deactivation of logical volumes. An apply that a "
         "crash interrupted is completed when the node manages its host again."
     ),
     "node-behind": (

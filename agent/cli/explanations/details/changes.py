@@ -23,7 +23,7 @@ DETAILS: Mapping[str, str] = {
     ),
     "import-row": (
         "A row is skipped if it begins with `#`, has no valid WWID, or describes a native NVMe device. A serial number, as from Pure's "
-        "`purevol list` or ONTAP's `lun show -fields serial-hex`, needs the header row. It must match the end of the WWID of exactly one "
+        '"purevol list" or ONTAP\'s "lun show -fields serial-hex", needs the header row. It must match the end of the WWID of exactly one '
         "visible or configured LUN."
     ),
     "import-name": "A LUN that already has an alias keeps it. A name such as `mpatha`, a number, a size or a date never becomes an alias.",
@@ -33,7 +33,7 @@ DETAILS: Mapping[str, str] = {
     ),
     "edit-too-large": (
         "Pathmesh splits a change above about 780 kB if each part can leave a valid configuration. The node stores all parts or none. If "
-        "it is lost before it has sent all parts, run the same command on another node. The history shows the parts as `part 1 of 2` and "
+        'it is lost before it has sent all parts, run the same command on another node. The history shows the parts as "part 1 of 2" and '
         "so on. To undo them, revert the last part first."
     ),
     "overrides-syntax": "If the stored overrides already contain an error, each host keeps its current overrides.",

@@ -7,7 +7,7 @@ DETAILS: Mapping[str, str] = {
         "Two mounts conflict if they use the same partition or logical volume of one LUN or NVMe namespace. A clone with the same UUID is "
         "another volume. Cluster file systems and local disks are not reported. A loop device counts as the device that it uses, or as the "
         "partition at its offset. Without such a partition, it conflicts only with loop devices at the same offset. A mount in a container "
-        "or after `umount -l` counts as writable if its flag was never visible. Containers are found by a periodic scan. During a "
+        "or after a lazy unmount counts as writable if its flag was never visible. Containers are found by a periodic scan. During a "
         "failover, a late report can look like a second mount. Both nodes therefore check again, which takes about ten seconds, and the "
         "last report of an offline node is not enough."
     ),

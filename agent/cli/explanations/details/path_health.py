@@ -66,7 +66,8 @@ DETAILS: Mapping[str, str] = {
         "succeeds, the session ends or stops using large packets, or the agent restarts."
     ),
     "link-errors-growing": (
-        "Each node reads the counters every two minutes, so `audit --local` cannot check them. For iSCSI, the warning needs 5 CRC errors "
+        "Each node reads the counters every two minutes, so `pathmesh audit --local` cannot check them. "
+        "For iSCSI, the warning needs 5 CRC errors "
         "or 6 carrier changes of a physical interface, or 50 TCP retransmissions, within an hour. Retransmissions count only while they "
         "are at least 1 % of the segments. For Fibre Channel, it needs one fabric notification of link errors, or three of congestion or "
         "of discarded frames. Slower growth is a note. Other Fibre Channel statistics and optical modules are not read, because that sends "

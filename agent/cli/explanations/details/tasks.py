@@ -62,7 +62,7 @@ DETAILS: Mapping[str, str] = {
     ),
     "retire-users-remain": (
         "`pathmesh status` shows the commands for each user. For a data disk of a libvirt guest, `virsh detach-disk --live` keeps the "
-        "guest running. Commands such as `fuser --kill` appear only when the guests are gone. The node has deleted the path devices "
+        "guest running. Commands that kill processes appear only when the guests are gone. The node has deleted the path devices "
         "through which writes could reach another disk. A path that does not answer at all stays until the users are gone, and only "
         "`recheck-wwid` protects it."
     ),
