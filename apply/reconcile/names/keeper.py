@@ -4,6 +4,7 @@ It compares each map's name with the one that the files would give it, so it doe
 
     state of a rename    event                                                next state
     new                  no obstacle                                          done
+    new                  a file system check has the map open                 kept
     new, kept, free      an obstacle                                          kept: the managed files have the old name
     kept                 no obstacle, and no process has the map open         free: the managed files still have the old name
     kept                 no obstacle, and `apply --now` or the boot needs it  done
@@ -175,10 +176,10 @@ class NameKeeper:
 
 
 def _must_be_free(attempt: Attempt, rename: Rename, verdict: RenameVerdict) -> bool:
-    """Return whether the node itself chooses the moment of a rename."""
+    """Return whether a rename waits until no process has the map open."""
     last = attempt.records.outcome
     was_kept = last is not None and rename.wwid in last.kept
-    return was_kept and not attempt.force and not verdict.is_awaited
+    return (was_kept or verdict.is_being_checked) and not attempt.force and not verdict.is_awaited
 
 
 def _renames(present: Mapping[str, str], wanted: Mapping[str, str]) -> list[Rename]:

@@ -63,6 +63,8 @@ class RenameVerdict(NamedTuple):
     """What the admin must do, if the general advice for a kept name does not apply."""
     opener: str = ""
     """A clause about a process that has the map or a partition open, or may have. It is no obstacle, but the map is not free."""
+    is_being_checked: bool = False
+    """Whether a file system check is among these processes. Only `apply --now` renames the map then."""
 
 
 class RenameCheck(Protocol):

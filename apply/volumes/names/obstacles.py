@@ -47,7 +47,9 @@ class HostRenameCheck:
             if filters is not None and (obstacle := await find_filter_obstacle(filters, users, rename, programs)):
                 verdicts[rename.wwid] = RenameVerdict(obstacle.reason, step=obstacle.step)
             else:
-                verdicts[rename.wwid] = RenameVerdict(opener=await run_in_thread(users.opener, rename.wwid))
+                opener = await run_in_thread(users.opener, rename.wwid)
+                is_being_checked = bool(opener) and await run_in_thread(users.is_being_checked, rename.wwid)
+                verdicts[rename.wwid] = RenameVerdict(opener=opener, is_being_checked=is_being_checked)
         return verdicts
 
     async def _with_systemd(
@@ -110,7 +112,7 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
 
 
 def _with_findings(verdict: RenameVerdict, earlier: RenameVerdict) -> RenameVerdict:
-    return verdict._replace(obstacle=earlier.obstacle, step=earlier.step, opener=earlier.opener)
+    return verdict._replace(obstacle=earlier.obstacle, step=earlier.step, opener=earlier.opener, is_being_checked=earlier.is_being_checked)
 
 
 def _unknown(verdict: RenameVerdict, cause: str) -> RenameVerdict:

@@ -1,7 +1,7 @@
 """One scan of the users that would notice the rename of a map: those that systemd would stop, and the files that contain the name."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from apply.volumes.boot.systemd_syntax import logical_lines
 from apply.volumes.boot.units import path_of
 from apply.volumes.in_use import refers_to_name
 from apply.volumes.inventory.device_cache import DeviceCache
-from apply.volumes.inventory.model import BlockDevice, UseKind
+from apply.volumes.inventory.model import BlockDevice, Process, UseKind
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.names.model import ClusterTool, Rename
@@ -26,6 +26,7 @@ _DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
 STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
 _REMARKS = ("description", "comment")
 """The parameters of a Pacemaker resource that have no effect."""
+_FILE_SYSTEM_CHECK = re.compile("fsck|xfs_repair")
 _DESCRIPTION = re.compile(r"Description\s*=")
 
 
@@ -100,12 +101,20 @@ class NameUsers:
 
     def opener(self, wwid: str) -> str:
         """Describe a process that has the map or a partition open, or return an empty string. The first call scans all processes."""
-        for device in self.devices_of(wwid):
-            for process in self._processes.openers(device.number):
-                if not process.is_probe:
-                    return f"{process.program} has {device.name} open"
+        if opener := self._opened_by(wwid, lambda process: not process.is_probe):
+            return opener
         if self._process_files.unread:
             return f"a process may have it open ({describe_unread(sorted(self._process_files.unread))[0]})"
+        return ""
+
+    def is_being_checked(self, wwid: str) -> bool:
+        """Return whether a file system check has the map or a partition open. e2fsck fails if the name of its device disappears."""
+        return bool(self._opened_by(wwid, lambda process: _FILE_SYSTEM_CHECK.search(process.program)))
+
+    def _opened_by(self, wwid: str, counts: Callable[[Process], object]) -> str:
+        for device in self.devices_of(wwid):
+            for process in filter(counts, self._processes.openers(device.number)):
+                return f"{process.program} has {device.name} open"
         return ""
 
     def file_with(self, name: str, other_map: str = "") -> str:

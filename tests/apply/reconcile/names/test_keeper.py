@@ -269,6 +269,13 @@ async def test_an_open_map_delays_neither_apply_now_nor_a_new_rename(host, keepi
     assert host.renamed[-2:] == [("old", "new"), ("new", "third")]
 
 
+async def test_a_file_system_check_delays_a_new_rename_but_not_apply_now(host, keeping):
+    host.obstacles[A] = CHECKED._replace(is_being_checked=True)
+    await host.converge(lun(A, "new"), force=True)
+    assert "e2fsck" in (await host.converge(lun(A, "third"))).kept[A].reason
+    assert (await host.names())[A] == "new"
+
+
 async def test_every_rename_is_reported_once(host, keeping):
     host.renamed.clear()
     del host.obstacles[A]

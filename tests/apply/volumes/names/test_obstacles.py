@@ -191,7 +191,9 @@ async def test_an_unreadable_configuration_of_pacemaker_keeps_the_name_but_preve
     assert CIB in verdict.obstacle and not verdict.may_stop_user
 
 
-@pytest.mark.parametrize(("program", "minor", "counts"), [("e2fsck", 0, True), ("e2fsck", 1, True), ("blkid", 0, False), ("kvm", 2, False)])
+@pytest.mark.parametrize(
+    ("program", "minor", "counts"), [("e2fsck", 0, True), ("e2fsck", 1, True), ("blkid", 0, False), ("kvm", 2, False), ("kvm", 0, True)]
+)
 async def test_a_process_that_has_the_map_or_a_partition_open_is_reported_but_no_obstacle(host, program, minor, counts):
     host.add(2, "vg-lv", "LVM-" + "a" * 64, on=1)
     host.write("proc/70/comm", program)
@@ -199,6 +201,7 @@ async def test_a_process_that_has_the_map_or_a_partition_open_is_reported_but_no
     (host.root / "proc/70/fd/3").symlink_to(host.root / f"dev/dm-{minor}")
     verdict = await host.verdict()
     assert (program in verdict.opener) == counts and not verdict.obstacle
+    assert verdict.is_being_checked == (program == "e2fsck")
 
 
 async def test_a_process_that_cannot_be_read_may_have_the_map_open(host):
