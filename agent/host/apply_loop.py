@@ -14,7 +14,6 @@ from agent.base.statedir.applied_clock import AppliedClock
 from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
-from agent.cluster.view.queries.file_owners import reported_owners
 from agent.host.desired_config import DesiredConfig, read_desired_config
 from agent.host.last_applied import LastAppliedSections
 from agent.host.removal_gate import RemovalGate
@@ -290,7 +289,7 @@ class ApplyLoop:
             log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
             desired = replace(desired, may_harm=True)
         outcome = await self._reconciler.converge(desired, force=force)
-        return _for_admins(outcome, config, reported_owners(self._view, [self._state.name]))
+        return _for_admins(outcome, config, {self._state.name: self._reconciler.file_owners})
 
     def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
         """Return the outcome for an apply that must leave the host unchanged."""

@@ -27,7 +27,7 @@ that this was done.
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from itertools import islice
@@ -38,6 +38,7 @@ from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, merg
 from apply.cells.local_values import local_value_findings
 from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
+from apply.files.generated import owner_of
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
 from apply.files.render import OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
@@ -61,6 +62,7 @@ from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_sections
 from apply.reconcile.maps.side_effects import is_undone
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
+from apply.reconcile.maps.unread_rules import unread_rule_errors
 from apply.reconcile.names.keeper import NameKeeper
 from apply.reconcile.names.rename_log import RenameLog
 from apply.reconcile.overridden import needs_restart
@@ -164,6 +166,8 @@ class Reconciler:
         )
         self._queued_io_cache = PerKeyCache(queued_io.may_have_queued_io)
         self._lock = asyncio.Lock()
+        self.file_owners: Mapping[str, str] = {}
+        """The programs that may overwrite the host's own multipath files, by path, as of the last attempt."""
 
     @property
     def last_snapshot(self) -> DaemonSnapshot | None:
@@ -328,6 +332,7 @@ class Reconciler:
         attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
         attempt.notes.extend(Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
         foreign = await run_in_thread(self._paths.foreign_files)
+        self.file_owners = {path: owner for path, text in foreign.items() if (owner := owner_of(path, text))}
         attempt.has_foreign_settings = any(foreign.values())
         attempt.notes.extend(check_foreign_files(foreign))
         if self._store.mirror_error:
@@ -460,6 +465,8 @@ class Reconciler:
     async def _preflight(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         await add_unverified_aliases(attempt, live, self._paths, self._in_use)
         errors = await preflight_errors(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
+        if attempt.reconfigures and attempt.has_foreign_settings:
+            errors += await unread_rule_errors(attempt, live, self._paths, self._in_use)
         wanted = attempt.desired.rendered
         before = ReservationKeys(attempt.saved_main, attempt.saved_overrides.merged("defaults"))
         after = ReservationKeys(wanted.main, wanted.overrides.merged("defaults"))

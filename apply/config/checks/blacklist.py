@@ -192,6 +192,11 @@ class PathFilter(_Filters):
     """The rules of a text, for the paths of this host, whose udev properties are known."""
 
     @property
+    def rule_keys(self) -> set[tuple[str, ...]]:
+        """The identities of the blacklist rules."""
+        return {rule.key for rule in self._blacklist}
+
+    @property
     def excepted_properties(self) -> list[FilterRule]:
         """The exceptions that match by property."""
         return [rule for rule in self._exceptions if rule.criterion == "property"]

@@ -34,7 +34,7 @@ class FixedOutcomeLoop(ApplyLoop):
 
         config: Any = SimpleNamespace(apply_digest="d1", hold=None, clock={}, document={f"wwid/{WWID}": {"alias": "data"}})
         parts: dict[str, Any] = {
-            "reconciler": SimpleNamespace(converge=converge, last_snapshot=None, awaiting_paths=frozenset()),
+            "reconciler": SimpleNamespace(converge=converge, last_snapshot=None, awaiting_paths=frozenset(), file_owners={}),
             "records": MemoryRecords(),
             "backports": None,
             "applied_clock": SimpleNamespace(advance=advance),

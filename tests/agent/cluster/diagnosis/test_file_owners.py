@@ -107,7 +107,6 @@ def test_the_status_the_audit_and_the_apply_of_an_agent_name_the_owner():
             node.run("defaults", "set", "polling-interval=7")
             cluster.wait(60)
             node.run("audit", "--refresh", check=False)
-            node.run("apply", "--now")
             [problem] = (item for item in cluster.get("/v1/status")["problems"] if item["code"] == "local-file-broken")
             [check] = (item for item in cluster.get("/v1/audit?refresh=false")["checks"] if item["code"] == "local-file-broken")
             [note] = (item for item in cluster.get("/v1/apply")["apply"]["notes"] if item["code"] == "local-file-broken")
