@@ -31,6 +31,7 @@ LONGEST_FIRST = (
     "test_dead_lun.py",
     "test_boot.py",
     "test_unrelated_edit.py",
+    "test_generated_configurations.py",
 )
 """The files whose tests take minutes, in the order in which they start. At the end of a run, they would leave the other cores idle.
 

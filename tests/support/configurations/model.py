@@ -90,7 +90,7 @@ class Configuration:
     def files(self) -> dict[str, ConfFile]:
         """The host's files and the overrides, in the order in which multipathd reads them."""
         files = {**self.host_files, OVERRIDES_FILE: self.overrides}
-        return {name: files[name] for name in sorted(files, key=lambda name: (name != MAIN_FILE, name))}
+        return {name: files[name] for name in sorted(files, key=reading_order)}
 
     @property
     def text(self) -> str:
@@ -102,6 +102,10 @@ class Configuration:
         parts = {"Pathmesh": self.text, **{name: file.text for name, file in self.files.items()}}
         heading = f"seed {self.seed} for multipath-tools {self.release}; new LUNs: {', '.join(sorted(self.new_luns)) or 'none'}\n"
         return heading + "".join(f"--- {name}\n{text}" for name, text in parts.items() if text)
+
+
+def reading_order(name):
+    return name != MAIN_FILE, name
 
 
 def config_text(defaults, luns) -> str:
