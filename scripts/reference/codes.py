@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from agent.cli.explanations.details import CODE_DETAILS
+from agent.cli.explanations.details.table import CODE_DETAILS
 from agent.cli.explanations.path_reasons import REASON_DETAILS, REASON_EVIDENCE
 from agent.cli.explanations.terms import CELL_STATES
 from agent.cluster.diagnosis.reasons.wording import NAMES

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.explanations.details import CODE_DETAILS
+from agent.cli.explanations.details.table import CODE_DETAILS
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
 from agent.cli.explanations.path_reasons import REASON_DETAILS
 from agent.cli.explanations.terms import TERM_FIELDS, meanings_of, term_names

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from apply.cells.storage_lock import StorageLock
+from apply.tasks.storage_lock import pvresize_command
 from apply.volumes.vg_commands import change_command, grow_physical_volume, separate_copy, stop_autoactivation
 from scripts.cluster.patience import patient
 from store.codes.table import CODE_TABLE
@@ -138,5 +139,5 @@ def test_a_hint_that_names_such_a_program_also_names_the_lock():
 
 def test_the_manual_shows_changes_only_under_the_lock():
     pages = "\n".join(page.read_text() for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")])
-    assert change_command(stop_autoactivation("vmdata"), StorageLock(storages=("vmstore",))) in pages
+    assert pvresize_command("/dev/mapper/vmpool-c", "data", StorageLock(storages=("vmstore",))) in pages
     assert not IN_BACKTICKS.findall(pages)

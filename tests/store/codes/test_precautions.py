@@ -21,7 +21,7 @@ EXAMINED = {
     "agent/features/audit/checks/core/reported_doubts.py": "the step first releases the device",
     "agent/features/audit/layers/names.py": "the step first releases the device",
     "apply/host/udev.py": "the agent spares the paths that are in use",
-    "apply/reconcile/verify.py": "the apply has just loaded the same files",
+    "apply/reconcile/overridden.py": "the apply has just loaded the same files",
     "apply/tasks/pvresize.py": "kpartx gets the delimiter that the partitions have",
 }
 

@@ -52,8 +52,8 @@ DETAILS: Mapping[str, str] = {
         "too while a running unit is bound to a path device of a new LUN, because the map would stop that unit."
     ),
     "wwid-create-failed": (
-        "The next change creates the map too. Pathmesh requests no map for a LUN whose path device is in use, but `multipathd "
-        "reconfigure` creates it even if a program has opened the path. Stop that program first."
+        "The next change creates the map too. Pathmesh requests no map for a LUN whose path device is in use, but a reload of "
+        "multipathd creates it even if a program has opened the path. Stop that program first."
     ),
     "map-differs": (
         "Each node compares its maps once a minute, and the apply still counts as successful. A map loses its queueing if multipathd "

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 DETAILS: Mapping[str, str] = {
     "path-lost": (
         "A path is expected after it has been usable for `learn-window` seconds outside a maintenance. A minute is enough for a path whose "
-        "loss you had accepted. A path stops being expected if you accept its loss or run `pathmesh san forget`, or if the node has "
+        "loss you had accepted. A path stops being expected if you accept its loss or run `pathmesh san forget PORT`, or if the "
+        "node has "
         "checked for `forget-after` days without seeing it. A LUN's paths are also forgotten after a clean detach, and after a week "
         "outside the configuration unless its map is still tracked."
     ),
@@ -42,7 +43,7 @@ DETAILS: Mapping[str, str] = {
         "which can happen with a short `reconnect_delay`."
     ),
     "path-marginal": (
-        "Every `multipathd reconfigure` clears the mark. The report therefore continues for `marginal-path-err-recheck-gap-time` or "
+        "Every reload of multipathd clears the mark. The report therefore continues for `marginal-path-err-recheck-gap-time` or "
         "`san-path-err-recovery-time`, or for ten minutes if neither is set."
     ),
     "path-slow": (

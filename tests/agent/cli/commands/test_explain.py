@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from agent.cli.explanations.audit.conditions import CHECK_CONDITIONS
-from agent.cli.explanations.details import CODE_DETAILS
+from agent.cli.explanations.details.table import CODE_DETAILS
 from agent.cli.explanations.manual_pages import CODES_BY_PAGE, MANUAL_ROOTS, troubleshooting_page
 from agent.cli.explanations.path_reasons import REASON_DETAILS, REASON_EVIDENCE
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
