@@ -101,8 +101,8 @@ HARMLESS_OVERRIDES = {
 OVERRIDDEN, BROKEN = "overridden-locally", "local-file-broken"
 LOCAL_FILES = {
     "another interval": ("defaults {\n\tpolling_interval 20\n}\n", OVERRIDDEN),
-    "friendly names": ("defaults {\n\tuser_friendly_names yes\n}\n", OVERRIDDEN),
-    "friendly names of a device": (device_section("user_friendly_names yes"), OVERRIDDEN),
+    "friendly names": ("defaults {\n\tuser_friendly_names yes\n}\n", ""),  # the aliases take precedence
+    "friendly names of a device": (device_section("user_friendly_names yes"), ""),
     "another alias": (lun_section(HELD, 'alias "other"'), OVERRIDDEN),
     "an alias with blanks": (lun_section(HELD, 'alias "my vol"'), OVERRIDDEN),
     "an alias that is too long": (lun_section(HELD, f'alias "{LONGEST}a"'), OVERRIDDEN),
@@ -122,6 +122,11 @@ LOCAL_FILES = {
 SAMPLE_FILES = ("friendly names", "both aliases swapped", "an unknown selector", "every device node hidden", "every WWID hidden")
 """One local file for each kind of harm and each expected result. A file takes about ten seconds, so the others run nightly."""
 OTHER_FILES = tuple(name for name in LOCAL_FILES if name not in SAMPLE_FILES)
+
+
+def codes_of_an_apply(node):
+    reported = node.ask("POST", "/v1/apply").json["apply"]
+    return {reply["code"] for reply in (*reported["errors"], *reported["notes"])}
 
 
 class Host:
@@ -256,10 +261,11 @@ def test_foreign_drop_ins_that_would_break_maps(host: Callable[[], AbstractConte
             text, code = LOCAL_FILES[what]
             node.guest.write(LOCAL, text)
             node.reconfigure()
-            reported = node.ask("POST", "/v1/apply").json["apply"]
-            found = {reply["code"] for reply in (*reported["errors"], *reported["notes"])}
-            if code not in found if code else found or there.unchanged():
-                wrong.append(f"{what}: {there.unchanged()} {json.dumps(reported)[:900]}")
+            if code:
+                # In the first half minute, the disks count as still arriving, and a missing map is no error.
+                wait_for(f"{what} is reported as {code}", lambda code=code: code in codes_of_an_apply(node), 45, 1)
+            elif (found := codes_of_an_apply(node)) or there.unchanged():
+                wrong.append(f"{what}: {there.unchanged()} {found}")
             if f"mpath-{HELD}" not in node.guest.run("dmsetup info -c --noheadings -o uuid").out.split():
                 wrong.append(f"{what}: the map in use is gone")
             node.guest.run(f"rm {LOCAL}")
