@@ -239,8 +239,8 @@ RECONFIGURE_FAILED = APPLY_CODES.error(
 )
 CHECKER_REJECTED = APPLY_CODES.error(
     "checker-rejected",
-    "a new path checker failed all paths of a map, so the change is rolled back, and later changes wait",
-    "ein neuer Pfadprüfer ließ alle Pfade einer Map ausfallen, daher ist die Änderung zurückgenommen, und spätere Änderungen warten",
+    "a new path checker failed all paths and was rolled back, so later changes wait",
+    "ein neuer Pfadprüfer ließ alle Pfade ausfallen und wurde zurückgenommen, daher warten spätere Änderungen",
     "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` on that node, "
     "which interrupts the map's I/O if the array rejects the checker",
 )

@@ -161,6 +161,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "claimed": {"claimed": {W: frozenset({"sdc"})}},
     "used_directly": {"used_directly": frozenset({"sdc"})},
     "arriving": {"arriving": {W: 1}},
+    "prioritizer": {"prioritizers": {W: "rdac"}},
     "stuck": {"stuck": {W: StuckPaths(frozenset({"sda"}))}},
     "access_states": {"access_states": {W: {"sda": "transitioning"}}},
     "settings": {"model": model(min_paths=3)},
