@@ -17,7 +17,8 @@ from store.document import changed_keys
 
 _FPIN_KEYWORD = "marginal_pathgroups"
 _FRIENDLY_NAMES = "user_friendly_names"
-_INTERVAL, _MAX_INTERVAL = "polling_interval", "max_polling_interval"
+_INTERVAL = "polling_interval"
+_MAX_INTERVAL = "max_polling_interval"
 
 
 def overridden_settings(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
@@ -40,7 +41,8 @@ def awaits_restart(wanted: WantedState, live: DaemonSnapshot) -> bool:
 
 def has_friendly_name(live: DaemonSnapshot, wwid: str) -> bool:
     """Return whether multipathd generates the name of this map."""
-    mpath, own = live.maps[wwid], live.luns.get(wwid, {})
+    mpath = live.maps[wwid]
+    own = live.luns.get(wwid, {})
     settings = effective_lun_settings(live.config, array_settings(live.config, *mpath.device, mpath.revision), own)
     return "alias" not in own and uses_friendly_names(settings)
 
@@ -53,7 +55,8 @@ class _MainFileCheck:
         self._live = live
 
     def errors(self) -> Iterator[Finding]:
-        main, live = self._wanted.main, self._live
+        main = self._wanted.main
+        live = self._live
         yield from self._defaults()
         yield from self._differences("overrides", main.overrides, live.config.merged("overrides"))
         if _FRIENDLY_NAMES in main.defaults:
@@ -67,7 +70,8 @@ class _MainFileCheck:
         return SettingOrigins(self._live, self._wanted.local_files, complete=True)
 
     def _defaults(self) -> Iterator[Finding]:
-        wanted, loaded = self._wanted, self._live.config.merged("defaults")
+        wanted = self._wanted
+        loaded = self._live.config.merged("defaults")
         skipped = {_FRIENDLY_NAMES, *printed_values(*wanted.overrides.sections("defaults"))}
         if awaits_restart(wanted, self._live):
             skipped.add(_FPIN_KEYWORD)
@@ -80,7 +84,8 @@ class _MainFileCheck:
 
     def _is_interval_capped(self, defaults: Mapping[str, str], loaded: Mapping[str, str]) -> bool:
         """Return whether multipathd has lowered the wanted polling interval to its maximum, which is no line's value for the interval."""
-        interval, longest = defaults.get(_INTERVAL, ""), loaded.get(_MAX_INTERVAL, "")
+        interval = defaults.get(_INTERVAL, "")
+        longest = loaded.get(_MAX_INTERVAL, "")
         if not interval.isdecimal() or not longest.isdecimal():
             return False
         return loaded.get(_INTERVAL) == longest and int(interval) > int(longest)

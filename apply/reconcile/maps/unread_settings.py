@@ -10,7 +10,7 @@ from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import read_files
 from apply.syntax.effective_value import array_settings, effective_lun_settings
-from apply.syntax.reader import Statement, read_conf
+from apply.syntax.reader import Statement, read_conf, read_confs
 
 _SOURCE_OF_WWID = {"uid_attribute": "ID_SERIAL", "uid_attrs": ""}
 """The keywords that select the property of udev that is the WWID, with their defaults."""
@@ -27,13 +27,13 @@ class UnreadSettings(NamedTuple):
 
 def unread_settings(snapshot: DaemonSnapshot, paths: HostPaths) -> UnreadSettings:
     """Compare the files with the running daemon. Raises OSError. This call blocks."""
-    files = {name: read_conf(text) for name, text in read_files(paths).items()}
-    stored = Statement("", None, children=[statement for file in files.values() for statement in file.children])
+    texts = read_files(paths)
+    stored = read_confs(texts.values())
     keywords = {model: _changed_source(snapshot.config, stored, *model) for model in {mpath.device for mpath in snapshot.maps.values()}}
     other_wwids = {wwid: keywords[mpath.device] for wwid, mpath in snapshot.maps.items() if keywords[mpath.device]}
     known = {(section, rule.keyword, rule.value) for section, rule in _rules(snapshot.config)}
-    for name, file in files.items():
-        for section, rule in _rules(file):
+    for name, text in texts.items():
+        for section, rule in _rules(read_conf(text)):
             if (section, rule.keyword, rule.value) not in known:
                 return UnreadSettings(other_wwids, sanitize(f"{name}:{rule.line}"))
     return UnreadSettings(other_wwids)
