@@ -29,14 +29,14 @@ def check_audit(case, report):
             if not _is_true_gap(case, gap["reason"]):
                 yield Mistake(f"not checked: {code}", gap["reason"])
     for wwid in case.configuration.luns:
-        if wwid in case.host.maps and case.host.maps[wwid].works and case.dry_run.name(wwid) and not case.host.is_unchecked(wwid):
+        if wwid in case.host.maps and not case.is_dead(wwid) and case.dry_run.name(wwid) and not case.host.is_unchecked(wwid):
             yield from _check_settings(case, wwid, _notes(checks["array-settings"], wwid))
             yield from _check_queueing_time(case, wwid, _notes(checks["outage-tolerance"], wwid))
 
 
 def _is_true_gap(case, reason):
     if reason in _OF_A_DEAD_MAP:
-        return any(not kernel.works or case.host.is_unchecked(wwid) for wwid, kernel in case.host.maps.items())
+        return any(case.is_dead(wwid) or case.host.is_unchecked(wwid) for wwid in case.host.maps)
     if reason == "the state of the map is pending":
         return any(map(case.host.is_unchecked, case.host.maps))
     if reason == "a path is down or has no priority":

@@ -59,6 +59,7 @@ _MAPS = """
 echo '@@ names'; grep -H . /sys/block/dm-*/dm/name /sys/block/dm-*/dm/uuid 2>/dev/null || true
 echo '@@ status'; dmsetup status | tee /run/status
 """
+_PATHS = "echo '@@ paths'; multipathd show paths raw format '%d|%w|%c|%p|%T'"
 # A read from a map without an active path may wait for ever. With only a few reads, the audit could not tell failed ones from the
 # commands of the tools that a disk refuses.
 _HOST = f"""udevadm settle{_MAPS}
@@ -70,7 +71,7 @@ done
 echo '@@ links'; ls -l /dev/mapper
 echo '@@ config'; multipathd show config
 echo '@@ maps'; multipathd show maps raw format '%w|%F|%Q'
-echo '@@ paths'; multipathd show paths raw format '%d|%w|%c|%p|%T'
+{_PATHS}
 echo '@@ requests'; grep -H . /sys/block/[ds][md]*/queue/max_sectors_kb
 echo '@@ kernel'; dmesg
 echo '@@ files'; grep -rn '' /etc/multipath/conf.d /etc/multipath/wwids || true
@@ -84,7 +85,7 @@ class Write:
     name: str
     answer: Any
     before: dict[str, str]
-    """The maps before the write."""
+    """The maps and paths before the write."""
     state: str = REFUSED
     """Or the node's state in the rollout."""
     apply: Any = None
@@ -203,7 +204,7 @@ class Bench:
             path, text = "/v1/overrides", wanted.overrides.text
         else:
             path, text = "/v1/config", config_text(wanted.defaults, wanted.luns)
-        before = self._outputs(_MAPS)
+        before = self._outputs(_MAPS + _PATHS)
         answer = self._node.ask("PUT", path, text, if_match=self._node.get(path)["digest"])
         if answer.status != 200:
             return Write(name, answer.json, before)

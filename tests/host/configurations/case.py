@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from tests.host.configurations.bench import Write
-from tests.host.configurations.evidence import DryRun, Host, KernelMap, is_same
+from tests.host.configurations.evidence import DryRun, Host, KernelMap, daemon_paths, is_same
 from tests.host.configurations.reference import PATHMESH_FILE, merged, pathmesh_sections
 from tests.support.configurations.keywords import DEFAULTS, DEVICE, MULTIPATH, OVERRIDES, PROTOCOL, SYNONYMS
 from tests.support.configurations.model import DISKS, MAIN_FILE, OVERRIDES_FILE, Configuration, reading_order
@@ -88,6 +88,22 @@ class Case:
         wanted = {**pathmesh_sections(self.configuration)[DEFAULTS], **merged(self.configuration.overrides.at(DEFAULTS))}
         actual = self.dry_run.config.defaults
         return int(wanted.get("polling_interval", 0)) > int(actual["polling_interval"]) == int(actual["max_polling_interval"])
+
+    def lost_maps(self):
+        """Return the LUNs whose maps worked before the write, and cannot be read after it."""
+        unreadable = [wwid for wwid in self.before if wwid not in self.host.maps or self.host.maps[wwid].name not in self.host.readable]
+        return [wwid for wwid in unreadable if self.before[wwid].works and not self._had_its_rejected_checker(wwid)]
+
+    def _had_its_rejected_checker(self, wwid):
+        """Each reload makes the kernel call the paths of such a map active, until their next check."""
+        if wwid not in self.host.maps or self.obstacle(wwid) != "checker":
+            return False
+        former = {path.checker for path in daemon_paths(self.write.before)[wwid]}
+        return former == {self.dry_run.choices(wwid)["path_checker"].value}
+
+    def is_dead(self, wwid):
+        """Return whether a map has no working path, or will have none after the next check."""
+        return wwid in self.host.maps and (not self.host.maps[wwid].works or self.obstacle(wwid) == "checker")
 
     def obstacle(self, wwid):
         """Return the word for what keeps a LUN from working with this configuration, or an empty string."""

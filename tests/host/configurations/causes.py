@@ -153,7 +153,7 @@ def _loses_map_or_name(case, wwid, _):
 
 
 def _has_no_working_path(case, wwid, _):
-    return wwid in case.host.maps and not case.host.maps[wwid].works
+    return case.is_dead(wwid)
 
 
 _RULES = {

@@ -127,6 +127,14 @@ class DaemonPath(NamedTuple):
     state: str
 
 
+def daemon_paths(outputs):
+    """Return multipathd's paths by WWID."""
+    paths = defaultdict(list)
+    for _, wwid, checker, priority, state in _rows(outputs["paths"]):
+        paths[wwid].append(DaemonPath(checker, int(priority), state))
+    return paths
+
+
 class Host:
     """The state of the guest after a write."""
 
@@ -141,9 +149,7 @@ class Host:
         for wwid, failback, queueing in _rows(outputs["maps"]):
             self.failback[wwid] = failback.removeprefix("deferred:")
             self.queueing[wwid] = queueing
-        self.paths = defaultdict(list)
-        for _, wwid, checker, priority, state in _rows(outputs["paths"]):
-            self.paths[wwid].append(DaemonPath(checker, int(priority), state))
+        self.paths = daemon_paths(outputs)
 
     def is_unchecked(self, wwid):
         """Return whether multipathd has no result for a path of a map, as with a checker that does not fit the disk."""

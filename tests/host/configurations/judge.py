@@ -62,6 +62,5 @@ def _check_failure(case):
     yield from _false_findings("error", case, errors)
     if not errors:
         yield Mistake("failed without a cause", str(case.write.apply))
-    for wwid, earlier in case.before.items():
-        if earlier.works and (wwid not in case.host.maps or case.host.maps[wwid].name not in case.host.readable):
-            yield Mistake("failed, and a working map is lost", wwid)
+    for wwid in case.lost_maps():
+        yield Mistake("failed, and a working map is lost", wwid)

@@ -21,9 +21,8 @@ def check_maps(case, problems):
             yield Mistake("applied although overridden", str(overridden))
     if case.is_polling_capped() and "polling-interval" in case.configuration.defaults:
         yield Mistake("applied although overridden", "max_polling_interval caps polling-interval")
-    for wwid, earlier in case.before.items():
-        if earlier.works and (wwid not in case.host.maps or case.host.maps[wwid].name not in case.host.readable):
-            yield Mistake("applied, but a working map is lost", f"{wwid}: {case.obstacle(wwid)}")
+    for wwid in case.lost_maps():
+        yield Mistake("applied, but a working map is lost", f"{wwid}: {case.obstacle(wwid)}")
     for wwid in case.configuration.luns:
         if wwid not in case.host.maps or case.dry_run.name(wwid) is None:
             yield Mistake("applied without a map", f"{wwid}: {case.obstacle(wwid)}")
@@ -77,12 +76,12 @@ def map_differences(case, wwid):
         "queue_mode": ("bio" in kernel.features, "bio" in (written_features if "queue_mode" in written_features else chosen["features"])),
         "queueing": (_QUEUES in kernel.features, queues),
         "path_checker": ({path.checker for path in host.paths[wwid]}, {chosen["path_checker"]}),
-        "path_grouping_policy": (len(kernel.groups), _group_count(chosen["path_grouping_policy"], host.paths[wwid])),
+        "path_grouping_policy": (len(kernel.groups), _group_count(chosen["path_grouping_policy"], disk_of(wwid), host.paths[wwid])),
     }
     # multipathd 0.9.4 shows a delay only while it counts down.
     if not (chosen["failback"].isdecimal() and case.configuration.release == OLD):
         pairs["failback"] = (host.failback[wwid].replace("-", "manual"), chosen["failback"])
-    if queues and not host.is_unchecked(wwid):  # Otherwise, the retries are counting down.
+    if queues and not host.is_unchecked(wwid) and not case.is_dead(wwid):  # Otherwise, the retries are counting down.
         pairs["no_path_retry"] = (host.queueing[wwid], "on" if retry == "queue" else f"{retry} chk")
     if chosen["prio"] == "const" or (chosen["prio"] == "alua" and disk_of(wwid).alua):
         pairs["prio"] = (max(path.priority for path in host.paths[wwid]), 1 if chosen["prio"] == "const" else 50)
@@ -93,11 +92,11 @@ def _arguments(features):
     return {word: features[index + 1] for index, word in enumerate(features) if word.startswith("pg_init")}
 
 
-def _group_count(policy, paths):
-    """Return the number of groups. A disk's two paths have one serial number and no node name, and are in two port groups."""
+def _group_count(policy, disk, paths):
+    """Return the number of groups. A disk's two paths have one serial number and no node name. With ALUA, they are in two port groups."""
     if policy == "group_by_prio":
         return len({path.priority for path in paths})
-    return len(paths) if policy in ("failover", "group_by_tpg") else 1
+    return len(paths) if policy == "failover" or (policy == "group_by_tpg" and disk.alua) else 1
 
 
 def _check_own_options(case, wwid, problems):
