@@ -16,7 +16,9 @@ def main() -> NoReturn:
     """
     gc.disable()
     from agent.cli.fast_status import parse_plain_status, run_status
+    from agent.cli.terminal.streams import record_failed_writes
 
+    record_failed_writes()
     try:
         if (console := parse_plain_status(sys.argv[1:], os.environ)) is not None:
             sys.exit(run_status(console))

@@ -36,6 +36,9 @@ EDITS_ROUTE = "/v1/config/edits"
 OVERRIDES_ROUTE = "/v1/overrides"
 TASKS_ROUTE = "/v1/tasks"
 
+_QUESTION_SUFFIXES = ("/users", "/overrides/check", "/alerts/test", "/vote", "/web/links")
+"""The ends of the routes that use POST, but whose only purpose is their answer."""
+
 _UNRESERVED = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 
 
@@ -75,13 +78,17 @@ def section_path(base: str, name: str) -> str:
 class AgentClient:
     """A client for the agent at one Unix socket. `timeout` limits the total duration of each request, in seconds.
 
-    `on_unreplicated` is called after each write that the agent has saved while it reaches no other node.
+    `on_unreplicated` is called after each write that the agent has saved while it reaches no other node. `on_change` is called after each
+    write that the agent has accepted, except for dry runs.
     """
 
-    def __init__(self, path: str, timeout: float, on_unreplicated: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self, path: str, timeout: float, on_unreplicated: Callable[[], None] = lambda: None, on_change: Callable[[], None] = lambda: None
+    ) -> None:
         self.path = path
         self.timeout = timeout
         self._on_unreplicated = on_unreplicated
+        self._on_change = on_change
 
     def request(
         self,
@@ -111,6 +118,8 @@ class AgentClient:
             head.append(f"Content-Length: {len(content)}")
         with self._send(head, content) as reader:
             status, headers = reader.read_successful_head()
+            if _is_change(method, path, query or {}):
+                self._on_change()
             if "pathmesh-unreplicated" in headers:
                 self._on_unreplicated()
             return Response(status, headers, reader.read_body(status, headers))
@@ -171,6 +180,11 @@ class AgentClient:
             f"no response from the agent at {self.path} within {self.timeout:g} s",
             hint="A change may still take effect, even later, so check before you repeat the command. Use --timeout to wait longer",
         )
+
+
+def _is_change(method: str, path: str, query: Mapping[str, str | None]) -> bool:
+    only_asks = method == "GET" or (method == "POST" and path.endswith(_QUESTION_SUFFIXES))
+    return not only_asks and not query.get("dry_run")
 
 
 def _encode_body(body: Mapping[str, Any] | str | bytes) -> tuple[bytes, str]:

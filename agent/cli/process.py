@@ -5,8 +5,9 @@ import sys
 from collections.abc import Callable
 from io import TextIOWrapper
 
-from agent.cli.errors import exit_status
+from agent.cli.errors import EXIT_FAILED, exit_status
 from agent.cli.terminal.console import Console
+from agent.cli.terminal.streams import OutputLost, finish_stream
 from store.errors import PathmeshError
 
 EXIT_INTERRUPTED = 130
@@ -15,21 +16,52 @@ EXIT_BROKEN_PIPE = 141
 
 
 def run_command(console: Console, command: Callable[[], object]) -> int:
-    """Run a command and return its exit status: that of its error, otherwise the integer it returns, otherwise 0."""
+    """Run a command and return its exit status: that of its error or of its lost output, otherwise the integer it returns, otherwise 0."""
     _open_closed_streams()
     _escape_encoding_errors()
     try:
-        status = command()
-        sys.stdout.flush()
+        return _status_after_output(console, _run(command))
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
     except PathmeshError as error:
+        _finish_results(console, has_succeeded=False)
         console.error(error)
         return exit_status(error)
-    except (BrokenPipeError, SystemExit):  # the only SystemExit that click raises here is its own for a broken pipe
-        _drop_stdout()
-        return EXIT_BROKEN_PIPE
+
+
+def _run(command: Callable[[], object]) -> int:
+    try:
+        status = command()
+    except OutputLost:
+        return 0
     return status if isinstance(status, int) else 0
+
+
+def _status_after_output(console: Console, status: int) -> int:
+    """Return the exit status of a command that has ended with `status`.
+
+    Lost results replace any status, because a status can be an answer, such as "the files differ". Lost messages replace only success.
+    """
+    failure = _finish_results(console, has_succeeded=status == 0)
+    if failure is None and status == 0:
+        failure = finish_stream(sys.stderr)
+    if failure is None:
+        return status
+    if console.lost_output_status is not None:
+        return console.lost_output_status
+    return EXIT_BROKEN_PIPE if isinstance(failure, BrokenPipeError) else EXIT_FAILED
+
+
+def _finish_results(console: Console, *, has_succeeded: bool) -> OSError | None:
+    """Flush standard output, and return the error of a failed write. Report that error, unless the reader has closed the pipe."""
+    failure = finish_stream(sys.stdout)
+    if failure is None or isinstance(failure, BrokenPipeError):
+        return failure
+    message = f"the output is incomplete, because it cannot be written: {failure.strerror}"
+    if console.has_made_change:
+        message += "; the change was made" if has_succeeded else "; the change was accepted, but the command has failed too"
+    console.error(PathmeshError(message, code="file-unwritable"))
+    return failure
 
 
 def _open_closed_streams() -> None:
@@ -44,8 +76,3 @@ def _escape_encoding_errors() -> None:
     for stream, errors in ((sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors=errors)
-
-
-def _drop_stdout() -> None:
-    """Redirect stdout to /dev/null after a broken pipe, so that the interpreter's final flush does not fail."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

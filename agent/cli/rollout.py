@@ -1,6 +1,5 @@
 """Waiting for the rollout of a change, and printing it. A write without a trial does not wait."""
 
-import sys
 import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ from agent.cli.terminal.output import (
     format_value,
     printable_line,
 )
+from agent.cli.terminal.streams import flush_or_stop
 
 if TYPE_CHECKING:
     from agent.responses.history import NodeRolloutJson, RolloutJson
@@ -45,7 +45,7 @@ def wait_for_rollout(console: Console, body: "RolloutJson", seconds: float, *, w
         before, body = body, console.get(section_path(ROLLOUT_ROUTE, body["edit"]))
         if watch and body["counts"] != before["counts"]:
             show_rollout(console, before)
-            sys.stdout.flush()
+            flush_or_stop()
     return body
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.base.settings.schema import STANDALONE_FILE
+from agent.cli.terminal.streams import flush_or_stop
 from agent.demo.control import listening, serve_until_stopped
 from agent.demo.nodes import Cluster, Launcher, Node
 from agent.demo.ports import free_ports
@@ -94,7 +95,8 @@ def announce(cluster: Cluster, hints: str) -> None:
     """Print the address of the web page and the commands to try."""
     link = cluster.nodes[0].run("web-login", "--quiet").stdout.strip()
     print(f"\nOpen the web page with this one-time link:\n  {link}\n\nTry these commands in another terminal:\n{hints}")
-    print("\nThe demo is running. Ctrl-C ends it.", flush=True)
+    print("\nThe demo is running. Ctrl-C ends it.")
+    flush_or_stop()
 
 
 _SAMPLE_HINTS = """\

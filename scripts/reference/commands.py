@@ -42,7 +42,7 @@ Results are written to standard output, and messages to standard error. Tables a
 | status | meaning |
 |--|--|
 | 0 | The command succeeded. |
-| 1 | The command failed. |
+| 1 | The command failed, or its output could not be written. In that case, a change is still completed, and the message says so. |
 | 2 | The command line is invalid. |
 | 3 | The agent is not reachable. |
 | 4 | Conflict: the configuration version is out of date, or the section that you tried to change has an open conflict. |

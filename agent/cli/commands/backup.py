@@ -73,6 +73,7 @@ def restore(console: Console, file: Path) -> None:
     from agent.base.statedir.restore import restore_node
 
     label, previous = restore_node(console.settings(), file)
+    console.has_made_change = True
     if console.output == "json":
         console.json({"file": str(file), "kept": str(previous) if previous else None, **msgspec.structs.asdict(label)})
     if previous:

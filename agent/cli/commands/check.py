@@ -38,6 +38,7 @@ class _PluginCommand(Command):
     """A command that exits with UNKNOWN on a usage error. A monitoring system would read the usual exit status, 2, as CRITICAL."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.ensure_object(Console).lost_output_status = STATUSES.index("UNKNOWN")
         words = list(args)
         try:
             return super().parse_args(ctx, args)
@@ -47,6 +48,7 @@ class _PluginCommand(Command):
 
 def exit_on_usage_error(ctx: click.Context, error: click.UsageError, words: Sequence[str]) -> NoReturn:
     """Report a usage error as UNKNOWN and exit. `words` are the command-line arguments."""
+    ctx.ensure_object(Console).lost_output_status = STATUSES.index("UNKNOWN")
     result = _unknown_result(f"{error.format_message().removesuffix('.')}; see pathmesh check --help")
     if "--by-cause" in words:
         _print_services_and_exit(ctx.ensure_object(Console), _as_services(result))
@@ -91,7 +93,7 @@ def check(
     The output is one line with performance data.
 
     Exit status: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN. The result is UNKNOWN if the agent is unreachable, the health data is out of date,
-    or an argument is invalid.
+    an argument is invalid, or the output cannot be written.
 
     \b
     Examples:

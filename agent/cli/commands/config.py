@@ -11,6 +11,7 @@ from agent.cli.client import OVERRIDES_ROUTE, TEXT, AgentClient
 from agent.cli.commands.history import history, revert, rollout
 from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import EXIT_USAGE, ApiError, exit_status
+from agent.cli.result_file import file_option, results_to
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cli.terminal.problems import problem_text
@@ -82,19 +83,25 @@ def show(console: Console, raw: bool) -> None:
 
 
 @config.command("export")
+@file_option
 @click.pass_obj
-def export(console: Console) -> None:
-    """Write the configuration to standard output.
+def export(console: Console, file: Path | None) -> None:
+    """Write the configuration to standard output or a file.
 
     You can keep the output in version control and load it again with `pathmesh config apply`.
 
     The overrides are not included. If there are any, a note on standard error says so. Save them with `pathmesh overrides show`.
+
+    \b
+    Example:
+      pathmesh config export --file san.cfg
     """
     has_overrides = bool(console.get(OVERRIDES_ROUTE)["text"])
-    if console.output == "json":
-        console.json(console.get(CONFIG_ROUTE))
-    else:
-        console.text(_fetch_text(console.client())[0])
+    with results_to(file):
+        if console.output == "json":
+            console.json(console.get(CONFIG_ROUTE))
+        else:
+            console.text(_fetch_text(console.client())[0])
     if has_overrides:
         console.info("The export does not include the overrides. Save the output of `pathmesh overrides show` too.")
 
@@ -134,6 +141,8 @@ def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> 
 
     The command shows what `pathmesh config apply` would change or reject. It changes nothing.
     """
+    if exit_code:
+        console.lost_output_status = EXIT_USAGE
     try:
         answer = _replace(console, source, read_document(source, free_text_start), WriteOptions(digest, None, True))
     except PathmeshError as error:

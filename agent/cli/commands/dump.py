@@ -8,6 +8,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.client import Response
 from agent.cli.errors import ApiError
+from agent.cli.result_file import file_option, results_to
 from agent.cli.terminal.console import Console
 from store.errors import UsageError
 from store.shell import shell_command
@@ -20,8 +21,9 @@ _OLDER_AGENT = "The running agent is older than this command, so the dump has fe
 
 @click.command(cls=Command)
 @click.option("--section", "sections", multiple=True, metavar="S", help="Include only this top-level JSON key. Can be repeated.")
+@file_option
 @click.pass_obj
-def dump(console: Console, sections: tuple[str, ...]) -> None:
+def dump(console: Console, sections: tuple[str, ...], file: Path | None) -> None:
     """Print the agent's complete state as JSON.
 
     Use the output in scripts or attach it to a support request. It contains the status, problems, audit, incidents, configuration, maps,
@@ -29,9 +31,14 @@ def dump(console: Console, sections: tuple[str, ...]) -> None:
 
     \b
     Examples:
-      pathmesh dump > support.json
+      pathmesh dump --file support.json
       pathmesh dump --section status --section members
     """
+    with results_to(file):
+        _print_dump(console, sections)
+
+
+def _print_dump(console: Console, sections: tuple[str, ...]) -> None:
     response = _fetch_dump(console, sections)
     if not sections:
         console.json_bytes(response)

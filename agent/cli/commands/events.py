@@ -2,7 +2,6 @@
 
 import json
 import re
-import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -16,6 +15,7 @@ from agent.cli.commands.incidents.options import selection_options, selection_qu
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_records, printable, printable_line
+from agent.cli.terminal.streams import flush_or_stop
 
 if TYPE_CHECKING:
     from agent.responses.history import EventJson, EventsJson
@@ -214,6 +214,7 @@ def _follow(console: Console, since: int | None, filters: dict[str, str | None])
                 ):
                     if not message.kind:
                         connected_once, wait = True, MIN_RECONNECT_SECONDS
+                        flush_or_stop()
                         continue
                     _show(console, message)
                     position = message.id or position
@@ -221,7 +222,7 @@ def _follow(console: Console, since: int | None, filters: dict[str, str | None])
                 if not connected_once or (isinstance(error, ApiError) and error.status < 500):
                     raise
                 console.info(f"{printable_line(error.message)}; trying again")
-            sys.stdout.flush()
+            flush_or_stop()
             time.sleep(wait)
             wait = min(2 * wait, MAX_RECONNECT_SECONDS)
     except KeyboardInterrupt:
@@ -264,7 +265,7 @@ def _show(console: Console, message: ServerSentEvent) -> None:
         console.lines(list(format_records(_HEADER, [_tsv_record(event)], csv=console.csv))[1:])
     elif not _is_folded(console, event):
         console.lines([_event_line(console, event)])
-    sys.stdout.flush()
+    flush_or_stop()
 
 
 def _is_folded(console: Console, event: "EventJson") -> bool:

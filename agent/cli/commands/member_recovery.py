@@ -348,6 +348,7 @@ def force_new(console: Console, as_it_is: bool, dry_run: bool) -> None:
     if not dry_run and is_interactive():
         click.confirm("This node will leave its cluster permanently. Continue?", abort=True, err=True)
     result = asyncio.run(force_new_cluster(settings, as_it_is=as_it_is, dry_run=dry_run))
+    console.has_made_change = not dry_run
     if console.output == "json":
         console.json({**result._asdict(), "dry_run": dry_run})
         return

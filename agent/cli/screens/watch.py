@@ -12,6 +12,7 @@ from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import TableCell, clip_line, printable_line
+from agent.cli.terminal.streams import flush_or_stop
 
 _WatchCommand = TypeVar("_WatchCommand", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
@@ -121,6 +122,7 @@ def _redraw_in_place(console: Console, polls: Iterable[tuple[_Result, str]], fra
             )
             # Clear before writing: clearing after a line of full width would erase its last character.
             click.echo(HOME + "".join(f"{CLEAR_LINE}{clip_line(line, width)}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
+            flush_or_stop()
     finally:
         click.echo(WRAP_ON, nl=False, color=True)
 
@@ -134,7 +136,7 @@ def _print_changes(console: Console, polls: Iterable[tuple[_Result, str]], show:
         if (content := _without_times(result)) != previous:
             console.lines([""] if previous is not None and console.output == "table" else [])
             show(result)
-            sys.stdout.flush()
+            flush_or_stop()
             previous = content
 
 

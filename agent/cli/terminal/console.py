@@ -42,6 +42,10 @@ class Console:
         self.demo = False
         self.demo_node: Path | None = None
         """The directory of the node that `demo on` has chosen. The option --demo alone asks the first node."""
+        self.has_made_change = False
+        """Whether the agent has accepted a change. A command that changes this node's files sets it itself."""
+        self.lost_output_status: int | None = None
+        """The exit status after a failed write, for a command that gives status 1 another meaning."""
         self._socket: str | None = None
         self._config: str | None = None
         self._has_warned_unreplicated = False
@@ -91,7 +95,10 @@ class Console:
             from agent.cli.running_demo import DemoClient
 
             client_class = DemoClient
-        return client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated)
+        return client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated, self._note_change)
+
+    def _note_change(self) -> None:
+        self.has_made_change = True
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
         """Send a GET request and return the parsed JSON body."""
