@@ -5,6 +5,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
 
 from store.health.detail import ALL_OR_NOTHING, Detail
 
@@ -32,3 +33,17 @@ class Guests(Detail, frozen=True):
     running: Annotated[Sequence[Guest], ALL_OR_NOTHING] | UnsetType = UNSET
     omitted: int = 0
     complete: bool = False
+    on_images: Annotated[Sequence[Guest], ALL_OR_NOTHING] | UnsetType = UNSET
+    """Further guests, which have only image files on the map. They do not use the device themselves, and only add names.
+
+    They are not in `running`, from which the checks of all versions infer who owns a LUN.
+    """
+
+    @property
+    def listed(self) -> tuple[Guest, ...]:
+        """The guests of both lists, each once."""
+        return tuple(dict.fromkeys((*(self.running or ()), *(self.on_images or ()))))
+
+    def hashable(self) -> "Guests":
+        """Return a copy with tuples instead of lists."""
+        return replace(self, running=tuple(self.running or ()), on_images=tuple(self.on_images or ()) or UNSET)

@@ -113,7 +113,7 @@ class Inventory:
         self.disk: tuple[tuple[str, object], ...] = _shared_tuple((*_disk_claims(detail), *_disk_claims(last)))
         """Each property of the disk with each value that the node reports, or reported last."""
         guests = detail.guests
-        self.guests = None if guests is UNSET or guests.running is UNSET else msgspec.structs.replace(guests, running=tuple(guests.running))
+        self.guests = None if guests is UNSET or guests.running is UNSET else guests.hashable()
         """The running guests in a hashable form, or None if they are unknown."""
 
     def fields(self) -> dict[str, Any]:

@@ -368,15 +368,19 @@ def _parse_array(table: _Table) -> ArrayState:
 def _parse_users(table: _Table) -> Users:
     mount = table.text("mount", "", lambda v: v.startswith("/"), "an absolute path")
     group = table.text("volume_group", "", _matches(r"\w[\w+.-]{0,63}"), "the name of a volume group")
-    guests = tuple(_parse_guest(table.table("guest", n, raw), group) for n, raw in enumerate(table.tables("guest")))
+    guests = tuple(_parse_guest(table.table("guest", n, raw), group, mount) for n, raw in enumerate(table.tables("guest")))
     direct = table.text("direct", "", _matches(r"sd[a-z]+"), "the device of one of the LUN's paths, such as sda")
     return Users(table.boolean("open"), mount, group, guests, direct)
 
 
-def _parse_guest(table: _Table, group: str) -> GuestSpec:
+def _parse_guest(table: _Table, group: str, mount: str) -> GuestSpec:
     kind = table.text("type", "vm", lambda v: v in GUEST_TYPES, f"one of {', '.join(GUEST_TYPES)}")
     disk = table.text("disk", "lv" if group else "raw", lambda v: v in DISK_TYPES, f"one of {', '.join(DISK_TYPES)}")
-    if disk != "raw" and not group:
+    if disk == "image" and not mount:
+        raise table.error("disk", "needs a file system", hint="Set `mount` in the guest's [[lun]]")
+    if disk == "image" and kind == "ct":
+        raise table.error("disk", "is not simulated for a container", hint="Use `lv` or `thin`")
+    if disk in ("lv", "thin") and not group:
         raise table.error("disk", "needs a volume group", hint="Set `volume_group` in the guest's [[lun]]")
     name = table.text("name", None if kind == "libvirt" else "", _matches(r"[\w.-]{1,64}"), "up to 64 letters, digits, dots and dashes")
     return GuestSpec(kind, table.integer("id", None, 1, 999_999_999), name, disk, table.boolean("running", True))

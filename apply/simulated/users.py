@@ -3,12 +3,15 @@
 from dataclasses import dataclass
 
 GUEST_TYPES = ("vm", "ct", "libvirt")
-DISK_TYPES = ("raw", "lv", "thin")
+DISK_TYPES = ("raw", "lv", "thin", "image")
 
 
 @dataclass(frozen=True, slots=True)
 class GuestSpec:
-    """A guest with a disk on the LUN. `disk` is `raw` for the whole map, or `lv` or `thin` for a volume in the LUN's volume group."""
+    """A guest with a disk on the LUN.
+
+    `disk` is `raw` for the whole map, `lv` or `thin` for a volume in the LUN's volume group, or `image` for a file below its mount.
+    """
 
     type: str
     id: int
@@ -19,7 +22,7 @@ class GuestSpec:
     @property
     def has_active_volume(self) -> bool:
         """Whether its logical volume is active. Proxmox VE deactivates that of a stopped guest, unless it is a thin volume."""
-        return self.disk != "raw" and (self.running or self.disk == "thin" or self.type == "libvirt")
+        return self.disk in ("lv", "thin") and (self.running or self.disk == "thin" or self.type == "libvirt")
 
 
 @dataclass(frozen=True, slots=True)

@@ -72,7 +72,7 @@ from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.current_mounts import current_mount_files, kernel_mount_files
-from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files
+from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files, image_guest_files
 from scripts.golden.host.disks import disk_files, prioritizer_files
 from scripts.golden.host.kept_names import kept_name_files, name_filter_files
 from scripts.golden.host.link_ages import (
@@ -200,7 +200,7 @@ def main(arguments: Sequence[str]) -> None:
             )
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files, "access_states-1": access_state_files})
-            create_files(directory, {"port_reach-1": port_reach_files})
+            create_files(directory, {"port_reach-1": port_reach_files, "image_guests-1": image_guest_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
             create_files(

@@ -16,7 +16,7 @@ def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[Gues
     reports += [(lun, disk.guests or None) for disk in view.direct_disks(node).disks if (lun := disk.wwid or disk.dev) in luns]
     disks, is_complete = [], len(dict(reports)) == len(luns)
     for lun, reported in reports:
-        guests = bounded_guests(reported) if reported and reported.running else reported
+        guests = bounded_guests(reported) if reported and (reported.running or reported.on_images) else reported
         if guests is None or guests.omitted or not guests.complete:
             is_complete = False
         if guests is not None and guests.running:

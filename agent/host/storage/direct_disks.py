@@ -70,7 +70,7 @@ class DirectDiskReader:
         if report is not None:
             report = report._replace(disks=confirm_uses(report.disks, self._report.disks if self._report is not None else ()))
             if self._names is not None:
-                guests = (guest for disk in report.disks if disk.guests for guest in disk.guests.running or ())
+                guests = (guest for disk in report.disks if disk.guests for guest in disk.guests.listed)
                 self._names.request(frozenset(guest.id for guest in guests if guest.id is not None))
         self._scanned_at = self._monotonic()
         if report != self._report:
@@ -80,4 +80,6 @@ class DirectDiskReader:
     def _with_names(self, disk: DirectDisk) -> DirectDisk:
         if not disk.guests:
             return disk
-        return replace(disk, guests=named_guests(disk.guests.running or (), self._names, GUESTS_PER_DISK, complete=disk.guests.complete))
+        found = disk.guests
+        named = named_guests(found.running or (), found.on_images or (), self._names, GUESTS_PER_DISK, complete=found.complete)
+        return replace(disk, guests=named)

@@ -65,4 +65,4 @@ def _device_names(detail: SubsystemDetail) -> list[str]:
 def _counted(users: NamespaceUsers) -> NamespaceUsers:
     """Return the users with the number of guests instead of their names."""
     guests = users.guests
-    return replace(users, guests=Guests((), len(guests.running or ()) + guests.omitted, guests.complete)) if guests else users
+    return replace(users, guests=Guests((), len(guests.listed) + guests.omitted, guests.complete)) if guests else users

@@ -10,6 +10,8 @@ On a host with namespaces, a mount counts as an event. A swap area and a guest t
 so every poll reads the mounts and the open counts.
 Tools probe a device after its events, so a scan after events reads no counts.
 
+The guests on image files change no open count. They are taken from the shared scan of the processes, after its pause or a guest's end.
+
 The kernel has no open count for an NVMe namespace, so it is derived from the shared scan of the processes.
 
 Periodic scans use the caches of `UserScanner`. A check before a write or a deletion must not use them.
@@ -26,7 +28,7 @@ from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.guests.tracker import GuestTracker
 from agent.host.storage.open_counts import OpenerTracker
 from agent.host.storage.releases import ReleaseTracker
-from apply.cells.guests import Guests
+from apply.cells.guests import Guest, Guests
 from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.host.device_mapper import read_open_counts
 from apply.host.run_command import ProgramRunner
@@ -84,6 +86,7 @@ class UserScanner:
         """The last query of the kernel's open counts. It may outlast its scan."""
         self._lock = asyncio.Lock()
         self._openers = OpenerTracker(self.open_files)
+        self._images: Mapping[str, Collection[Guest]] = {}
         self._guest_tracker = GuestTracker(names)
         self._hypervisor_check = DiskRead(partial(can_run_guests, root))
         self._has_hypervisor = True
@@ -113,8 +116,10 @@ class UserScanner:
         async with self._lock:
             if full:
                 self.devices.expire()
+                self.open_files.expire()
             usage, own_pids = await self._read_with_counts(OWN_READERS_WAIT_SECONDS, fresh=full)
             await self._openers.update(usage, self._counts, own_pids, fresh=full)
+            await self._find_images(usage)
             self._store(usage)
 
     async def scan_devices(self) -> None:
@@ -131,6 +136,7 @@ class UserScanner:
             if not usage.namespaces:  # otherwise their counts have just needed a scan of the processes
                 self.open_files.expire()  # no open count reveals a new guest on a path device
             await self._openers.update_guests(usage, self._counts, own_pids)
+            await self._find_images(usage)
             self._store(usage)
 
     async def stop(self) -> None:
@@ -148,6 +154,10 @@ class UserScanner:
             return usage
 
         return await run_in_own_thread(scan)
+
+    async def _find_images(self, usage: HostUsage) -> None:
+        may_have_images = self._has_hypervisor and bool(usage.mounted)
+        self._images = await run_in_own_thread(self.open_files.read_images, usage.mounted) if may_have_images else {}
 
     async def _count_namespaces(self, usage: HostUsage, *, fresh: bool) -> dict[str, int]:
         """Return the open counts of the namespaces, or an empty dict if some processes cannot be read."""
@@ -204,7 +214,7 @@ class UserScanner:
         return {} if output.status else parse_open_counts(output.stdout)
 
     def _store(self, usage: HostUsage) -> None:
-        self._guest_tracker.update(usage, self._openers, has_hypervisor=self._has_hypervisor)
+        self._guest_tracker.update(usage, self._openers, self._images, has_hypervisor=self._has_hypervisor)
         uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
         for device in usage.devices:
             uses[device.wwid] += opened.get(device.number, ())

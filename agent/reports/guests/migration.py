@@ -7,6 +7,8 @@ A yes needs current and complete reports from both nodes, and these LUNs to be h
 | those that the guest uses                    | no        |
 | the other LUNs of their volume groups        | no        |
 | those whose list of guests may omit this one | unknown   |
+
+A guest with an image file on a LUN gets no yes, because a healthy LUN does not show that the target has the file system.
 """
 
 from collections import defaultdict
@@ -97,7 +99,7 @@ class MigrationCheck:
         return [name for name, node in self._san.nodes.items() if name != guest.node and not node.left]
 
     def _obstacles(self, guest: RunningGuest, node: str) -> Iterator[_Obstacle]:
-        source, target, luns = self._hosts[guest.node], self._hosts[node], guest.luns
+        source, target, luns = self._hosts[guest.node], self._hosts[node], guest.luns - guest.images
         if self._san.nodes[node].maintenance:
             yield _Obstacle(NO, f"{node} is in maintenance")
         for doubt in (*target.doubts, *source.doubts):
@@ -110,6 +112,8 @@ class MigrationCheck:
             yield obstacle._replace(text=f"{obstacle.text} (in the same volume group)")
         for obstacle in self._unhealthy(source.unlisted - members - luns, node):
             yield _Obstacle(UNKNOWN, f"{obstacle.text} (possibly used by the guest)", obstacle.luns)
+        if guest.images:
+            yield _Obstacle(UNKNOWN, f"the guest has an image file on it, and the file systems of {node} are not checked", guest.images)
         if truncated := luns & source.truncated_uses:
             yield _Obstacle(UNKNOWN, "too many users to identify the volume group", truncated)
         for disk in guest.direct:
@@ -119,7 +123,7 @@ class MigrationCheck:
 
     def _name_obstacles(self, guest: RunningGuest, target: str) -> Iterator[_Obstacle]:
         """Yield the maps that the guest may open by a name that is missing on the target, or is another LUN there."""
-        for wwid in sorted(guest.maps.difference(self._hosts[guest.node].groups_by_lun)):
+        for wwid in sorted(guest.maps.difference(guest.images, self._hosts[guest.node].groups_by_lun)):
             names = self._differing_names.get(wwid, {})
             here, there = names.get(guest.node), names.get(target)
             if here and there and here != there:

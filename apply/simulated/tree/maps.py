@@ -37,6 +37,9 @@ class MapLayout:
         self._mounts: list[str] = []
         self._open_devices: dict[tuple[str, str], list[str]] = {}
         """The devices that each process has open, by program and control group."""
+        self._open_images: dict[tuple[str, str], list[tuple[str, int]]] = {}
+        """The image files that each process has open, each with the ID of its mount."""
+        self._mount_ids: dict[str, int] = {}
         self._proxmox_guests: dict[str, dict[str, object]] = {}
 
     def add_paths(self, lun: LunSpec, mpath: SimulatedMap | None, config: SimulatedConfig) -> None:
@@ -69,15 +72,15 @@ class MapLayout:
             self._open_counts[name] += 1
             self._add_mount(f"{_MAJOR}:{minor}", f"dm-{minor}", users.mount)
         for guest in users.guests:
-            self._add_guest(guest, name, users.volume_group)
+            self._add_guest(guest, name, users)
 
     def add_namespace(self, dev: str, number: str, users: Users, *, exists: bool = True) -> None:
         """Add the users of a native NVMe namespace and, if it `exists`, its block device. They keep running without it."""
         before = set(self._entries)
-        for guest in users.guests:
-            self._add_guest(guest, dev, users.volume_group)
         if users.mount:
             self._add_mount(number, dev, users.mount)
+        for guest in users.guests:
+            self._add_guest(guest, dev, users)
         self._entries |= {f"dev/{dev}": "", f"sys/block/{dev}/dev": f"{number}\n"}
         for name in () if exists else self._entries.keys() - before:
             if name.startswith(f"sys/block/{dev}/"):
@@ -93,19 +96,27 @@ class MapLayout:
             self._open_devices.setdefault(program, []).append(path.dev)
         if users.mount:
             self._add_mount(path.dev_t, path.dev, users.mount)
+        for guest in users.guests:
+            if guest.disk == "image":
+                self._add_guest(guest, path.dev, users)
         if users.volume_group:
             volume = self._add_volume(users.volume_group, "data", "")
             self._entries[f"{device_place(path, self._places)}/block/{path.dev}/holders/{volume}"] = self._root / "sys/block" / volume
 
     def _add_mount(self, number: str, dev: str, mount: str) -> None:
         where = mount.replace("\\", "\\134").replace(" ", "\\040")
-        self._mounts.append(f"{100 + len(self._mounts)} 1 {number} / {where} rw - ext4 /dev/{dev} rw\n")
+        self._mount_ids[mount] = 100 + len(self._mounts)
+        self._mounts.append(f"{self._mount_ids[mount]} 1 {number} / {where} rw - ext4 /dev/{dev} rw\n")
 
     def finish(self, *, with_users: bool) -> Entries:
         """Return all entries, in the order in which they are to be written."""
         for pid, ((program, cgroup), devs) in enumerate(self._open_devices.items(), _FIRST_PID):
             self._entries |= {f"proc/{pid}/comm": f"{program}\n", f"proc/{pid}/cgroup": f"0::{cgroup}\n"}
             self._entries |= {f"proc/{pid}/fd/{fd}": self._root / "dev" / dev for fd, dev in enumerate(devs, 3)}
+            for fd, (image, mount_id) in enumerate(self._open_images.get((program, cgroup), ()), 3 + len(devs)):
+                self._entries[f"proc/{pid}/mountinfo"] = "".join(self._mounts)
+                self._entries[f"proc/{pid}/fdinfo/{fd}"] = f"pos:\t0\nflags:\t02140002\nmnt_id:\t{mount_id}\nino:\t{fd}\n"
+                self._entries[f"proc/{pid}/fd/{fd}"] = Path(image)
         self._entries["proc/self/mountinfo"] = "".join(self._mounts)
         if not with_users:
             return self._entries
@@ -116,7 +127,8 @@ class MapLayout:
         self._entries[OPEN_COUNTS] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in counts.items())
         return self._entries
 
-    def _add_guest(self, guest: GuestSpec, dev: str, group: str) -> None:
+    def _add_guest(self, guest: GuestSpec, dev: str, users: Users) -> None:
+        group = users.volume_group
         if guest.disk == "thin":
             data, metadata = (self._add_volume(group, "data", layer, dev) for layer in ("tdata", "tmeta"))
             dev = self._add_volume(group, "data", "tpool", data, metadata)
@@ -129,10 +141,18 @@ class MapLayout:
             self._entries[f"etc/pve/nodes/{_PROXMOX_NODE}/{directory}/{guest.id}.conf"] = f"cores: 2\n{name}memory: 2048\n"
         if not guest.running:
             return
-        if guest.type != "ct":
+        if guest.disk == "image":
+            self._open_image(guest, users.mount)
+        elif guest.type != "ct":
             self._open(dev, *_guest_process(guest))
         else:
             self._open_counts[dev] += 1  # mounted in the container's own namespace, so no process has it open
+
+    def _open_image(self, guest: GuestSpec, mount: str) -> None:
+        name = f"{guest.name}.qcow2" if guest.type == "libvirt" else f"images/{guest.id}/vm-{guest.id}-disk-0.qcow2"
+        process = _guest_process(guest)
+        self._open_devices.setdefault(process, [])
+        self._open_images.setdefault(process, []).append((f"{mount}/{name}", self._mount_ids[mount]))
 
     def _add_volume(self, group: str, volume: str, layer: str, *below: str) -> str:
         """Add a logical volume or one of its layers on top of the devices `below`, and return its kernel name."""

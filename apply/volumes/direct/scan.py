@@ -161,13 +161,16 @@ class DirectDiskScanner:
 
     def _guests(self, inventory: Inventory, path: _Path) -> Guests:
         guests: list[Guest] = []
+        on_images: set[Guest] = set()
         complete = not self._processes.unread
         for device in path.stack:
             is_mounted = any(use.kind is not UseKind.SWAP for use in inventory.uses(device, self._processes.mounted))
             on_device, has_no_others = guests_on(device, self._processes.openers.get(device.number, ()), used_by_kernel=is_mounted)
             guests += on_device
+            if is_mounted:
+                on_images.update(user.guest for user in self._processes.images.get(device.number, ()))
             complete = complete and (has_no_others or not can_run_guests(self._root))
-        return Guests(tuple(guests), 0, complete)
+        return Guests(tuple(guests), 0, complete, tuple(sorted(on_images, key=repr)) or UNSET)
 
     def _update_processes(self, numbers: frozenset[str], own_pids: Collection[int], *, fresh: bool) -> None:
         scan = self._scan_processes(numbers, own_pids, fresh=fresh)
@@ -186,7 +189,8 @@ class DirectDiskScanner:
         for number in numbers & scan.openers.keys():
             if users := tuple(process for process in scan.openers[number] if not process.is_probe and process.pid not in own_pids):
                 openers[number] = users
-        return OpenFiles(openers, numbers & scan.mounted, scan.unread)
+        images = {number: scan.images[number] for number in numbers & scan.images.keys()}
+        return OpenFiles(openers, numbers & scan.mounted, scan.unread, images)
 
 
 def _programs(scan: OpenFiles) -> set[tuple[str, str]]:

@@ -1,14 +1,17 @@
-"""The one periodic scan of all processes for the block devices that they have open or mounted.
+"""The one periodic scan of all processes for the block devices that they have open or mounted, and for the images of guests.
 
 The kernel announces neither, and the scan is expensive. Its pause therefore grows with its cost.
 """
 
 import math
+import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.cells.guests import Guest
+from apply.volumes.inventory.images import ImageUser, image_users
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.reader import Inventory
 
@@ -23,6 +26,7 @@ class OpenFiles(NamedTuple):
     openers: Mapping[str, tuple[Process, ...]] = {}
     mounted: frozenset[str] = frozenset()
     unread: tuple[str, ...] = ()
+    images: Mapping[str, frozenset[ImageUser]] = {}
 
 
 class OpenFileScanner:
@@ -41,6 +45,17 @@ class OpenFileScanner:
         """End the pause, so that the next caller gets a new scan."""
         self._due = -math.inf
 
+    def read_images(self, numbers: Collection[str]) -> dict[str, set[Guest]]:
+        """Return the guests with an image on these devices. This call blocks.
+
+        No open count reveals that such a guest has stopped or restarted, so the end of one also ends the pause.
+        """
+        last = self._last.images
+        witnesses = {user.witness for number in numbers for user in last.get(number, ())}
+        has_stopped = not all(os.path.lexists(self._root / witness) for witness in witnesses)
+        images = self.read(fresh=has_stopped).images
+        return {number: {user.guest for user in images[number]} for number in numbers if number in images}
+
     def read(self, *, fresh: bool) -> OpenFiles:
         """Return the result of a new scan if `fresh` is set or the pause has ended, and otherwise the last one. This call blocks."""
         if not fresh and self._monotonic() < self._due:
@@ -49,7 +64,7 @@ class OpenFileScanner:
         processes = inventory.processes
         openers = {number: tuple(processes.openers(number)) for number in processes.open_devices}
         # If the agent's own mounts were kept, they would appear as foreign mounts after an unmount.
-        result = self._last = OpenFiles(openers, processes.mounted - inventory.mounted, inventory.unread)
+        result = self._last = OpenFiles(openers, processes.mounted - inventory.mounted, inventory.unread, image_users(inventory))
         pause = PAUSE_FACTOR * (self._cpu_time() - started)
         self._due = self._monotonic() + min(max(pause, MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS)
         return result

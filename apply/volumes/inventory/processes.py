@@ -20,6 +20,7 @@ _UDEV_GROUP = "sys/fs/cgroup/system.slice/systemd-udevd.service"
 LIBVIRT_STATE = "run/libvirt/qemu"
 _SCSI_GENERIC_MAJOR = 21
 _NO_DISKS = ("null", "pts/", "shm/", "hugepages/", "mqueue/")
+_NO_IMAGES = ("/dev/", "/proc/", "/sys/", "/memfd:")
 _GUEST_GROUP = re.compile(
     r"/(?:lxc/(?P<container>[0-9]{1,9})"
     r"|(?P<vm>[0-9]{1,9})\.scope"
@@ -37,6 +38,10 @@ class Processes:
         self._names = KernelFiles(files.root)
         """For files that only describe a process. If they are unreadable, the process still counts as a user."""
         self._described: dict[str, Process] = {}
+        self._paths_by_pid: dict[str, dict[str, str]] = {}
+        """The open files outside /dev, by descriptor. The search for open devices collects them."""
+        self._tables_by_pid: dict[str, str] = {}
+        """The text of each process's mountinfo. The search for mounts collects it."""
 
     def openers(self, number: str) -> list[Process]:
         """Return the processes that have this block device open, or its generic SCSI device."""
@@ -58,6 +63,21 @@ class Processes:
                 if where := next((where for where in innermost_first if target.startswith(f"{where}/")), ""):
                     users.setdefault(where, set()).add(self._describe(pid))
         return users
+
+    def files_of_virtual_machines(self) -> Iterator[tuple[Process, dict[str, str]]]:
+        """Yield each QEMU process with the paths of its open files, by descriptor."""
+        self._pids_by_device  # noqa: B018 (collects the paths)
+        for pid, paths in self._paths_by_pid.items():
+            # The name alone rules out most processes, which saves reading their control groups.
+            if self._names.text(f"proc/{pid}/comm").startswith(("kvm", "qemu")):
+                process = self._describe(pid)
+                if not process.in_container:
+                    yield process, paths
+
+    def mount_table(self, pid: int) -> str:
+        """Return the text of a process's mountinfo, or an empty string."""
+        self._mounts_by_pid  # noqa: B018 (collects the tables)
+        return self._tables_by_pid.get(str(pid), "")
 
     def mounters(self, number: str) -> list[Process]:
         """Return one process of each mount namespace in which this block device is mounted."""
@@ -82,16 +102,17 @@ class Processes:
     def _mounts_by_pid(self) -> dict[str, list[Mount]]:
         """The mount table of one process from each group of processes that see the same mounts."""
         mounts = {}
-        seen = set()
+        tables: dict[tuple[str, ...], str] = {}
         for pid in self._pids:
             try:
                 # A process sees only the mounts below its root directory.
                 view = tuple(self._link(f"proc/{pid}/{name}") for name in ("ns/mnt", "root"))
             except OSError:
                 view = (pid,)
-            if view not in seen and (table := self._files.text(f"proc/{pid}/mountinfo")):
-                seen.add(view)
+            if view not in tables and (table := self._files.text(f"proc/{pid}/mountinfo")):
+                tables[view] = table
                 mounts[pid] = list(parse_mounts(table))
+            self._tables_by_pid[pid] = tables.get(view, "")
         return mounts
 
     @cached_property
@@ -108,6 +129,8 @@ class Processes:
             for link, target in self._open_files(pid):
                 parent, _, name = target.rpartition("/")
                 node = elsewhere.get(target) or (name if parent in elsewhere else target.removeprefix(directory))
+                if node == target and target.startswith("/") and not target.startswith(_NO_IMAGES):
+                    self._paths_by_pid.setdefault(pid, {})[link.rpartition("/")[2]] = target
                 if node == target or node.startswith(_NO_DISKS):
                     continue
                 try:

@@ -25,6 +25,12 @@ def blocked_disk_files() -> Iterator[tuple[str, bytes]]:
     yield "disks.cell", msgspec.msgpack.encode(direct_disk_cells([msgspec.structs.replace(DISK, blocked=True)], 0.0)[0])
 
 
+def image_guest_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a mounted map with a guest's image file."""
+    detail = MapDetail(used_by=["mount:/srv"], guests=Guests([], on_images=[Guest("libvirt", None, "shop1")]))
+    yield "map.cell", msgspec.msgpack.encode(Cell(MULTIPATH_MAP, DISK.wwid, "healthy", (), detail.to_plain()))
+
+
 def access_state_files() -> Iterator[tuple[str, bytes]]:
     """Yield the cells of a disk and of a map whose ALUA state allows no I/O."""
     yield "disks.cell", msgspec.msgpack.encode(direct_disk_cells([msgspec.structs.replace(DISK, access_state="transitioning")], 0.0)[0])

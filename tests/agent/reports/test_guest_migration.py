@@ -27,14 +27,14 @@ def cell(state="healthy", *reasons, **detail):
 HEALTHY = cell()
 
 
-def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), namespace="healthy", **host):
+def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), namespace="healthy", images=frozenset(), **host):
     paths = {"nvme:tcp:10.0.1.1>10.0.1.9:4420": "optimized"}
     subsystem = cell(namespace, namespaces=[{"wwid": "eui.1", "state": namespace, "paths": paths}])
     row = Row(MULTIPATH_MAP, wwid, RollUp.HEALTHY, {"n1": source, "n2": target} if target else {"n1": source}, findings)
     rows = {MULTIPATH_MAP: {wwid: row}, NVME_SUBSYSTEM: {"nqn": Row(NVME_SUBSYSTEM, "nqn", RollUp.HEALTHY, {"n2": subsystem})}}
     san = San([SanNode("n1"), SanNode("n2", subsystems={"eui.1": "nqn"})])
     check = MigrationCheck(Evidence(rows, {}), san, dict.fromkeys(san.nodes, replace(HOST, **host)))
-    [result] = check.targets(RunningGuest(Guest("vm", 102), "n1", True, {wwid}))
+    [result] = check.targets(RunningGuest(Guest("vm", 102), "n1", True, {wwid}, images=images))
     return result["answer"]
 
 
@@ -60,3 +60,8 @@ def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), namespace="hea
 )
 def test_the_answer(situation, expected):
     assert answer(**situation) == expected
+
+
+@pytest.mark.parametrize("target", [HEALTHY, None])
+def test_an_image_file_gives_neither_a_yes_nor_a_no(target):
+    assert answer(target=target, images={LUN}, unlisted={LUN}) == "unknown"

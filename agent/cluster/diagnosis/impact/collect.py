@@ -118,13 +118,13 @@ def _current_guests(cells: Iterable[EffectiveCell]) -> Iterable[Guests | None]:
 
 
 def bounded_guests(guests: Guests | None) -> Guests | None:
-    """Return the guests that a peer reports, within this node's own limits."""
+    """Return the guests that a peer reports, within this node's own limits. In the result, `running` includes those `on_images`."""
     if guests is None or guests.running is UNSET:
         return None
-    if not guests.running and not guests.omitted:
+    if not guests.running and not guests.on_images and not guests.omitted:
         return Guests((), 0, guests.complete)
+    reported = (*guests.running, *(guests.on_images or ()))
     length = limit("guest_name_chars")
-    listed = tuple(
-        Guest(guest.type[:length], guest.id, guest.name and guest.name[:length]) for guest in guests.running[: limit("map_guests")]
-    )
-    return Guests(listed, min(max(guests.omitted, 0), 2**31) + len(guests.running) - len(listed), guests.complete)
+    listed = tuple(Guest(guest.type[:length], guest.id, guest.name and guest.name[:length]) for guest in reported[: limit("map_guests")])
+    omitted = min(max(guests.omitted, 0), 2**31) + len(reported) - len(listed)
+    return Guests(listed, omitted, guests.complete, listed[len(guests.running) :] or UNSET)

@@ -23,6 +23,8 @@ class RunningGuest:
     current: bool
     maps: set[str] = field(default_factory=set)
     direct: list[DirectDisk] = field(default_factory=list)
+    images: set[str] = field(default_factory=set)
+    """Those of its LUNs on which it has only image files."""
 
     @property
     def luns(self) -> set[str]:
@@ -57,10 +59,14 @@ def running_guests(cells: ReportedCells, fresh_nodes: Collection[str]) -> list[R
     guests: dict[tuple[int, str, str], RunningGuest] = {}
     for node in cells.node_names():
         for wwid, disk, report in _guest_reports(cells, node):
-            for guest in (report.running or ()) if report else ():
+            if report is None:
+                continue
+            for guest in report.running or ():
                 # Maps and path devices are scanned at different times, so one of their lists may still lack the name.
                 key = (guest.id, "", node) if guest.id else (0, guest.name or "", node)
                 running = guests.setdefault(key, RunningGuest(guest, node, node in fresh_nodes))
+                if guest in (report.on_images or ()):
+                    running.images.add(wwid)
                 if disk is None:
                     running.maps.add(wwid)
                 else:

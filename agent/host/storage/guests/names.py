@@ -7,7 +7,7 @@ A guest's configuration can contain secrets, so the subprocess returns only the 
 import asyncio
 import math
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 import msgspec
@@ -96,20 +96,30 @@ class GuestNames:
             self._on_update()
 
 
-def named_guests(guests: Collection[Guest], names: GuestNames | None, max_listed: int, *, complete: bool) -> Guests:
-    """Return the guests with their names, each once, sorted and bounded.
+def named_guests(
+    guests: Collection[Guest], on_images: Collection[Guest], names: GuestNames | None, max_listed: int, *, complete: bool
+) -> Guests:
+    """Return the guests with their names, each once, sorted and bounded. Those `on_images` get the room that the others leave.
 
     An ID from a volume's name counts only if Proxmox VE has such a guest. Otherwise the volume's user is unknown.
     """
     existing = names.by_id if names is not None else {}
-    unique: dict[tuple[int, str], Guest] = {}
-    for guest in guests:
-        if guest.type == GuestType.UNKNOWN and guest.id not in existing:
-            complete = False
-        else:
-            unique[guest.id or 0, guest.name or ""] = existing.get(guest.id or 0, guest)
-    listed = [_with_short_name(unique[key]) for key in sorted(unique)[:max_listed]]
-    return Guests(tuple(listed), len(unique) - len(listed), complete)
+    on_device = _identified(guests, existing)
+    only_on_images = [guest for guest in _identified(on_images, existing) if guest not in on_device]
+    listed = tuple(map(_with_short_name, on_device[:max_listed]))
+    listed_on_images = tuple(map(_with_short_name, only_on_images[: max_listed - len(listed)]))
+    omitted = len(on_device) + len(only_on_images) - len(listed) - len(listed_on_images)
+    all_exist = all(_exists(guest, existing) for guest in guests)
+    return Guests(listed, omitted, complete and all_exist and not on_images, listed_on_images or msgspec.UNSET)
+
+
+def _identified(guests: Collection[Guest], existing: Mapping[int, Guest]) -> list[Guest]:
+    unique = {(guest.id or 0, guest.name or ""): existing.get(guest.id or 0, guest) for guest in guests if _exists(guest, existing)}
+    return [unique[key] for key in sorted(unique)]
+
+
+def _exists(guest: Guest, existing: Mapping[int, Guest]) -> bool:
+    return guest.type != GuestType.UNKNOWN or guest.id in existing
 
 
 def _with_short_name(guest: Guest) -> Guest:

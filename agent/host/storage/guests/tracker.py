@@ -1,7 +1,8 @@
 """The running guests on each map, derived from the open devices that are stacked on the map.
 
 A guest is recognized by the process that has a device open or, without such a process, by the name of the logical volume. A file
-system or a ZFS pool hides its users, so on a host that can run guests, the list of such a map is marked as incomplete.
+system or a ZFS pool hides its users, so on a host that can run guests, the list of such a map is marked as incomplete. The guests
+whose images are found in a file system are listed separately, and the list stays incomplete.
 
 A container of Proxmox VE on LVM or thin LVM is detected if its volume `vm-ID-…` is mounted, and a guest with that ID exists. A libvirt
 guest has the name that `virsh` uses.
@@ -10,7 +11,7 @@ A volume counts for every LUN below it, also through thin pools and encrypted de
 names stay, a new virtual machine has only its ID, and a new container is an unidentified user.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from agent.host.storage.guests.names import GuestNames, named_guests
 from agent.host.storage.open_counts import OpenerTracker
@@ -28,11 +29,12 @@ class GuestTracker:
         """The guests on each map. A map is absent if nothing is known about its guests."""
         self._names = names
 
-    def update(self, usage: HostUsage, tracker: OpenerTracker, *, has_hypervisor: bool) -> None:
-        """Derive the guests from one scan, with which `tracker` is already updated."""
+    def update(self, usage: HostUsage, tracker: OpenerTracker, images: Mapping[str, Collection[Guest]], *, has_hypervisor: bool) -> None:
+        """Derive the guests from one scan, with which `tracker` is already updated. `images` is by device number."""
         devices = [(device.wwid, device) for device in usage.devices]
         devices += [(wwid, device) for wwid, above in usage.stacked.items() for device in above]
         guests: dict[str, set[Guest]] = {device.wwid: set() for device in usage.devices}
+        on_images: dict[str, set[Guest]] = {wwid: set() for wwid in guests}
         uncounted: set[str] = set()
         hidden: set[str] = set()
         for wwid, device in devices:
@@ -42,15 +44,18 @@ class GuestTracker:
             used_by_kernel = device.number in usage.mounted or openers == ()
             on_device, has_no_others = guests_on(device, openers or (), used_by_kernel=used_by_kernel)
             guests[wwid].update(on_device)
+            if device.number in usage.mounted:
+                on_images[wwid].update(images.get(device.number, ()))
             if not has_no_others:
                 hidden.add(wwid)
         incomplete = uncounted | (hidden if has_hypervisor else set())
         if self._names is not None:
-            self._names.request(frozenset(guest.id for on_map in guests.values() for guest in on_map if guest.id is not None))
+            everyone = set[Guest]().union(*guests.values(), *on_images.values())
+            self._names.request(frozenset(guest.id for guest in everyone if guest.id is not None))
         self.by_wwid = {
-            wwid: named_guests(on_map, self._names, limit("map_guests"), complete=wwid not in incomplete)
+            wwid: named_guests(on_map, on_images[wwid], self._names, limit("map_guests"), complete=wwid not in incomplete)
             for wwid, on_map in guests.items()
-            if on_map or wwid not in uncounted
+            if on_map or on_images[wwid] or wwid not in uncounted
         }
 
     async def stop(self) -> None:

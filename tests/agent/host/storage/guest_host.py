@@ -21,7 +21,8 @@ class GuestHost:
         self.pve = self.root / "etc/pve"
         self.tree = HostTree(self.root)
         self.names = GuestNames(self.pve, HostProgramRunner(), lambda: 0.0, lambda: None)
-        self.openers, self.tracker = OpenerTracker(OpenFileScanner(self.root)), GuestTracker(self.names)
+        self.open_files = OpenFileScanner(self.root)
+        self.openers, self.tracker = OpenerTracker(self.open_files), GuestTracker(self.names)
 
     def describe(self, **users_by_wwid: str) -> None:
         lun = '[[lun]]\nwwid = "{0}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = 512\n{1}\n[[lun.path]]\ndev = "sd{0}"\n'
@@ -35,7 +36,8 @@ class GuestHost:
         counts = {f"{major}:{minor}": int(count) for major, minor, count in rows if counted}
         usage = scan_usage(self.root)
         await self.openers.update(usage, counts)
-        self.tracker.update(usage, self.openers, has_hypervisor=can_run_guests(self.root))
+        images = self.open_files.read_images(usage.mounted) if usage.mounted else {}
+        self.tracker.update(usage, self.openers, images, has_hypervisor=can_run_guests(self.root))
         return self.tracker.by_wwid
 
     async def settled(self) -> Any:
