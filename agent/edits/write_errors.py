@@ -38,7 +38,8 @@ class ConflictOpen(ConflictError):
     def __init__(self, key: str) -> None:
         step = f"`{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`"
         if is_config_key(key):
-            step = f"`{shell_command('pathmesh', 'resolve', key, '--merge')}` to keep all changes, or --take N to keep one version"
+            # Only the history shows whether a merge can keep all changes, and that command reads it.
+            step = "resolve the conflict with one of the commands that it prints"
         super().__init__(
             f"cannot change {key}, because it has an open conflict",
             code="conflict-open",

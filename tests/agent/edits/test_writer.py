@@ -182,7 +182,8 @@ async def test_a_key_in_conflict_can_only_be_written_by_resolve(memory_cluster: 
     assert node.view.config.conflicts == (KEY,)
     with pytest.raises(ConflictOpen) as caught:
         await node.writer.change({KEY: {"alias": "three"}, "defaults": {"polling-interval": "5"}}, ExpectedDigests())
-    assert caught.value.key == KEY and caught.value.code == "conflict-open" and f"resolve {KEY}" in caught.value.hint
+    assert caught.value.key == KEY and caught.value.code == "conflict-open"
+    assert "`pathmesh conflicts`" in caught.value.hint and "--merge" not in caught.value.hint
     with pytest.raises(ConflictOpen):
         await node.writer.replace({}, ExpectedDigests(), may_empty=True)
     assert "defaults" not in node.view.config.document

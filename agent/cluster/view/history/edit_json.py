@@ -4,6 +4,7 @@ import heapq
 from collections.abc import Sequence
 
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, maintenance_reason
+from agent.cluster.view.history.edit_states import key_state, overall_state
 from agent.cluster.view.history.previous_values import KeyHistory, edit_sort_key
 from agent.cluster.view.history.task_lines import describe_task_changes
 from agent.cluster.view.time_format import format_timestamp
@@ -30,7 +31,7 @@ def history_entry_json(
     edit = signed.edit
     void = replica.is_void(signed)
     shown = sorted(sorted(edit.changes, key=lambda key: (key != sought, key))[:keys])
-    states = {key: "void" if void else _key_state(replica, edit, key, past) for key in edit.changes}
+    states = {key: "void" if void else key_state(replica.registers, past, edit, key) for key in edit.changes}
     return {
         "edit": str(edit.dot),
         "kind": edit.kind,
@@ -38,7 +39,7 @@ def history_entry_json(
         "person": audit_user_of(signed),
         "wall": format_timestamp(edit.wall),
         "reason": edit.reason,
-        "state": _overall_state(set(states.values())),
+        "state": overall_state(states),
         "late": is_late(replica, edit),
         "keys": shown,
         "more_keys": len(edit.changes) - len(shown),
@@ -88,21 +89,6 @@ def _abbreviate_keys(keys: Sequence[str]) -> str:
 def is_late(replica: Replica, edit: Edit) -> bool:
     """Return whether the edit arrived late: it was reissued by a node that was behind, or its author had been retired."""
     return edit.kind == LATE or _after_retirement(replica, edit)
-
-
-def _key_state(replica: Replica, edit: Edit, key: str, past: KeyHistory) -> str:
-    """Return the state of the edit's value for a key: `applied`, `conflict` (one of several current values) or `superseded`."""
-    siblings = replica.registers.siblings(key)
-    if any(s.dot == edit.dot for s in siblings):
-        return "conflict" if replica.registers.in_conflict(key) else "applied"
-    removed = not siblings and edit.changes[key] is None  # a tombstone is compacted once all members have it
-    return "applied" if removed and past.newest_unseen(edit, key) is None else "superseded"
-
-
-def _overall_state(states: set[str]) -> str:
-    if "conflict" in states:
-        return "conflict"
-    return states.pop() if len(states) == 1 else "partial" if states else "void"
 
 
 def _change_json(replica: Replica, edit: Edit, key: str, state: str, past: KeyHistory) -> ChangeJson:

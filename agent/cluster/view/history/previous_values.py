@@ -87,6 +87,7 @@ class KeyHistory:
         self._checkpoint = checkpoint
         self._level_at = level_at
         self._edits_by_key: dict[str, list[Edit]] = {}
+        self._parents_by_key: dict[str, dict[Dot, list[Edit]]] = {}
         for edit in sorted(edits, key=edit_sort_key):
             for key in edit.changes:
                 self._edits_by_key.setdefault(key, []).append(edit)
@@ -135,6 +136,12 @@ class KeyHistory:
                 dots.add(later.dot)
         return dots
 
+    def parents(self, key: str) -> Mapping[Dot, Sequence[Edit]]:
+        """Return, for each known edit of the key, the known edits that it has replaced directly. The result is cached."""
+        if key not in self._parents_by_key:
+            self._parents_by_key[key] = _find_parents(self.edits_of(key), key)
+        return self._parents_by_key[key]
+
     def newest_unseen(self, edit: Edit, key: str) -> Edit | None:
         """Return the newest known edit of the key that is not in the edit's causal past, or None if there is none."""
         unseen = (e for e in reversed(self.edits_of(key)) if e.dot != edit.dot and not covers(edit.context, e.dot))
@@ -169,6 +176,24 @@ def _surviving_edits(edits: Sequence[Edit], key: str) -> tuple[list[Edit], Vecto
             if edit.kind == CHANGE or key not in edit.covers:
                 covered = join_clocks(covered, edit.context)
     return relevant[::-1], covered
+
+
+def _find_parents(edits: Sequence[Edit], key: str) -> dict[Dot, list[Edit]]:
+    parents: dict[Dot, list[Edit]] = {}
+    live: list[Edit] = []
+    for edit in edits:
+        if edit.kind != CHANGE and key in edit.covers:
+            candidates = edits
+        elif all(covers(edit.context, version.dot) for version in live):
+            candidates = live  # the usual case, which would otherwise make a long history quadratic
+        else:
+            seen = [earlier for earlier in edits if covers(edit.context, earlier.dot)]
+            heads = {sibling.dot for sibling in _replay(seen, key)}
+            candidates = [earlier for earlier in seen if earlier.dot in heads]
+        parents[edit.dot] = [candidate for candidate in candidates if replaces(edit, key, candidate.dot)]
+        live = [version for version in live if not replaces(edit, key, version.dot)]
+        live.append(edit)
+    return parents
 
 
 def _replay(edits: Iterable[Edit], key: str) -> list[Sibling]:

@@ -173,7 +173,25 @@ async def test_concurrent_edits_name_each_other_and_their_conflict(memory_cluste
     await cluster.converged()
     newest = (await listed(history, KEY))[0]
     assert newest["kind"] == "resolve" and newest["state"] == "applied" and newest["concurrent_with"] == []
-    assert {e["state"] for e in (await listed(history, KEY))[1:]} == {"superseded"}
+    sides = {e["edit"]: e["state"] for e in (await listed(history, KEY))[1:]}
+    assert sides == {str(siblings[0].dot): "applied", str(siblings[1].dot): "superseded"}
+
+
+async def test_a_removal_that_a_resolution_keeps_stays_in_effect_after_compaction(memory_cluster: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    node, archive = cluster["n1"], MemoryArchive()
+    await write(node, {KEY: {"alias": "a"}})
+    await cluster.converged()
+    cluster.network.cut(node.key, cluster["n2"].key)
+    removal = await write(node, {KEY: None})
+    rival = await write(cluster["n2"], {KEY: {"alias": "b"}})
+    cluster.network.heal_all()
+    await cluster.converged()
+    await node.writer.resolve(KEY, [removal, rival], take=1, value=None, reason="")
+    compact(node, archive)
+    assert node.engine.replica.registers.siblings(KEY) == ()
+    states = {e["edit"]: e["state"] for e in await listed(history_of(node, archive), KEY)}
+    assert (states[removal], states[rival]) == ("applied", "superseded")
 
 
 async def test_an_edit_concurrent_with_its_authors_retirement_is_late(memory_cluster: Any) -> None:
