@@ -73,4 +73,4 @@ def _overlap(managed: Statement, foreign: Statement) -> list[str]:
     """Return the keywords of `defaults` and the LUNs that both files set."""
     keywords = {*foreign.merged("defaults"), *foreign.merged("overrides")}
     luns = managed.luns().keys() & foreign.luns().keys()
-    return [*sorted(managed.merged("defaults").keys() & keywords), *sorted(luns)]
+    return [*sorted(managed.merged("defaults").keys() & keywords), *(f"options of the LUN {wwid}" for wwid in sorted(luns))]

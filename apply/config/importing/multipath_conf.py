@@ -6,7 +6,7 @@ line and the reason. A setting that takes effect only through the import gets a 
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -298,16 +298,30 @@ def _drop_invalid_overrides(imported: ImportedFile) -> None:
         to_drop = {id(origin[problem.line - 1]): problem for problem in bad}
         if not to_drop:
             break
+        widening = _limits_of_kept_rules(imported.override_sections, to_drop)
         for statement in origin:
             problem = to_drop.pop(id(statement), None)
             if problem is not None:
-                imported.note(problem.code, OVERRIDES, statement, f"{_reason(problem)} (skipped)", problem.hint, _skip_severity(statement))
+                effect = f", so the entry matches any {statement.keyword}" if id(statement) in widening else ""
+                message = f"{_reason(problem)} (skipped{effect})"
+                imported.note(problem.code, OVERRIDES, statement, message, problem.hint, _skip_severity(statement))
         imported.override_sections = _without(imported.override_sections, {id(origin[problem.line - 1]) for problem in bad})
     else:
         message = "these sections are skipped, because they contain too many errors"
         imported.note("overrides-more", OVERRIDES, imported.override_sections[0], message)
         imported.override_sections = []
     imported.override_sections = [section for section in imported.override_sections if section.children]
+
+
+def _limits_of_kept_rules(sections: Sequence[Statement], dropped_ids: Collection[int]) -> set[int]:
+    """Return the IDs of the vendors and products in those entries of a blacklist or its exceptions that keep another pattern."""
+    limits = set()
+    for section in sections:
+        for device in section.sections("device") if section.keyword.startswith("blacklist") else ():
+            patterns = {id(child) for child in device.children if child.keyword in ("vendor", "product")}
+            if id(device) not in dropped_ids and patterns.difference(dropped_ids):
+                limits |= patterns
+    return limits
 
 
 def _keep_last(imported: ImportedFile, section: Statement) -> Statement:

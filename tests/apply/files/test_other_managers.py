@@ -52,7 +52,7 @@ def paths(tmp_path: Path) -> HostPaths:
     [
         ("defaults {\n\tpolling_interval 9\n\tuser_friendly_names yes\n}\n", "polling_interval"),
         ('overrides {\n\tpolling_interval "9"\n}\n', "polling_interval"),
-        ("multipaths {\n\tmultipath {\n\t\twwid 361\n\t\talias b\n\t}\n}\n", "361"),
+        ("multipaths {\n\tmultipath {\n\t\twwid 361\n\t\talias b\n\t}\n}\n", "options of the LUN 361"),
         ("defaults {\n\tverbosity 3\n}\n", ""),
         ("blacklist {\n\tdevnode sda\n}\n", ""),
     ],

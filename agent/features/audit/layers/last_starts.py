@@ -63,7 +63,9 @@ class LastStarts:
         if self._last.unread_runs:
             return unreadable(sanitize(self._last.unread_runs), code=code)
         if self.has_failed(unit):
-            return None if may_fail_in_part else self.failure(unit, "nothing shows that the next one succeeds", code)
+            if may_fail_in_part:
+                return None
+            return self._failed_requirement(unit, code) or self.failure(unit, "nothing shows that the next one succeeds", code)
         run = self._run(unit)
         if run is None:
             return None
@@ -71,12 +73,16 @@ class LastStarts:
             return self._overwritten_start_doubt(unit, run, code)
         if self._last.includes(run.activated) and not self._has_waited_in_vain(unit):  # the initramfs may have set it up
             return None
-        if required := next(filter(self.has_failed, self._units.required_by(unit)), ""):
-            return self.failure(required, f"{sanitize(unit)} requires it", code)
+        if verdict := self._failed_requirement(unit, code):
+            return verdict
         if self._was_due(unit):
             reason = f"the last boot did not start {sanitize(unit)}, and systemd has not done so since"
             return not_checked(_FAILED, reason, _SETTLE_BOOT, code)
         return None
+
+    def _failed_requirement(self, unit: str, code: str) -> Verdict | None:
+        required = next(filter(self.has_failed, self._units.required_by(unit)), "")
+        return self.failure(required, f"{sanitize(unit)} requires it", code) if required else None
 
     def _overwritten_start_doubt(self, unit: str, run: Run, code: str) -> Verdict | None:
         """Return the verdict on a mount whose start at the boot has left no record, if the boot did not reach a target that requires it."""

@@ -339,7 +339,7 @@ def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
             without["LUNs with a path device outside their map on", steps.ADD_PATHS].add(use.node.name)
         for link in use.links:
             if link not in san.links:
-                without["paths of unknown origin on", steps.WITH_ALL_PATHS].add(link.node)
+                without["paths of unknown origin on", steps.TRACE_PATHS].add(link.node)
                 continue
             if link.host_port and not san.parts_of(link, PartKind.ADAPTER):
                 without["adapters that are unknown on", steps.CHECK_CARDS].add(link.node)

@@ -383,3 +383,10 @@ def test_thousands_of_unknown_options_are_reported_quickly() -> None:
 def test_skipping_a_setting_is_a_warning_only_if_it_has_an_effect(section: str) -> None:
     found = read_multipath_conf(f"{section} {{\n\trr_min_io 100\n\tuid_attribute ID_WWN\n}}\n")
     assert [note.severity for note in found.notes] == [Severity.INFO, Severity.WARNING]
+
+
+@pytest.mark.parametrize(("vendor", "widens"), [("ACME", True), ("[", False)])
+def test_a_skipped_pattern_of_a_blacklist_entry_is_said_to_widen_it(vendor, widens):
+    notes = read_multipath_conf(f'blacklist {{\ndevice {{\nvendor "{vendor}"\nproduct "["\n}}\n}}\n').notes
+    [message] = [note.message for note in notes if note.line == 4]
+    assert message.endswith("(skipped, so the entry matches any product)" if widens else "(skipped)")

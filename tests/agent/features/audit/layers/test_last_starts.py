@@ -109,6 +109,13 @@ async def test_a_mount_by_hand_proves_nothing(host, monkeypatch, runs, is_edited
     assert await host.faults() == expected
 
 
+async def test_a_mount_is_not_blamed_for_the_failure_of_its_check(host, monkeypatch):
+    host.install({f"{UNITS}/check.service": "[Unit]"})
+    host.change({"etc/fstab": FSTAB_LINE.replace("_netdev", "_netdev,x-systemd.requires=check.service")})
+    boot(host, monkeypatch, {MOUNT: Run("inactive", tried=90, began=90, activated=90, ended=91), "check.service": FAILED})
+    assert "the last start of check.service failed" in str(await host.reasons())
+
+
 REMOUNTED = MOUNTED._replace(began=95, activated=95, ended=90)
 
 
