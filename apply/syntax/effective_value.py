@@ -76,6 +76,25 @@ def effective_lun_settings(config: Statement, array: Mapping[str, str], own: Map
     return {**printed_values(*config.sections("defaults")), **array, **printed_values(*config.sections("overrides")), **own}
 
 
+def next_array_settings(loaded: Statement, files: Statement, *array: str) -> dict[str, str]:
+    """Return the settings that an array's LUNs share once multipathd has read `files`. `loaded` is its present configuration.
+
+    Only multipathd knows the built-in entries, and it prints them merged with the lines that it has read. A line that was removed since
+    therefore still counts, except for friendly names, which no built-in entry turns on.
+    """
+    entries = array_settings(loaded, *array)
+    if entries.get("user_friendly_names") == "yes":
+        del entries["user_friendly_names"]
+    return effective_lun_settings(files, entries | array_settings(files, *array), {})
+
+
+def unread_keywords(loaded: Statement, files: Statement, array: tuple[str, str], defaults: Mapping[str, str]) -> list[str]:
+    """Return the keywords of `defaults` whose value for an array changes when multipathd reads the files."""
+    now = effective_lun_settings(loaded, array_settings(loaded, *array), {})
+    later = next_array_settings(loaded, files, *array)
+    return [keyword for keyword, usual in defaults.items() if not same_value(keyword, later.get(keyword, usual), now.get(keyword, usual))]
+
+
 def _matches(pattern: str | None, text: str) -> bool:
     rule = try_compile_regex(pattern) if pattern is not None else None
     return rule is not None and rule.matches(text)

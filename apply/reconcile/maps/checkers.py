@@ -10,7 +10,7 @@
 The checker that multipathd reports is no evidence on its own, because it cannot detect the checker of a path that is really down.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 import msgspec
@@ -22,7 +22,7 @@ from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, re
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal import CheckerSettings, CheckerTrial
 from apply.reconcile.journal_store import decode_record
-from apply.syntax.effective_value import array_settings, effective_lun_settings, same_value
+from apply.syntax.effective_value import array_settings, effective_lun_settings, unread_keywords
 from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
 from store.codes.host import CHECKER_REJECTED
@@ -108,7 +108,7 @@ class CheckerGuard:
             former, settings = _settings(saved, array), _settings(wanted, array)
             if settings != former:
                 changes[array] = (settings, former)
-            elif any(_unread_keywords(live.config, wanted, array)):
+            elif unread_keywords(live.config, wanted, array, _DEFAULTS):
                 changes[array] = (settings, None)
         changed = (mpath for mpath in live.maps.values() if mpath.device in changes)
         return {mpath.uuid: CheckerTrial(mpath.device, mpath.checker, *changes[mpath.device]) for mpath in changed}
@@ -147,13 +147,3 @@ class CheckerGuard:
 def _settings(files: Statement, array: tuple[str, str]) -> CheckerSettings:
     values = effective_lun_settings(files, array_settings(files, *array), {})
     return CheckerSettings(values.get("path_checker", ""), values.get("detect_checker", ""))
-
-
-def _unread_keywords(loaded: Statement, files: Statement, array: tuple[str, str]) -> Iterator[str]:
-    """Yield the keywords whose value for an array changes when multipathd reads the files."""
-    entries = array_settings(loaded, *array)  # only multipathd knows the built-in ones
-    now = effective_lun_settings(loaded, entries, {})
-    later = effective_lun_settings(files, entries | array_settings(files, *array), {})
-    for keyword, default in _DEFAULTS.items():
-        if not same_value(keyword, later.get(keyword, default), now.get(keyword, default)):
-            yield keyword

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from apply.multipathd.map_states import MapState
-from apply.options.posix_regex import try_compile_regex
+from apply.syntax.effective_value import device_entries
 from apply.syntax.reader import Statement
 
 
@@ -81,11 +81,6 @@ def must_disable_again(before: NotQueueing, after: MapState, setting: str) -> bo
 
 def _devices(config: Statement, vendor: str, product: str) -> Iterator[dict[str, str]]:
     """Yield the device entries that apply to an array, in order of precedence."""
-    for entry in (device.values() for device in reversed(config.devices())):
-        if _matches(entry.get("vendor"), vendor) and _matches(entry.get("product"), product):
-            yield entry
-
-
-def _matches(pattern: str | None, text: str) -> bool:
-    rule = try_compile_regex(pattern) if pattern else None
-    return rule is None or rule.matches(text)
+    for key, values in reversed(device_entries(config).items()):
+        if key.matches(vendor, product):
+            yield values

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import read_files
-from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.effective_value import unread_keywords
 from apply.syntax.reader import Statement, read_conf, read_confs
 
 _SOURCE_OF_WWID = {"uid_attribute": "ID_SERIAL", "uid_attrs": ""}
@@ -29,21 +29,15 @@ def unread_settings(snapshot: DaemonSnapshot, paths: HostPaths) -> UnreadSetting
     """Compare the files with the running daemon. Raises OSError. This call blocks."""
     texts = read_files(paths)
     stored = read_confs(texts.values())
-    keywords = {model: _changed_source(snapshot.config, stored, *model) for model in {mpath.device for mpath in snapshot.maps.values()}}
-    other_wwids = {wwid: keywords[mpath.device] for wwid, mpath in snapshot.maps.items() if keywords[mpath.device]}
+    models = {mpath.device for mpath in snapshot.maps.values()}
+    keywords = {model: unread_keywords(snapshot.config, stored, model, _SOURCE_OF_WWID) for model in models}
+    other_wwids = {wwid: keywords[mpath.device][0] for wwid, mpath in snapshot.maps.items() if keywords[mpath.device]}
     known = {(section, rule.keyword, rule.value) for section, rule in _rules(snapshot.config)}
     for name, text in texts.items():
         for section, rule in _rules(read_conf(text)):
             if (section, rule.keyword, rule.value) not in known:
                 return UnreadSettings(other_wwids, sanitize(f"{name}:{rule.line}"))
     return UnreadSettings(other_wwids)
-
-
-def _changed_source(running: Statement, stored: Statement, vendor: str, product: str) -> str:
-    of_array = array_settings(running, vendor, product)  # only multipathd knows the built-in entries
-    now = effective_lun_settings(running, of_array, {})
-    later = effective_lun_settings(stored, of_array | array_settings(stored, vendor, product), {})
-    return next((name for name, usual in _SOURCE_OF_WWID.items() if now.get(name, usual).split() != later.get(name, usual).split()), "")
 
 
 def _rules(config: Statement) -> Iterator[tuple[str, Statement]]:
