@@ -33,15 +33,27 @@ class Renames(NamedTuple):
     maps: Mapping[str, NodeMaps] = {}
     local_aliases: Mapping[str, Mapping[str, str]] = {}
     """The aliases in each node's own files, by WWID."""
+    generated: Mapping[str, Mapping[str, str]] = {}
+    """Each node's `MapNameFacts.generated`."""
 
-    def with_local_aliases(self, cells: ReportedCells) -> "Renames":
+    def with_local_names(self, cells: ReportedCells) -> "Renames":
         """Return a copy that knows which names take over where the write leaves a LUN without an alias."""
         if all(change.new != change.wwid for change in self.changes):
             return self
-        return self._replace(local_aliases={node: name_facts(cells, node).local_aliases for node in self.maps})
+        facts = {node: name_facts(cells, node) for node in self.maps if not cells.node_facts(node).monitor_only}
+        return self._replace(
+            local_aliases={node: of_node.local_aliases for node, of_node in facts.items()},
+            generated={node: of_node.generated for node, of_node in facts.items() if of_node.generated},
+        )
+
+    def fails_on(self, change: NameChange, node: str) -> bool:
+        """Return whether multipathd would generate the LUN's name on a node, which fails the apply there."""
+        return change.new == change.wwid and change.wwid in self.generated.get(node, {})
 
     def next_name(self, change: NameChange, node: str) -> str:
         """Return the name that the LUN's map is to have on a node."""
+        if self.fails_on(change, node):
+            return map_name(self.maps[node], change.wwid)
         return self.local_aliases.get(node, {}).get(change.wwid, change.new) if change.new == change.wwid else change.new
 
     def leaves_all_names(self, change: NameChange) -> bool:
@@ -119,6 +131,29 @@ def user_warnings(renames: Renames, facts: Mapping[str, NameFacts]) -> Iterator[
             )
             hint = "If they need another disk, change them before the guest or the host starts again"
             yield finding_at("used-name-given", key, message, "alias", hint, Severity.WARNING)
+
+
+def local_name_warnings(renames: Renames) -> Iterator[Finding]:
+    """Yield a warning for each LUN that the write leaves without an alias, and that the files of a host then name."""
+    for change in renames.changes:
+        failing = []
+        renamed = []
+        for node in sorted(renames.maps):
+            name = renames.next_name(change, node)
+            if renames.fails_on(change, node):
+                place = renames.generated[node][change.wwid]
+                failing.append(f"{node} ({place})" if place else node)
+            elif name not in (change.new, map_name(renames.maps[node], change.wwid)):
+                renamed.append(f"{name!r} on {node}")
+        key = WWID_PREFIX + change.wwid
+        if failing:
+            nodes = abbreviate_list(failing, _MAX_NODES_LISTED)
+            message = f"LUN {change.wwid}: without an alias, `user_friendly_names yes` names the map, so the apply will fail on {nodes}"
+            hint = "Give the LUN an alias, or remove that line from the host's file"
+            yield finding_at("friendly-name", key, message, "alias", hint, Severity.WARNING)
+        if renamed:
+            message = f"LUN {change.wwid}: the host's own files then name the map: {abbreviate_list(renamed, _MAX_NODES_LISTED)}"
+            yield finding_at("alias-changed", key, message, "alias", "To use another name, set an alias", Severity.WARNING)
 
 
 def unchecked_notes(reasons: Mapping[str, str]) -> Iterator[Finding]:

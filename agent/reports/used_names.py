@@ -5,7 +5,7 @@ from collections.abc import Collection
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
 from agent.edits.rename_checks import rename_warnings
-from agent.edits.renames import Renames, unchecked_notes, user_warnings
+from agent.edits.renames import Renames, local_name_warnings, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
 from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS
 from agent.host.new_polls import poll_all_nodes
@@ -29,7 +29,7 @@ OLD_REPORT = "the node's report can be several minutes old"
 async def add_name_warnings(node: Node, result: WriteResult, body: WriteJson) -> None:
     """Add the warnings about names to the response of a write, and drop those that announce a rename which no node will make."""
     warnings = await used_name_warnings(node, result)
-    renames = result.renames.with_local_aliases(node.view)
+    renames = result.renames.with_local_names(node.view)
     unchanged = {WWID_PREFIX + change.wwid for change in renames.changes if renames.leaves_all_names(change)}
     valid = [warning for warning in body["warnings"] if warning["code"] != "alias-changed" or warning["key"] not in unchanged]
     body["warnings"] = [*valid, *warnings]
@@ -38,17 +38,18 @@ async def add_name_warnings(node: Node, result: WriteResult, body: WriteJson) ->
 async def used_name_warnings(node: Node, result: WriteResult) -> list[ProblemJson]:
     """Return the warnings for a write or a dry run. The write is already complete, so only its client waits for the nodes.
 
-    Only a rename asks the nodes to read again. That takes a scan on every node, which would slow down adding many LUNs one by one.
+    Only a rename, or a name that a host may generate, asks the nodes to read again. That takes a scan on every node, which would slow
+    down adding many LUNs one by one.
     """
     view, renames = node.view, result.renames
     if not renames.changes:
         return []
     current: Collection[str] = view.fresh_nodes()
-    if renames.renames_a_map or any(_is_starting(view, name) for name in current):
+    if renames.renames_a_map or renames.with_local_names(view).generated or any(_is_starting(view, name) for name in current):
         current = await refresh_names(node)
     cells = CellsSnapshot(view)
     fresh = view.fresh_nodes()
-    renames = renames.with_local_aliases(cells)
+    renames = renames.with_local_names(cells)
     findings = await run_in_worker(lambda: [*rename_warnings(renames, cells), *findings_for(renames, cells, fresh, current)])
     before = {WWID_PREFIX + lun.wwid: {"alias": lun.alias} for lun in result.luns if lun.alias}
     return [finding.problem_json() for finding in findings_with_aliases(findings, before, result.after)]
@@ -78,4 +79,4 @@ def findings_for(renames: Renames, cells: ReportedCells, fresh: Collection[str],
             reasons[name] = reason
         elif name not in current:
             reasons[name] = OLD_REPORT
-    return [*user_warnings(renames, facts), *unchecked_notes(reasons)]
+    return [*local_name_warnings(renames), *user_warnings(renames, facts), *unchecked_notes(reasons)]

@@ -76,3 +76,5 @@ class MapNameFacts(Facts, frozen=True):
     filters: LvmFilters | None = None
     filtered: Mapping[str, Sequence[FilteredDevice]] = {}
     """The devices of the LUNs on which a new name may change the filters' verdict, by WWID."""
+    generated: Mapping[str, str] = {}
+    """The LUNs whose names multipathd generates unless Pathmesh sets an alias, by WWID, with the file and line if they are known."""

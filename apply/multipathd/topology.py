@@ -416,6 +416,13 @@ class DaemonSnapshot:
         """The effective options of each LUN's own section, by WWID."""
         return self.config.luns()
 
+    def array_of(self, wwid: str) -> tuple[str, str, str]:
+        """Return the vendor, product and revision of a LUN, as far as they are known."""
+        if mpath := self.maps.get(wwid):
+            return (*mpath.device, mpath.revision)
+        lun = self.lun_paths.get(wwid)
+        return (lun.vendor, lun.product, "") if lun else ("", "", "")
+
     def name_mismatches(self, names: Mapping[str, str]) -> Mapping[str, str]:
         """Return the entries of `names` (by WWID) whose map exists under a different name."""
         return {wwid: name for wwid, name in names.items() if self.names.get(wwid, name) != name}

@@ -288,7 +288,7 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
         append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
         disable=attempt.prunable,
         deferred=(*attempt.postponed, *(item.to_finding() for item in (attempt.kept or {}).values())),
-        renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present},
+        renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present and item.new},
         made=tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
         released=tuple(wwid for wwid in attempt.prunable if wwid in present and not attempt.desired.find_multipaths.maps_every_lun),
         refused=tuple(refused),

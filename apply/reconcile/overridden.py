@@ -47,6 +47,11 @@ def has_friendly_name(live: DaemonSnapshot, wwid: str) -> bool:
     return "alias" not in own and uses_friendly_names(settings)
 
 
+def friendly_name_error(wwid: str, place: Place | None) -> Finding:
+    """Return the error for a configured LUN whose map gets a generated name from this line."""
+    return _not_in_effect(_FRIENDLY_NAMES, "no", "yes", place, wwid)
+
+
 class _MainFileCheck:
     """The comparison of the managed main file with one snapshot."""
 
@@ -101,7 +106,7 @@ class _MainFileCheck:
         live = self._live
         for wwid in sorted(live.name_mismatches(self._wanted.names)):
             if has_friendly_name(live, wwid):
-                yield _not_in_effect(_FRIENDLY_NAMES, "no", "yes", self._origins.place_of(live.maps[wwid], _FRIENDLY_NAMES), wwid)
+                yield friendly_name_error(wwid, self._origins.place_of(wwid, live.array_of(wwid), _FRIENDLY_NAMES))
 
     def _differences(self, section: str, wanted: Mapping[str, str], loaded: Mapping[str, str], wwid: str = "") -> Iterator[Finding]:
         for key, value in sorted(wanted.items()):

@@ -22,14 +22,17 @@ from apply.config.host_facts import ReportedLun
 from apply.files import allow_list_file
 from apply.files.friendly_names import aliases_in, names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import OVERRIDES_DROP_IN, RenderedFile
+from apply.files.render import OVERRIDES_DROP_IN, RenderedFile, rendered_text
 from apply.health.identify_paths import identify_path
 from apply.host.kernel.disks import dm_uuid
 from apply.host.path_facts import NoFacts
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
+from apply.reconcile.names.prediction import generated_names
+from apply.reconcile.overridden import friendly_name_error
 from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
 from apply.reconcile.unmanaged_maps import affected_maps, names_in_use, names_of_absent_luns
+from apply.reconcile.verify import truncate_errors
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.boot.entries import read_entries
 from apply.volumes.in_use import UsageCheck, entry_with_name
@@ -71,6 +74,16 @@ async def preflight_errors(
         if use := await in_use.reason(wwid, name):
             errors.append(renamed_in_use_error(wwid, name, attempt.names[wwid], use))
     return errors
+
+
+def friendly_name_errors(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> list[Finding]:
+    """Return the errors about generated names with which the attempt would fail. This call blocks.
+
+    They are for a preview. An apply takes multipathd's word for it, after the write.
+    """
+    managed = {name: rendered_text(file) for name, file in attempt.desired.rendered.files.items()}
+    generated = generated_names(live, paths.texts_with(managed), paths)
+    return truncate_errors([friendly_name_error(wwid, place) for wwid, place in generated.items() if wwid in attempt.names])
 
 
 async def add_unverified_aliases(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck) -> None:

@@ -76,7 +76,7 @@ from apply.reconcile.plan import (
     wanted_names,
     with_unrecorded_files,
 )
-from apply.reconcile.preflight import add_unverified_aliases, legacy_refusal, preflight_errors, with_names_in_use
+from apply.reconcile.preflight import add_unverified_aliases, friendly_name_errors, legacy_refusal, preflight_errors, with_names_in_use
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.unmanaged_maps import preserve_unmanaged_maps, preserved_names, with_preserved_names
@@ -305,6 +305,7 @@ class Reconciler:
             refused = await self._checkers.errors(attempt) or await self._preflight(attempt, attempt.before) or name_errors
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
+            refused = refused or await run_in_thread(friendly_name_errors, attempt, attempt.before, self._paths)
         return build_preview(attempt, refused)
 
     async def _begin(self, desired: DesiredState, records: JournalState, *, force: bool) -> Attempt:

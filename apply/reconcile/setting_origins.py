@@ -70,7 +70,7 @@ class SettingOrigins:
 
     def of(self, mpath: Map, *, supports_alua: bool | None = None) -> ArraySettings:
         """Return the settings of a map that has paths. `supports_alua` is what its disks state, if that is known."""
-        levels = self._levels_of(mpath)
+        levels = self._levels_of(mpath.uuid, (*mpath.device, mpath.revision))
         grouping, prio, failback, retry, detect_prio = (self._select(keyword, levels) for keyword in _DEFAULTS)
 
         if detect_prio.value == "yes":
@@ -92,9 +92,9 @@ class SettingOrigins:
         has_entry = any(level.loaded.keys() - NOT_SETTINGS for level in levels if level.otherwise == BUILT_IN)
         return ArraySettings(vendor, product, has_entry, (grouping, prio, detect_prio, failback, retry))
 
-    def place_of(self, mpath: Map, keyword: str) -> Place | None:
-        """Return the line that gives a map its value of a keyword, or None if no file does."""
-        level = _deciding_level(keyword, self._levels_of(mpath))
+    def place_of(self, wwid: str, array: _Array, keyword: str) -> Place | None:
+        """Return the line that gives a LUN its value of a keyword, or None if no file does."""
+        level = _deciding_level(keyword, self._levels_of(wwid, array))
         return level.place_of(keyword) if level is not None else None
 
     def place_in(self, section: str, keyword: str, wwid: str = "") -> Place | None:
@@ -109,8 +109,8 @@ class SettingOrigins:
         """Return the values that files give to one LUN in `multipaths`."""
         return _file_values([self._own_level(wwid)]) if wwid in self._by_lun else []
 
-    def _levels_of(self, mpath: Map) -> list[_Level]:
-        return [self._own_level(mpath.uuid), *self._shared_levels((*mpath.device, mpath.revision))]
+    def _levels_of(self, wwid: str, array: _Array) -> list[_Level]:
+        return [self._own_level(wwid), *self._shared_levels(array)]
 
     def _own_level(self, wwid: str) -> _Level:
         return _Level(self._daemon.luns.get(wwid, {}), self._by_lun.get(wwid, {}), UNKNOWN, is_of_lun=True)

@@ -126,6 +126,7 @@ VALIDATION_WARNINGS = described_codes(
         "broken-base": "the storage's `base` does not refer to a usable LUN",
         "base-not-on-node": "the storage is configured for nodes that its base is not configured for",
         "under-proxmox": "the LUN to remove is used by a Proxmox VE storage",
+        "friendly-name": "a host's file gives a LUN without an alias a generated name, so the apply fails",
         "alias-changed": "the change renames the LUN's map",
         "rename-waits": "some nodes will keep the map's old name until the map is free",
         "rename-unguarded": "an older agent renames the map without checking its users",

@@ -8,17 +8,24 @@ import msgspec
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.map_names import Content, LvmFilters, MapNameFacts
 from apply.files.friendly_names import aliases_in, can_preserve_name
+from apply.files.host_paths import HostPaths, read_or_empty
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN
 from apply.multipathd.topology import sanitize
+from apply.reconcile.names.prediction import generated_names
+from apply.reconcile.setting_origins import Place
 from apply.volumes.names.filter_facts import filtered_devices, read_filters
 from apply.volumes.names.filters import may_change
 from apply.volumes.names.systemd import SystemdState
 from apply.volumes.names.users import NameUsers
+from store.errors import PathmeshError
 from store.limits import limit
+from store.text_decoding import escape_undecoded_bytes
 from store.threads import run_in_thread
 
 READ_SECONDS = 3600.0
 """The interval matters little, because a write that changes a name asks for a reading."""
 _CELL_SHARE = 0.75
+_PINNED = "defaults {\n\tuser_friendly_names no\n}\n"
 _Value = TypeVar("_Value")
 
 
@@ -33,9 +40,21 @@ class MapNameReader:
         """Return the current facts."""
         access = self._host.access
         filters = await read_filters(root_of(self._host), self._programs if access.is_real and access.has_tools else None)
-        return await run_in_thread(self._facts, filters)
+        return await run_in_thread(self._facts, filters, await self._generated())
 
-    def _facts(self, filters: LvmFilters | None) -> MapNameFacts:
+    async def _generated(self) -> dict[str, str]:
+        paths = self._host.access.paths
+        texts = await run_in_thread(_files_without_luns, paths)
+        if not texts:
+            return {}
+        try:
+            live = await self._host.snapshot()
+        except PathmeshError:  # the other facts do not depend on multipathd
+            return {}
+        places = await run_in_thread(generated_names, live, texts, paths)
+        return {sanitize(wwid): _describe(place) for wwid, place in places.items()}
+
+    def _facts(self, filters: LvmFilters | None, generated: dict[str, str]) -> MapNameFacts:
         users = NameUsers(root_of(self._host), SystemdState(), self._host.devices)
         obstacles = {}
         tools = {}
@@ -46,8 +65,19 @@ class MapNameReader:
                 tools[sanitize(wwid)] = using
         written = aliases_in(*self._host.access.paths.foreign_files().values())
         aliases = {sanitize(wwid): alias for wwid, alias in written.items() if can_preserve_name(wwid, alias)}
-        facts = MapNameFacts(_bounded(obstacles), _bounded(aliases), _bounded(tools))
+        facts = MapNameFacts(_bounded(obstacles), _bounded(aliases), _bounded(tools), generated=_bounded(generated))
         return facts if filters is None else _with_filters(facts, filters, users)
+
+
+def _files_without_luns(paths: HostPaths) -> dict[str, str]:
+    """Return the files as they are while Pathmesh sets no alias, or none if the host's own do not mention friendly names."""
+    if not any("user_friendly_names" in text for text in paths.foreign_files().values()):
+        return {}
+    return paths.texts_with({MAIN_DROP_IN: _PINNED, OVERRIDES_DROP_IN: read_or_empty(paths.conf_dir / OVERRIDES_DROP_IN)})
+
+
+def _describe(place: Place | None) -> str:
+    return sanitize(escape_undecoded_bytes(f"{place.file}, line {place.line}")) if place else ""
 
 
 def _with_filters(facts: MapNameFacts, filters: LvmFilters, users: NameUsers) -> MapNameFacts:

@@ -42,7 +42,7 @@ def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS)
     for wwid in sorted({*before.luns, *after.luns}):
         old, new = (model.luns.get(wwid) for model in (before, after))
         if old is not None and old.enabled:
-            problems += _check_rename(old, new) if new is not None and new.enabled else _check_removal(old, hosts, keeping)
+            problems += _check_rename(old, new, hosts) if new is not None and new.enabled else _check_removal(old, hosts, keeping)
         elif new is not None and new.enabled:
             problems += _check_adoption(new, hosts)
     uses_fpin = [model.defaults.get("marginal_pathgroups") == "fpin" for model in (before, after)]
@@ -52,11 +52,14 @@ def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS)
     return problems
 
 
-def _check_rename(old: Lun, new: Lun) -> Iterator[Finding]:
-    """Warn if a map is renamed."""
+def _check_rename(old: Lun, new: Lun, hosts: HostFacts) -> Iterator[Finding]:
+    """Warn if a map is renamed. Without an alias, its name may come from a host's own files."""
     wwid, hint = old.wwid, "Use /dev/disk/by-id/dm-uuid-mpath-<WWID>, which does not change"
     if old.alias != new.alias:
-        message = f"LUN {wwid}: the map will be renamed, so references to /dev/mapper/{old.alias or wwid} will stop working"
+        reported = sorted({report.name for report in hosts.lun_reports(wwid)} - {"", new.alias})
+        names = [old.alias] if old.alias else reported or [wwid]
+        links = abbreviate_list([f"/dev/mapper/{name}" for name in names], 3)
+        message = f"LUN {wwid}: the map will be renamed, so references to {links} will stop working"
         yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
 
 
@@ -87,7 +90,7 @@ def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
         noun = "node" if len(nodes) == 1 else "nodes"
         message = (
             f"LUN {lun.wwid}: the map {name!r} on {noun} {abbreviate_list(sorted(nodes), 5)} will be renamed to {wanted!r}. "
-            f"A node on which the map is in use does not apply the change"
+            "A node on which the map is in use does not apply the change, unless it has multipath.accept_renames"
         )
         yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keep_name_hint(lun.wwid, name, wanted))
 

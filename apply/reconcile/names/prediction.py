@@ -1,15 +1,27 @@
 """The names and settings that multipathd gives to its maps when it next reads its files (`select_alias` in libmultipath/propsel.c)."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 
 from apply.files.friendly_names import parse_bindings, uses_friendly_names
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot
-from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.reconcile.setting_origins import Place, SettingOrigins
+from apply.syntax.effective_value import next_array_settings
 from apply.syntax.incremental_reader import read_incrementally
-from apply.syntax.reader import Statement
+from apply.syntax.reader import Statement, read_confs
+
+
+def generated_names(live: DaemonSnapshot, texts: Mapping[str, str], paths: HostPaths) -> dict[str, Place | None]:
+    """Return the host's LUNs whose names multipathd would generate with these files, each with the line that causes it."""
+    maps = NextMaps(live, texts, paths)
+    wwids = sorted(filter(maps.has_generated_name, {*live.maps, *live.lun_paths}))
+    if not wwids:
+        return {}
+    origins = SettingOrigins(replace(live, config=read_confs(texts.values())), texts, complete=True)
+    return {wwid: origins.place_of(wwid, live.array_of(wwid), "user_friendly_names") for wwid in wwids}
 
 
 class NextMaps:
@@ -21,19 +33,22 @@ class NextMaps:
         roots = [read_incrementally(text) for text in texts.values()]
         self._files = Statement("", None, children=[section for root in roots for section in root.children])
         self._luns_by_file = [root.luns() for root in roots]
-        self._by_model: dict[tuple[str, str], Mapping[str, str]] = {}
+        self._by_model: dict[tuple[str, str, str], Mapping[str, str]] = {}
 
     def settings(self, wwid: str) -> dict[str, str]:
-        """Return the settings of a LUN. Those of its array are left out if it has no map."""
-        model = self._live.maps[wwid].device if wwid in self._live.maps else ("", "")
+        """Return the settings of a LUN. Those of its array are left out if the host does not see it."""
+        model = self._live.array_of(wwid)
         if model not in self._by_model:
-            # Only multipathd knows the built-in entries, some of which turn friendly names off.
-            array = array_settings(self._live.config, *model) | array_settings(self._files, *model)
-            self._by_model[model] = effective_lun_settings(self._files, array, {})
+            self._by_model[model] = next_array_settings(self._live.config, self._files, *model)
         settings = dict(self._by_model[model])
         for luns in self._luns_by_file:
             settings.update(luns.get(wwid, {}))
         return settings
+
+    def has_generated_name(self, wwid: str) -> bool:
+        """Return whether multipathd would give a LUN's map a name such as `mpatha`."""
+        settings = self.settings(wwid)
+        return not settings.get("alias") and uses_friendly_names(settings)
 
     def name(self, wwid: str) -> str:
         """Return the name of a LUN's map, or an empty string if multipathd would generate a new one. Raises OSError."""

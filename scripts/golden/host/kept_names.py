@@ -26,6 +26,7 @@ FILTERED_NAMES = MapNameFacts(
     filters=LvmFilters({"filter": ["a|old|", "r|.*|"]}, ["/dev/mapper"]),
     filtered={"36001": [FilteredDevice("old-part1", 1, "volume", {"filter": "r"}, ["/dev/mapper/"])]},
 )
+GENERATED_NAMES = MapNameFacts(generated={"36001": "/etc/multipath.conf, line 5", "36002": ""})
 
 
 def kept_name_files() -> Iterator[tuple[str, bytes]]:
@@ -40,3 +41,8 @@ def name_filter_files() -> Iterator[tuple[str, bytes]]:
     yield "outcome.record", msgspec.msgpack.encode(OUTCOME_WITH_STEP, order="deterministic")
     yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME_WITH_STEP, 0.0))
     yield "map-names.cell", msgspec.msgpack.encode(facts_cell(FILTERED_NAMES.SUBJECT, FILTERED_NAMES))
+
+
+def generated_name_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of the cell with the LUNs whose names multipathd generates."""
+    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(GENERATED_NAMES.SUBJECT, GENERATED_NAMES))

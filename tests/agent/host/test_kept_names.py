@@ -244,3 +244,19 @@ def test_the_rollout_and_the_lun_show_a_postponed_removal(cluster):
     assert [finding["nodes"] for finding in findings(n1, "prune-deferred")] == [["n2"]]
     n1.run("lun", "set", "spare", "no-path-retry=9")
     assert rollout(cluster) == APPLIED
+
+
+def test_the_dry_run_knows_the_names_that_the_hosts_own_files_give(cluster):
+    n1, n2 = cluster.nodes
+    vendors_file = n2.etc / "conf.d/10-vendor.conf"
+    vendors_file.write_text('devices {\n device {\n vendor "LAB"\n product "SAN"\n user_friendly_names yes\n }\n}\n')
+    (n1.etc / "conf.d/10-old.conf").write_text(f"multipaths {{\n multipath {{\n wwid {B}\n alias former\n }}\n}}\n")
+
+    found = warnings(n1, "lun", "unset", "spare", "alias", "--dry-run")
+    assert found["friendly-name"].endswith(f"the apply will fail on n2 ({vendors_file}, line 5)")
+    assert found["alias-changed"].endswith("'former' on n1")
+
+    vendors_file.unlink()
+    assert "friendly-name" not in warnings(n1, "lun", "unset", "spare", "alias")
+    assert {state for state, _ in rollout(cluster).values()} == {"applied"}
+    assert "/dev/mapper/former" in warnings(n1, "lun", "set", B, "alias=extra", "--dry-run")["alias-changed"]

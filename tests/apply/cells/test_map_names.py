@@ -8,7 +8,7 @@ import msgspec
 from apply.cells.apply_outcome import ApplyDetail, ApplyOutcome
 from apply.cells.audit.facts import Facts, read_facts
 from apply.cells.map_names import MapNameFacts
-from scripts.golden.host.kept_names import FILTERED_NAMES, MAP_NAMES, OUTCOME, OUTCOME_WITH_STEP
+from scripts.golden.host.kept_names import FILTERED_NAMES, GENERATED_NAMES, MAP_NAMES, OUTCOME, OUTCOME_WITH_STEP
 from store.health.cells import Cell
 
 
@@ -35,3 +35,7 @@ def test_the_released_types_read_the_forms_with_steps_and_filters():
         local_aliases: Mapping[str, str] = {}
 
     assert read_facts(golden("map-names.cell", Cell, "name_filters-1"), ReleasedFacts).facts.obstacles == FILTERED_NAMES.obstacles
+
+
+def test_the_form_with_generated_names_is_read():
+    assert read_facts(golden("map-names.cell", Cell, "generated_names-1"), MapNameFacts).facts == GENERATED_NAMES

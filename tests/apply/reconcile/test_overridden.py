@@ -65,3 +65,21 @@ async def test_a_name_from_an_alias_is_not_blamed_on_friendly_names(tmp_path):
     files = {"multipath.conf": device("LAB", "yes"), "99.conf": f"multipaths {{\nmultipath {{\nwwid {A}\nalias own\n}}\n}}\n"}
     [error] = (await applied(tmp_path, files, Lun(A, "data"))).errors
     assert error.message.startswith("alias") and error.message.endswith("99.conf, line 4")
+
+
+@pytest.mark.parametrize(
+    ("text", "lun", "fails"),
+    [(device("LAB", "yes"), Lun(A), True), (device("LAB", "yes"), Lun(A, "data"), False), (device("OTHER", "yes"), Lun(A), False)],
+)
+async def test_the_preview_has_the_errors_of_the_apply(tmp_path, text, lun, fails):
+    host = RestartableHost(tmp_path / "h")
+    host.timing = IMPATIENT
+    host.paths.main_conf.write_text(text)
+    async with host.running():
+        preview = await host.agent().preview(desired(lun))
+        outcome = await host.converge(desired(lun))
+        assert [error.message for error in preview.refused] == [error.message for error in outcome.errors]
+        assert bool(preview.refused) == fails
+
+        host.paths.main_conf.write_text("")
+        assert not (await host.agent().preview(desired(lun))).refused, "multipathd has not read the corrected file yet"
