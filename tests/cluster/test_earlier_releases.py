@@ -21,6 +21,7 @@ GRACE_SECONDS = 25
 READS = {
     **dict.fromkeys(("status", "status -v", "status --node n2", "lun ls", "lun show vm-02", "node ls", "matrix", "san ls", "events"), 0),
     **dict.fromkeys(("incidents", "guest ls", "metrics", "config show", "storage ls"), 0),
+    **dict.fromkeys(("matrix -o tsv", "dump", "config export", "config history", "node maps"), 0),
     **dict.fromkeys(("doctor", "doctor -o json", "doctor -o tsv", "audit", "audit -v", "audit -o json", "audit -o tsv"), 1),
     "check": 2,
 }
@@ -49,7 +50,7 @@ def stable_audit(node):
     return check["status"], {(item["id"], bool(item["accepted"])) for item in check["warnings"]}
 
 
-@pytest.mark.parametrize("release", ["d771efaf", "f55e4791", "2a28081c"])
+@pytest.mark.parametrize("release", ["d771efaf", "f55e4791", "2a28081c", "9425090d"])
 def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(release, tmp_path):
     try:
         extract_revision(release, tmp_path / "old")
@@ -80,9 +81,10 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(rele
         san.fail("CT0.FC0", "vm-02")
         san.write()
         wait_for("both faults are alerted on both nodes", lambda: alerts() and len(alerts()[-1]["luns"]) == 6, 90)
-        assert "events_dropped" not in n1.get("/v1/dump")["counters"], "this is not the old agent"
+        assert "alias" not in n1.get("/v1/matrix")["resources"][0], "this is not the old agent"
+        assert "\tvm-02\n" in n1.run("matrix", "-o", "tsv").stdout
         assert_commands_work(n1, tmp_path / "new-client.html")
-        if release == "2a28081c":
+        if release in ("2a28081c", "9425090d"):
             assert_new_spellings_work(n1)
         n1.run("audit", "accept", min(stable_audit(n1)[1])[0], "--reason", "known")
         sent, audit = alerts(), stable_audit(n1)
