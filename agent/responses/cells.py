@@ -238,6 +238,7 @@ class RowKeyJson(TypedDict):
 class RowJson(RowKeyJson):
     """The status of a resource on each node."""
 
+    alias: NotRequired[str | None]
     state: str
     nodes: dict[str, ResourceCellJson]
 

@@ -18,7 +18,7 @@ from scripts.cluster.sample import LUN_A, write_luns
 from scripts.manual.pages import ROOT
 
 pytestmark = pytest.mark.slow
-REPORT, AGREE, ADD_COMMENT = re.findall(r"^```\w+\n(#!.*?)^```", (ROOT / "docs/how-to/scripting.md").read_text(), re.M | re.S)
+QUERY, REPORT, AGREE, ADD_COMMENT = re.findall(r"^```\w+\n(#!.*?)^```", (ROOT / "docs/how-to/scripting.md").read_text(), re.M | re.S)
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 LUN_ROUTE = f"/v1/config/wwids/{LUN_A}"
 
@@ -78,6 +78,12 @@ def test_a_sound_cluster_passes(shell: Shell) -> None:
     status, report = shell.run(REPORT)
     assert status == 0 and report.startswith("Verdict: OK\n") and "incidents" in report.lower()
     assert shell.run(AGREE) == (0, "All nodes have the same changes.\n")
+
+
+def test_the_query_names_each_lun_on_each_node(shell: Shell) -> None:
+    status, lines = shell.run(QUERY)
+    assert status == 0
+    assert {"vmpool-a n1 healthy", "vmpool-a n2 healthy"} <= set(lines.splitlines())
 
 
 def test_nothing_passes_without_the_local_agent(shell: Shell, tmp_path: Path) -> None:

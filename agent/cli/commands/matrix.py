@@ -82,9 +82,16 @@ def matrix(
 
 def _fetch_data(console: Console, query: Mapping[str, str | None]) -> _MatrixData:
     document = fetch_matrix(console, query)
-    luns: Sequence[LunSectionJson] = console.get(WWIDS_ROUTE)["wwids"] if console.output == "table" else ()
-    aliases = {lun["wwid"]: lun["options"]["alias"] for lun in luns if "alias" in lun["options"]}
+    aliases = {} if console.output == "json" else _aliases(console, document["resources"])
     return _MatrixData(document, list(map(StatusFilter(node=query["node"]).filter_cells, document["resources"])), aliases)
+
+
+def _aliases(console: Console, rows: "Sequence[RowJson]") -> dict[str, str]:
+    """Return the names of the LUNs by WWID. The rows of an older agent have none, so its configured aliases are used."""
+    if all("alias" in row for row in rows):
+        return {row["id"]: alias for row in rows if (alias := row["alias"])}
+    luns: Sequence[LunSectionJson] = console.get(WWIDS_ROUTE)["wwids"]
+    return {lun["wwid"]: lun["options"]["alias"] for lun in luns if "alias" in lun["options"]}
 
 
 def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> "MatrixJson":
@@ -104,21 +111,22 @@ def _show(console: Console, data: _MatrixData) -> None:
     if console.output == "json":
         console.json(data.document)
     elif console.output == "tsv":
-        header = ("kind", "id", "resource_state", "node", "state", "redundancy", "usable", "expected", "reasons", "flags")
-        console.table(header, _tsv_records(data.rows))
+        header = ("kind", "id", "resource_state", "node", "state", "redundancy", "usable", "expected", "reasons", "flags", "alias")
+        console.table(header, _tsv_records(data.rows, data.aliases))
     elif data.rows:
         console.lines(matrix_screen(console, data.rows, data.aliases))
     else:
         console.info(NO_RESOURCES_MESSAGE)
 
 
-def _tsv_records(resources: "list[RowJson]") -> list[tuple[str, ...]]:
+def _tsv_records(resources: "list[RowJson]", aliases: Mapping[str, str]) -> list[tuple[str, ...]]:
     rows: list[tuple[str, ...]] = []
     for resource in resources:
         head = [str(resource.get(field)) for field in ("kind", "id", "state")]
+        alias = aliases.get(resource["id"], "") if resource.get("kind") == "multipath.map" else ""
         for name, cell in sorted((resource.get("nodes") or {}).items()):
             paths = cell.get("paths", {})
             numbers = ("" if paths.get(n) is None else str(paths[n]) for n in ("usable", "expected"))
             codes = (",".join(map(str, listed or ())) for listed in (cell.get("reasons"), cell.get("flags")))
-            rows.append((*head, name, str(cell.get("state")), str(cell.get("redundancy") or ""), *numbers, *codes))
+            rows.append((*head, name, str(cell.get("state")), str(cell.get("redundancy") or ""), *numbers, *codes, alias))
     return rows

@@ -42,6 +42,15 @@ def test_brief_rows_describe_the_lun(api: Any, map_cell: Any) -> None:
     assert api.get("/v1/matrix")["version"] == matrix(api)["version"]
 
 
+def test_rows_have_the_current_name_of_their_lun(api: Any) -> None:
+    allow(api, A, alias="vmpool")
+    allow(api, B)
+    before = api.get("/v1/matrix")
+    assert {row["id"]: row["alias"] for row in before["resources"] if row["alias"] is not None} == {A: "vmpool"}
+    assert api.write("PATCH", f"/v1/config/wwids/{A}", {"set": {"alias": "ledger"}}).status == 200
+    assert luns(api.get(f"/v1/matrix?changed_since={before['version']}"))[A]["alias"] == "ledger"
+
+
 def test_only_changed_rows_are_returned(api: Any, map_cell: Any) -> None:
     allow(api, A)
     allow(api, B)

@@ -246,7 +246,7 @@ def test_the_matrix_joins_all_pages_worst_first(run: Run, fake_agent: Any) -> No
 
 def test_the_matrix_passes_its_filters_on(run: Run, fake_agent: Any) -> None:
     assert run("matrix", "--state", "healthy", "-o", "tsv").stdout.splitlines()[1:] == [
-        f"multipath.map\t{LUN_B}\thealthy\t{node}\thealthy\tfull\t2\t2\t\t" for node in ("n1", "n2")
+        f"multipath.map\t{LUN_B}\thealthy\t{node}\thealthy\tfull\t2\t2\t\t\t" for node in ("n1", "n2")
     ]
     run("matrix", "--kind", "multipath.map", "--node", "n 1", "--resource", LUN_A)
     assert ("GET", f"/v1/matrix?kind=multipath.map&node=n%201&resource={LUN_A}") in fake_agent.requests

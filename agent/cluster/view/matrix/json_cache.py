@@ -37,11 +37,12 @@ class RowJsonCache:
     def encoded_rows(self, keys: Iterable[RowKey]) -> list[bytes]:
         """Return the JSON of the given rows."""
         encoder = CellEncoder(self._cells, {})
+        aliases = self._matrix.lun_names().aliases
 
         def full(row: Row) -> dict[str, Any]:
             if row.kind == MULTIPATH_MAP:
-                return {"kind": row.kind, "id": row.id, "state": row.state, "nodes": encoder.nodes(row)}
-            return row_json(row, self._seq)
+                return {"kind": row.kind, "id": row.id, "alias": aliases.get(row.id), "state": row.state, "nodes": encoder.nodes(row)}
+            return {**row_json(row, self._seq), "alias": None}
 
         return self._encode(keys, self._full, full)
 
