@@ -21,6 +21,7 @@ import apply.files.render
 from scripts.cluster import nodes
 from scripts.cluster.forked import ForkingLauncher
 from scripts.cluster.patience import patient
+from tests.folder_times import times_by_folder
 from tests.quick_run import mark_quick_tests
 from tests.support.renders import RENDERS
 
@@ -135,7 +136,11 @@ def pytest_testnodedown(node: Any) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Report the skipped tests with one line for each reason. `-rs` lists their places."""
+    """Report the times by folder on request, and the skipped tests with one line for each reason. `-rs` lists their places."""
+    if os.environ.get("PATHMESH_TEST_TIMES"):
+        terminalreporter.section("time by folder")
+        for line in times_by_folder(report for reports in terminalreporter.stats.values() for report in reports):
+            terminalreporter.write_line(line)
     reasons = Counter(report.longrepr[2].removeprefix("Skipped: ") for report in terminalreporter.stats.get("skipped", ()))
     for reason, count in reasons.most_common():
         terminalreporter.write_line(f"{count} skipped: {reason}")

@@ -5,10 +5,12 @@ import shlex
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from scripts.cluster.patience import patient
+from tests.folder_times import times_by_folder
 
 ROOT = Path(__file__).parents[2]
 
@@ -72,7 +74,21 @@ def test_the_nightly_run_consists_of_all_parts():
     assert sorted(steps("--nightly")) == sorted(steps_of_parts)
 
 
-@pytest.mark.parametrize("arguments", [["--nightly", "guests"], ["--nightly", ""], ["--nightly", "suite", "browser"], ["suite"]])
+def test_each_step_of_the_ordinary_run_is_in_exactly_one_phase():
+    phases = dry_run("--unknown").stderr.split("phases:")[1].splitlines()[0].split()
+    assert sorted(step for phase in phases for step in steps("--phase", phase)) == sorted(steps())
+
+
+def test_the_times_of_all_stages_add_up_by_folder():
+    durations = {"tests/a/b/c/d/test_x.py::test[a/b]": 4, "tests/a/b/c/test_y.py::test": 3, "tests/e/test_z.py::test": 1}
+    reports = [SimpleNamespace(nodeid=test, duration=seconds) for test, seconds in durations.items()]
+    assert [line.split() for line in times_by_folder(reports)] == [["7", "s", "tests/a/b/c"], ["8", "s", "in", "all"]]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["--nightly", "guests"], ["--nightly", ""], ["--nightly", "suite", "browser"], ["suite"], ["--phase"], ["--phase", "suite"]],
+)
 def test_wrong_arguments_run_nothing(arguments):
     done = dry_run(*arguments)
     assert (done.returncode, done.stdout) == (2, "")
