@@ -8,8 +8,10 @@ import selectors
 import signal
 import subprocess
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
+from apply.host.kernel.files import read_number
 from store.threads import run_in_own_thread
 
 _KILL_CHECK_SECONDS = 0.2
@@ -38,6 +40,21 @@ def read_headers(program: str) -> None:
         if interpreter is None:
             return
         program = os.fsdecode(interpreter[1])
+
+
+def end_oom_protection(pid: int) -> None:
+    """Reset the OOM adjustment that a child has inherited from the agent's unit. Call this before the child is waited for.
+
+    A process that the child has already started keeps the adjustment. Resetting it before execve(2) would need fork(2).
+    """
+    if _has_oom_protection():
+        with contextlib.suppress(OSError):  # the child may have exited
+            Path(f"/proc/{pid}/oom_score_adj").write_bytes(b"0")
+
+
+@cache
+def _has_oom_protection() -> bool:
+    return (read_number("/proc/self/oom_score_adj") or 0) < 0
 
 
 class ChildProcess:

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import BinaryIO, Protocol
 
 from apply.host.call_log import logged_call
-from apply.host.child_process import ChildProcess, read_headers
+from apply.host.child_process import ChildProcess, end_oom_protection, read_headers
 from apply.host.distribution import install_hint
 from store.codes.host import PROGRAM_FAILED, PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import MonitorModeError, UnavailableError
@@ -225,7 +225,7 @@ class HostProgramRunner:
             if launcher:
                 read_headers(launcher[0])
             with _start_errors(program):
-                return subprocess.Popen(
+                process = subprocess.Popen(
                     [*launcher, program, *argv[1:]],
                     stdin=stdin,
                     stdout=subprocess.PIPE,
@@ -233,9 +233,11 @@ class HostProgramRunner:
                     env=_environment(self.search, directory),
                     start_new_session=True,
                 )
+        end_oom_protection(process.pid)
+        return process
 
     def _spawn_detached(self, program: str, argv: tuple[str, ...], stdout: int, stderr: int) -> "subprocess.Popen[bytes]":
-        """Start a program that runs to completion."""
+        """Start a program that runs to completion. It keeps the agent's protection from the OOM killer."""
         with _start_errors(program):
             return subprocess.Popen(
                 [program, *argv[1:]],
