@@ -9,13 +9,14 @@ connection stays open, so this client cannot exhaust the daemon's connections.
     ├── DaemonDown              the program exists, but the connection is refused or another user listens
     │   └── DaemonStopped       connecting would start the daemon through socket activation
     ├── DaemonTimeout           no reply in time, or the daemon replies that it was too busy
-    │   └── AgentOverloaded     the daemon replied, but this process was too slow to read the reply
+    │   └── AgentOverloaded     this process was too slow to read the reply, or could not create a socket
     ├── MalformedReply          the reply violates the protocol
     ├── PermissionDenied        the daemon only serves root
     └── CommandFailed           the daemon understood the command and replied `fail`
 """
 
 import asyncio
+import errno
 import os
 import socket
 import struct
@@ -56,6 +57,8 @@ MAX_CACHED_REPLIES = 4
 """The number of long replies cached: maps, sizes, paths and configuration. Their parsers retain these texts anyway."""
 MAX_TRIES = 2
 """The total number of attempts for a command that times out."""
+_OWN_SHORTAGES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
+"""The errors of a connection attempt that say nothing about the daemon."""
 READ_COMMANDS = ("show ", "getprkey ", "getprstatus ")
 """The beginnings of the commands that a read-only client sends."""
 
@@ -93,7 +96,7 @@ class DaemonTimeout(MultipathdError):
 
 
 class AgentOverloaded(DaemonTimeout):
-    """The daemon began its reply, but this process got too little CPU time to read all of it. Asking again at once would add load."""
+    """This process lacks the CPU time to read the daemon's reply, or the resources to connect. Asking again at once would add load."""
 
     default_code = AGENT_OVERLOADED
 
@@ -281,6 +284,8 @@ class Conversation:
                 del self._reply_cache[next(iter(self._reply_cache))]
 
     async def _connect_error(self, error: OSError) -> MultipathdError:
+        if error.errno in _OWN_SHORTAGES:
+            return AgentOverloaded(f"the agent cannot open a connection to multipathd: {error.strerror}")
         if await self._client.is_installed():
             return DaemonDown(f"multipathd is not running: {self._socket}: {error.strerror or error}")
         return NotInstalled(f"multipath-tools is not installed: {self._program} does not exist and {self._socket} refuses connections")

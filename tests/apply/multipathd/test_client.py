@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import os
+import resource
 import socket
 import struct
 import sys
@@ -152,6 +153,19 @@ async def test_broken_answers_are_garbage(tmp_path: Path, data: bytes) -> None:
         with pytest.raises(MalformedReply) as caught:
             await client(tmp_path).ask("show daemon")
     assert caught.value.code == "daemon-garbage"
+
+
+async def test_a_client_without_descriptors_does_not_blame_the_daemon(tmp_path: Path) -> None:
+    async with server(tmp_path / "sock", sends(frame(b"ok"))):
+        starved = client(tmp_path)
+        limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+        try:
+            with pytest.raises(AgentOverloaded, match="Too many open files"):
+                await starved.ask("show daemon")
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+        assert await starved.ask("show daemon") == "ok"
 
 
 @pytest.mark.parametrize("hangs_up", [True, False])
