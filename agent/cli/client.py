@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from agent.cli.errors import AgentUnreachable, ApiError
+from agent.cli.errors import AgentSilent, AgentUnreachable, ApiError
 
 MAX_HEAD_BYTES = 64 * 1024
 """Maximum size of a response head. The agent never sends a longer one."""
@@ -176,7 +176,7 @@ class AgentClient:
         return AgentUnreachable.from_connect(self.path, error)
 
     def _timeout_error(self) -> AgentUnreachable:
-        return AgentUnreachable(
+        return AgentSilent(
             f"no response from the agent at {self.path} within {self.timeout:g} s",
             hint="A change may still take effect, even later, so check before you repeat the command. Use --timeout to wait longer",
         )

@@ -4,6 +4,7 @@ PathmeshError
 ├── ApiError             the agent refused the request (has a code, and the problems of a refused edit)
 ├── ConflictError        defined in `store.errors`
 └── AgentUnreachable     no agent answers at the socket
+    ├── AgentSilent      the agent has its socket open, but does not answer in time
     ├── SocketMissing    the socket does not exist
     └── SocketDenied     the user may not connect to the socket
 """
@@ -43,8 +44,14 @@ class AgentUnreachable(UnavailableError):
             return cls(f"no agent is listening at {path}", hint="The agent has stopped. See `systemctl status pathmesh` for the cause")
         if isinstance(error, PermissionError):
             return SocketDenied(path)
+        if isinstance(error, BlockingIOError):  # earlier clients have filled the socket's backlog
+            return AgentSilent(f"the agent at {path} accepts no more connections", hint="Run `pathmesh doctor`")
         reason = error.strerror if isinstance(error, OSError) and error.strerror else error
         return cls(f"cannot reach the agent at {path}: {reason}")
+
+
+class AgentSilent(AgentUnreachable):
+    """The agent's process exists, but does not answer in time."""
 
 
 class SocketMissing(AgentUnreachable):
