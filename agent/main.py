@@ -26,6 +26,7 @@ from agent.api.connections import make_local_protocol
 from agent.api.server import LocalServer, make_server
 from agent.base.logs.setup import configure_logging
 from agent.base.memory_lock import lock_memory, use_one_heap
+from agent.base.runtime_files import unit_runtime_files
 from agent.base.settings.schema import Settings
 from agent.base.statedir.health_writeback import HealthWriteback
 from agent.base.statedir.node_records import open_records
@@ -38,6 +39,7 @@ from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
 from agent.wiring.builder import NodeBuilder
 from agent.wiring.subscriptions import subscribe, with_alerts
+from apply.host.confinement.runner import remove_leftover_directories
 from apply.host.distribution import host_distribution
 from apply.multipathd.socket_activation import ADDRESSES
 from gossip.wire.sockets import check_file_limit
@@ -103,6 +105,7 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                 log.info("started", node=node.identity.name, cluster=node.identity.cluster_name, epoch=node.runner.engine.identity.epoch)
                 stop_waiters = [group.create_task(event.wait()) for event in (stopping, node.key_rotation.restart_needed)]
                 await asyncio.wait(stop_waiters, return_when=asyncio.FIRST_COMPLETED)
+                node.crashes.record_stop()
                 if stopping.is_set():
                     notify("STOPPING=1")
                     listeners.close()
@@ -159,7 +162,10 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         check_file_limit(len(state.watermark_file.watermark.members))
 
         records = await stack.enter_async_context(open_records(state.database))
-        builder = NodeBuilder(settings, state, records, stack)
+        runtime_files = unit_runtime_files()
+        if runtime_files.directory is not None:
+            remove_leftover_directories(runtime_files.directory)
+        builder = NodeBuilder(settings, state, records, runtime_files, stack)
         view = await builder.open_view()
         listeners = listeners or stack.enter_context(contextlib.closing(Listeners(settings.api)))
         local_socket = stack.enter_context(listeners.local())
@@ -177,6 +183,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
             node.event_producer.on_alarm(notice)
         await stack.enter_async_context(node.incidents.recording())
         state.database.is_in_service = True
+        node.crashes.record_start()
         yield RunningAgent(node, server, local_socket, page, health_writeback)
 
 

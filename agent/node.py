@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.crash_counter import CrashCounter
 from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.node_identity import NodeIdentity
@@ -29,6 +30,7 @@ from agent.features.membership.removal import MemberRemoval
 from agent.host.loops import Host
 from gossip.runner import Runner
 from store.codes.entry import Code
+from store.database.pending_calls import PendingCalls
 
 if TYPE_CHECKING:
     from agent.features.alerts.loop import Alerts  # it is loaded only if a destination is configured
@@ -62,6 +64,8 @@ class Node:
     own_address: OwnAddress
     address: AddressUpdater
     dispatcher: ChangeDispatcher
+    crashes: CrashCounter
+    disk_calls: PendingCalls
     status_response: SingleFlight = field(default_factory=SingleFlight)
     grouped_status_response: SingleFlight = field(default_factory=SingleFlight)
     metrics_response: SingleFlight = field(default_factory=SingleFlight)

@@ -23,7 +23,7 @@ from store.shell import shell_command
 
 MAX_NODES = 32
 _PR_SET_PDEATHSIG = 1
-_AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET")
+_AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET", "RUNTIME_DIRECTORY")
 """The prefixes of the environment variables that are meant for a real agent."""
 _SETTINGS = {"multipath": {"flap_failures": 10}}
 """People fail the same parts again and again in a demo. By default, the third time would leave them flapping for ten minutes."""

@@ -18,12 +18,13 @@ No constructor may call these methods.
 
 import asyncio
 import os
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
+from agent.base.runtime_files import RuntimeFiles
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
 from agent.base.statedir.node_records import NodeRecords
@@ -101,6 +102,8 @@ class Host:
         settings: Settings,
         *,
         records: NodeRecords,
+        runtime_files: RuntimeFiles,
+        crashes_in_loop: Callable[[], int],
         applied_clock: AppliedClock,
         view: ClusterView,
         runner: Runner,
@@ -117,7 +120,8 @@ class Host:
         self._settings = settings
         self._view = view
         self._events = events
-        self._state = HostState(name, multipath)
+        self._runtime_files = runtime_files
+        self._state = HostState(name, multipath, crashes_in_loop=crashes_in_loop)
 
         # Access to the host.
         client = self._create_client()
@@ -223,6 +227,7 @@ class Host:
             unmounts=self._unmounts,
             fresh_nodes=view.fresh_nodes,
             unannounced_use=lambda: self._storage_loop.users.unannounced,
+            runtime_files=self._runtime_files,
         )
 
     def _create_poll_loop(

@@ -1,7 +1,7 @@
 """The state that this host's loops share."""
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
 from agent.base.settings.schema import MultipathSettings
@@ -51,6 +51,8 @@ class HostState:
     """The WWIDs with devices that were arriving in the last poll."""
     keeps_find_multipaths: bool = False
     """Whether the last apply or preview left `find_multipaths` to the host's own files."""
+    crashes_in_loop: Callable[[], int] = int
+    """Returns the value for `NodeFacts.crashes`."""
     extra_cells: Sequence[Cell] = ()
     extra_notes: Sequence[str] = ()
     """Cells and node notes that other parts of the agent add to every health report."""

@@ -28,6 +28,8 @@ from functools import partial
 
 from agent.base.access.logins import Logins
 from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.crash_counter import CrashCounter
+from agent.base.runtime_files import RuntimeFiles
 from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.applied_clock import AppliedClock
@@ -39,6 +41,7 @@ from agent.cluster.events.alarms import Alarms
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
 from agent.cluster.problems.collector import OwnFindings, Problems
+from agent.cluster.problems.crash_loops import crash_loops
 from agent.cluster.problems.needed_names import needed_names
 from agent.cluster.problems.sources import ProblemSource
 from agent.cluster.view.clock_skew import ClockSkew
@@ -89,7 +92,9 @@ class NodeBuilder:
     _runner: Runner
     _node: Node
 
-    def __init__(self, settings: Settings, state: OpenedState, records: NodeRecords, stack: contextlib.AsyncExitStack) -> None:
+    def __init__(
+        self, settings: Settings, state: OpenedState, records: NodeRecords, runtime_files: RuntimeFiles, stack: contextlib.AsyncExitStack
+    ) -> None:
         self._settings = settings
         self._state = state
         self._stack = stack
@@ -97,6 +102,8 @@ class NodeBuilder:
         for notice in state.notices:  # logged before any socket is bound: if that fails, the next start does not repeat them
             self._alarms.raise_alarm(notice)
         self._records = records
+        self._runtime_files = runtime_files
+        self._crashes = CrashCounter(runtime_files)
         self._applied_clock = AppliedClock(records.durable, state.watermark_file)
         self._engine, self._recording = build_engine(settings, state, self._is_writing_checkpoint)
         self._connection_failures = ConnectionFailures()
@@ -163,6 +170,8 @@ class NodeBuilder:
             own_address=self._own_address,
             address=AddressUpdater(runner, writer, self._own_address),
             dispatcher=dispatcher,
+            crashes=self._crashes,
+            disk_calls=state.database.pending,
         )
         return self._node
 
@@ -207,6 +216,8 @@ class NodeBuilder:
             self._settings,
             events=events,
             records=self._records,
+            runtime_files=self._runtime_files,
+            crashes_in_loop=self._crashes.crashes_in_loop,
             applied_clock=self._applied_clock,
             view=view,
             runner=self._runner,
@@ -293,7 +304,7 @@ class NodeBuilder:
 
 def problem_sources() -> list[ProblemSource]:
     """Return the features' sources of problems for one agent. Every interface shows what they find."""
-    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns(), needed_names]
+    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns(), crash_loops, needed_names]
 
 
 def _counters(engine: Engine, transport: ZeroMQTransport, events: EventLog) -> dict[str, int]:

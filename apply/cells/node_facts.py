@@ -68,6 +68,8 @@ class NodeFacts(Detail, frozen=True):
     """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown, and in older versions."""
     clock_corrected_by: int | UnsetType = UNSET
     """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0, and in older versions."""
+    crashes: int | UnsetType = UNSET
+    """How often the agent has crashed in its current crash loop. UNSET outside such a loop, and in older versions."""
 
     @property
     def omits_maps(self) -> bool:

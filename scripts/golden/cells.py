@@ -158,6 +158,8 @@ def node_samples() -> Iterator[tuple[str, Cell]]:
     yield "facts-backports", msgspec.structs.replace(cell, detail=facts.to_plain())
     facts = msgspec.structs.replace(cell.read(NodeFacts), clock_corrected_by=-600)
     yield "facts-clock-corrected", msgspec.structs.replace(cell, detail=facts.to_plain())
+    facts = msgspec.structs.replace(cell.read(NodeFacts), crashes=4)
+    yield "facts-crashes", msgspec.structs.replace(cell, detail=facts.to_plain())
     yield "reach", connectivity_cell(Connectivity(frozenset({"n3", "n2"}), frozenset()), WALL)
 
 

@@ -32,9 +32,9 @@ DAEMON_TIMEOUT = DAEMON_CODES.error(
 )
 AGENT_OVERLOADED = DAEMON_CODES.error(
     "agent-overloaded",
-    "the agent is overloaded and cannot read multipathd's replies in time",
-    "der Agent ist überlastet und kann die Antworten von multipathd nicht rechtzeitig lesen",
-    "Check the node's CPU load and swap usage, and any CPU limit of the service. The agent slows down and retries automatically",
+    "the agent lacks the CPU time, memory or file descriptors to query multipathd",
+    "dem Agenten fehlen Rechenzeit, Speicher oder Dateideskriptoren, um multipathd abzufragen",
+    "Check the node's CPU load and swap usage, and the service's limits for CPU time and open files. The agent retries automatically",
     harmless_in_trial=True,
 )
 DAEMON_GARBAGE = DAEMON_CODES.error(
@@ -383,6 +383,18 @@ DISK_HANGS = NODE_NOTE_CODES.error(
     "Schreibzugriffe auf das Zustandsverzeichnis des Agenten hängen",
     "Restore the disk below that directory, or thaw its file system if it is frozen. Do not restart the agent: it keeps reporting, "
     "and catches up when the disk returns",
+)
+DISK_SLOW = NODE_NOTE_CODES.info(
+    "disk-slow",
+    "writes to the agent's state directory are slow",
+    "Schreibzugriffe auf das Zustandsverzeichnis des Agenten sind langsam",
+    "Check the load and the health of that disk. It delays changes, and the start and the stop of the agent",
+)
+AGENT_CRASHING = NODE_NOTE_CODES.warning(
+    "agent-crashing",
+    "the agent keeps crashing",
+    "der Agent stürzt immer wieder ab",
+    "Run `journalctl -u pathmesh -n 200` to see why it ended. The host's I/O is not affected, but its paths are not watched meanwhile",
 )
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",

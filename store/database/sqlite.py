@@ -130,7 +130,7 @@ class Database:
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
         """Durably append edits to the log in one transaction. The result is the commit time (CLOCK_MONOTONIC, ns)."""
-        return self._run(self._commit_edits, tuple(batch))
+        return self._write(self._commit_edits, tuple(batch))
 
     async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Durably install a checkpoint in one transaction.
@@ -138,7 +138,7 @@ class Database:
         Without `log`, the edits in `compacted` move to the history. Otherwise the log is replaced by `log`, which must contain
         valid edits in log order, and all other edits move to the history.
         """
-        await self._run(self._install_checkpoint, checkpoint, tuple(compacted), None if log is None else tuple(log))
+        await self._write(self._install_checkpoint, checkpoint, tuple(compacted), None if log is None else tuple(log))
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
         """Return up to `limit` compacted edits as `(position, raw)`, newest first. `before` is an exclusive upper position."""
@@ -146,7 +146,7 @@ class Database:
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         """Append `(cursor, wall time, body)` events and delete those beyond the retention limits. A host crash may lose the newest."""
-        await self._run(self._append_events, tuple(rows))
+        await self._write(self._append_events, tuple(rows))
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         """Return the first `limit` events whose cursor is greater than `after`, oldest first."""
@@ -164,11 +164,11 @@ class Database:
     async def save_streams(self, streams: Mapping[str, bytes], removed: Iterable[str], saved_at: float) -> None:
         """Write health rows and delete those in `removed`. This survives a process crash, but may not survive a host crash."""
         rows = [{"node": node, "stream": blob, "saved_at": saved_at} for node, blob in streams.items()]
-        await self._run(self._save_streams, rows, tuple(removed))
+        await self._write(self._save_streams, rows, tuple(removed))
 
     async def put_meta(self, values: Mapping[str, bytes]) -> None:
         """Durably write this node's metadata."""
-        await self._run(self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
+        await self._write(self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
 
     async def reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: Iterable[SignedEdit], drop_kinds: Iterable[str]) -> None:
         """Reset the database for another cluster, in one durable transaction.
@@ -176,7 +176,7 @@ class Database:
         `metadata` and `log` replace the existing ones. The checkpoint, the history, health and the records of the kinds in
         `drop_kinds` are deleted.
         """
-        await self._run(self._reset_for_new_cluster, metadata, tuple(signed.raw for signed in log), tuple(drop_kinds))
+        await self._write(self._reset_for_new_cluster, metadata, tuple(signed.raw for signed in log), tuple(drop_kinds))
 
     def _reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: tuple[bytes, ...], drop_kinds: tuple[str, ...]) -> None:
         with self._durable.begin():
@@ -197,7 +197,7 @@ class Database:
 
     async def change_records(self, kind: str, put: Mapping[str, bytes], removed: Iterable[str] = ()) -> None:
         """Durably write and delete records of one kind in one transaction."""
-        await self._run(self._change_records, kind, dict(put), tuple(removed))
+        await self._write(self._change_records, kind, dict(put), tuple(removed))
 
     async def close(self) -> None:
         """Close the database."""
@@ -223,6 +223,9 @@ class Database:
 
     def _run(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
         return self.pending.track(self._worker.run(self._call_mapping_errors, function, arguments))
+
+    def _write(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
+        return self._run(self.pending.timed, function, *arguments)
 
     def _call_mapping_errors(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         """Call `function` and map driver errors to UnavailableError."""

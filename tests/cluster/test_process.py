@@ -12,6 +12,8 @@ from typing import Any
 
 import pytest
 
+from agent.base.crash_counter import CRASHES_FILE, decode_crashes
+from agent.base.runtime_files import RuntimeFiles
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import START_SECONDS, Node, wait_for
 from scripts.cluster.patience import patient
@@ -161,3 +163,13 @@ def test_the_environment_needs_no_service_manager(node: Node) -> None:
     assert "NOTIFY_SOCKET" not in os.environ
     node.start_agent({"NOTIFY_SOCKET": "/nowhere/at/all"})
     stop_cleanly(node)
+
+
+def test_only_a_kill_counts_as_a_crash_and_what_it_leaves_behind_is_replaced(node, tmp_path):
+    leftover = tmp_path / "pathmesh-a1b2c3d4"
+    for ending, crashes in ((signal.SIGTERM, 0), (signal.SIGKILL, 0), (signal.SIGINT, 1), (signal.SIGTERM, 1)):
+        (leftover / "initramfs").mkdir(parents=True)
+        node.start_agent({"RUNTIME_DIRECTORY": str(tmp_path)})
+        assert decode_crashes(RuntimeFiles(tmp_path).read(CRASHES_FILE) or b"").count == crashes
+        assert not leftover.exists()
+        node.stop("agent", ending)

@@ -250,5 +250,5 @@ class WatermarkFile:
 
     async def _write(self, **changes: object) -> None:
         updated = msgspec.structs.replace(self.watermark, **changes)
-        await self._pending.track(self._worker.run(write_watermark, self._state_dir, updated))
+        await self._pending.track(self._worker.run(self._pending.timed, write_watermark, self._state_dir, updated))
         self.watermark = updated

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from agent.features.alerts.delivery_state import Fingerprints
 from store.codes.entry import Severity
 from store.codes.finding import Finding
+from store.codes.host import AGENT_CRASHING
 from store.codes.maps import FLAPPING, IO_HANGS, REPORTER_OFFLINE, REPORTER_STALE
 from store.codes.storages import LVM_BLOCKED
 from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO
@@ -225,6 +226,8 @@ def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
     code = problem.finding.code
     if code in (REPORTER_OFFLINE, REPORTER_STALE) and problem.finding.severity is Severity.ERROR:
         return True  # the node may have fallen silent before its outage was reported
+    if code == AGENT_CRASHING:
+        return True  # each crash begins another grace period
     return code in DESCRIBES_MAP or not (code in FOLLOWS_RESTART or problem.from_agent or problem.node in settling)
 
 

@@ -12,6 +12,7 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, TypeVar
 
 import msgspec
@@ -181,7 +182,8 @@ class IncidentRecorder:
             gaps = [gap for gap in (*settled, *recent) if gap not in self._saved_gaps]
             try:
                 state = msgspec.json.encode(tracker.state)
-                await self._pending.track(self._worker.run(self.archive.save, state, incidents, gaps, expired, self.moved_gaps()))
+                save = partial(self.archive.save, state, incidents, gaps, expired, self.moved_gaps())
+                await self._pending.track(self._worker.run(self._pending.timed, save))
             except UnavailableError as error:
                 if self._unsaved_since is None:
                     log.warning("failed to save incidents", why=error.message)

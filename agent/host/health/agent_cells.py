@@ -69,6 +69,7 @@ class AgentCells:
             backports=self._probes.backports.keywords,
             check_interval=self._probes.check_interval.seconds,
             clock_corrected_by=clock_corrected_by,
+            crashes=self._state.crashes_in_loop(),
         )
         return self._facts_cache.extend(facts, agent, wall)
 

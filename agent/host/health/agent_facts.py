@@ -24,6 +24,7 @@ class AgentFacts(NamedTuple):
     backports: frozenset[str] | None
     check_interval: int | None
     clock_corrected_by: int
+    crashes: int
 
 
 class FactsCellCache:
@@ -56,4 +57,5 @@ def _extended(facts: NodeFacts, agent: AgentFacts) -> NodeFacts:
         backports=UNSET if agent.backports is None else sorted(agent.backports),
         check_interval=agent.check_interval or UNSET,
         clock_corrected_by=agent.clock_corrected_by or UNSET,
+        crashes=agent.crashes or UNSET,
     )

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from agent.base.runtime_files import RuntimeFiles
 from agent.base.settings.schema import Settings
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.host.readers.access import AuditAccess
@@ -56,6 +57,8 @@ class AuditHost(NamedTuple):
     """The evidence of the watcher of the mount table, if an agent runs."""
     unannounced_use: Callable[[], UnannouncedUse] = UnannouncedUse
     """Returns the result of the last scan of the users."""
+    runtime_files: RuntimeFiles = RuntimeFiles(None)
+    """The files that outlive a restart of the agent. Without an agent, nothing is kept."""
 
 
 def root_of(host: AuditHost) -> Path:

@@ -23,12 +23,13 @@ from gossip.wire.sockets import check_file_limit
 from store.codes.cluster import NOT_CONNECTED, REACH
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.host import CLOCK_SKEW, FEW_ALERT_SENDERS
+from store.codes.host import CLOCK_SKEW, DISK_SLOW, FEW_ALERT_SENDERS
 from store.codes.maps import FLAPPING
 from store.codes.node_lifecycle import FILE_LIMIT
 from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.table import RISKS_DATA
+from store.database.pending_calls import RECENT_SECONDS
 from store.errors import PathmeshError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
@@ -104,6 +105,7 @@ def recommendations(node: Node, of_files: Iterable[Finding]) -> list[Finding]:
     """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
     advice = [
         *of_files,
+        *_check_disk_speed(node),
         *_check_alert_senders(node),
         *join_listener_advice(node),
     ]
@@ -115,6 +117,13 @@ def _retired_paths(node: Node) -> list[Finding]:
     name = node.identity.name
     findings = diagnose_cluster(node.problems.snapshot(including=name)).findings
     return [item for item in findings if item.code == RETIRED_PATHS_BACK and name in item.nodes]
+
+
+def _check_disk_speed(node: Node) -> Iterator[Finding]:
+    seconds = node.disk_calls.slowest_recent_write()
+    if seconds is not None:
+        slowest = f"the slowest write of the last {RECENT_SECONDS / 60:g} minutes took {seconds:.1f} s"
+        yield finding(DISK_SLOW, f"the disk of {node.settings.node.state_dir} is slow: {slowest}")
 
 
 def _check_alert_senders(node: Node) -> Iterator[Finding]:

@@ -23,6 +23,7 @@ from store.threads import run_in_thread
 LAUNCHER = (sys.executable, "-I", "-S", "-B", str(Path(__file__).with_name("launcher.py")))
 # The launcher's words are repeated here, because importing it would load ctypes into the agent.
 _STARTED, _FAILED = "pathmesh-launcher: started\n", "pathmesh-launcher: failed: "
+_DIRECTORY_PREFIX = "pathmesh-"
 _IN_MEMORY = "/dev/shm"
 
 
@@ -74,9 +75,15 @@ async def temporary_directory(program: str) -> AsyncIterator[Path]:
         await run_in_thread(partial(shutil.rmtree, directory, ignore_errors=True))
 
 
+def remove_leftover_directories(runtime_directory: Path) -> None:
+    """Remove the temporary directories of an agent that was killed. Its runtime directory outlives it, and is in memory."""
+    for directory in runtime_directory.glob(_DIRECTORY_PREFIX + "?" * 8):  # the length of mkdtemp's random part
+        shutil.rmtree(directory, ignore_errors=True)
+
+
 def _create_directory() -> Path:
     parent = os.environ.get("RUNTIME_DIRECTORY") or _IN_MEMORY  # under the agent's unit, /tmp is read-only
-    return Path(tempfile.mkdtemp(prefix="pathmesh-", dir=parent if os.access(parent, os.W_OK) else None))
+    return Path(tempfile.mkdtemp(prefix=_DIRECTORY_PREFIX, dir=parent if os.access(parent, os.W_OK) else None))
 
 
 def _program_output(name: str, output: ProgramOutput) -> ProgramOutput:

@@ -37,7 +37,7 @@ def directory():
 
 
 def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
-    for name in ("NOTIFY_SOCKET", "PATHMESH_FAILPOINT"):
+    for name in ("NOTIFY_SOCKET", "PATHMESH_FAILPOINT", "RUNTIME_DIRECTORY"):
         monkeypatch.setenv(name, "inherited")
     [node] = prepare_cluster(SimulatedSan(directory, 1), ()).nodes
     assert "inherited" not in node.launcher.environment.values() and DEMO_AGENT_VARIABLE in node.launcher.environment

@@ -10,6 +10,16 @@ DETAILS: Mapping[str, str] = {
         "`counters.events_dropped`. Mail and webhooks use the secrets, certificates and addresses that the agent last read, which it does "
         "every five minutes."
     ),
+    "disk-slow": (
+        "A write has waited for at least a second within the last ten minutes. Only `pathmesh doctor` shows this, and its exit status does "
+        "not change."
+    ),
+    "agent-crashing": (
+        "Within ten minutes, the agent has started three times without an orderly stop before. The warning has no grace period, and lasts "
+        "while the node is offline. It ends ten minutes after the last such start, or with a reboot. A node in maintenance does not raise "
+        "it. The agent counts in `/run/pathmesh`, so its unit needs `RuntimeDirectoryPreserve=yes`. Older agents neither report nor show "
+        "the warning, and send no alert for it. An agent that fails before its first report is shown as offline instead."
+    ),
     "storage-failed": (
         "The node shows this for an hour. If its records cannot be written for 30 seconds, all nodes show the cause instead, for as long "
         "as it lasts: `disk-full`, `database-read-only` or `database-failed`."

@@ -1,8 +1,11 @@
 """The reader of the file systems for one host and the thin pools that this node uses now.
 
 `agent.features.audit.model.rival_mounts` and `mount_remainders` have the rules. It reads after a change of the mount table, when the scan
-of the users has found a change, and when a peer's report calls for a confirmation. It stores only what a restart of the agent would lose:
-confirmations, other writers, and the flag of a hidden read-only mount.
+of the users has found a change, and when a peer's report calls for a confirmation.
+
+A peer may refer to a token as soon as it is reported, so all facts are first written to a runtime file, which never waits for a disk.
+The record has only what a new reading could not reproduce: confirmations, other writers, and the flag of a hidden read-only mount. It
+applies after a boot, and under a unit that does not preserve the runtime file.
 """
 
 import math
@@ -24,6 +27,7 @@ from apply.volumes.unannounced_use import UnannouncedUse
 from store.threads import run_in_own_thread
 
 RECORD_KIND, RECORD_ID = "current-mounts", "with-rivals"
+RUNTIME_FILE = "current-mounts.json"
 READ_SECONDS = 3600.0
 """The interval matters only on a host whose mount table cannot be watched."""
 REMOUNT_SECONDS = 30.0
@@ -42,6 +46,8 @@ class CurrentMountReader:
         self._pools: Sequence[CurrentMount] = ()
         self._ended: Sequence[CurrentMount] = ()
         self._stored: bytes | None = None
+        self._kept: CurrentMountFacts | None = None
+        """The content of the runtime file."""
         self._use = UnannouncedUse()
         """The scan of the users at the start of the last reading."""
         self._compared: Peers | None = None
@@ -61,6 +67,7 @@ class CurrentMountReader:
         self._ended = ended_writers([*before, *self._ended], self._mounts, peers.reports)
         self._pools = after_reading(self._pools, pools, pool_peers, _new_token)
         self._compared = None
+        self._keep()
         await self._store()
         return self._facts()
 
@@ -106,10 +113,17 @@ class CurrentMountReader:
 
     async def _load(self) -> None:
         self._stored = (await self._host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
-        facts = decode_mounts(self._stored)
+        self._kept = _decode(self._host.runtime_files.read(RUNTIME_FILE) or b"")
+        facts = decode_mounts(self._stored) if self._kept is None else self._kept
         self._mounts = facts.mounts
         self._ended = facts.ended
         self._pools = () if facts.pools is msgspec.UNSET else facts.pools
+
+    def _keep(self) -> None:
+        facts = CurrentMountFacts(self._mounts, ended=self._ended, pools=self._pools)
+        if facts != self._kept:
+            is_written = self._host.runtime_files.write(RUNTIME_FILE, msgspec.json.encode(facts))
+            self._kept = facts if is_written else None
 
     async def _store(self) -> None:
         mounts = [mount for mount in self._mounts if _is_contested(mount) or (mount.is_hidden and mount.read_only)]
@@ -123,10 +137,15 @@ class CurrentMountReader:
 
 def decode_mounts(record: bytes) -> CurrentMountFacts:
     """Return the stored mounts and pools. A missing or damaged record has none."""
+    facts = _decode(record)
+    return CurrentMountFacts() if facts is None else facts
+
+
+def _decode(content: bytes) -> CurrentMountFacts | None:
     try:
-        return msgspec.json.decode(record, type=CurrentMountFacts)
+        return msgspec.json.decode(content, type=CurrentMountFacts)
     except msgspec.MsgspecError:
-        return CurrentMountFacts()
+        return None
 
 
 def _new_token() -> str:

@@ -1,5 +1,6 @@
 """The volumes that a host has mounted now, and a double mount in a cluster. Time is virtual."""
 
+import contextlib
 import json
 from pathlib import Path
 from unittest.mock import patch
@@ -8,7 +9,7 @@ import msgspec
 import pytest
 
 from agent.features.audit.acceptances.remainders import is_accepted
-from agent.features.audit.facts.current_mounts import decode_mounts
+from agent.features.audit.facts.current_mounts import RUNTIME_FILE, decode_mounts
 from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
 from agent.features.audit.facts.table import SOURCES
 from apply.cells.audit.current_mounts import CurrentMountFacts
@@ -19,7 +20,7 @@ from apply.volumes.usage import scan_usage
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.current_mounts import CURRENT_MOUNTS, KERNEL_MOUNTS, REMAINDER
 from store.errors import PathmeshError
-from store.health.cells import Cell
+from store.health.cells import AUDIT_FACTS, Cell
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.layers.nvme_host import NAMESPACE, add_namespace
@@ -323,6 +324,42 @@ def test_a_double_mount_is_an_error_until_a_node_unmounts(cluster):
     assert len(overruled) < len(of_layers), "the other layers of the LUN keep their steps"
     describe(n1)
     cluster.wait_for("the end", lambda: not shown(n1) and not shown(n2), 10, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("runtime_file", ["kept", "removed", "damaged"])
+def test_a_token_outlasts_a_restart_before_it_is_in_the_database(cluster, tmp_path, monkeypatch, runtime_file):
+    n1, n2 = cluster.nodes
+
+    def restart():
+        n1.stop()
+        n1.start_agent()
+        cluster.wait(5)
+
+    def token():
+        cell = cluster._nodes["n2"].view.cell("n1", AUDIT_FACTS, CurrentMountFacts.SUBJECT)
+        [mount] = read_facts(cell, CurrentMountFacts).facts.mounts
+        return mount.token
+
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
+    restart()
+    first = token()
+    restart()
+    assert token() == first, "a peer may have confirmed it, although this node has seen no rival"
+
+    lose_records = patch("agent.features.audit.facts.current_mounts.CurrentMountReader._store")
+    with lose_records if runtime_file == "kept" else contextlib.nullcontext():
+        describe(n2, "/srv/data")
+        [problem] = wait_for_codes(cluster, "mounted-twice")
+        cluster.wait(5)
+    n2.stop()  # so that the proof cannot be repeated
+    cluster.wait(20)
+    if runtime_file == "removed":
+        (tmp_path / RUNTIME_FILE).unlink()
+    if runtime_file == "damaged":
+        (tmp_path / RUNTIME_FILE).write_text("{")
+    restart()
+    assert [item["id"] for item in shown(n1)] == [problem["id"]]
 
 
 @pytest.mark.slow
