@@ -7,7 +7,7 @@ has `_netdev` or would stop the boot. So is a local entry that is not mounted, a
 | mounted at boot by | the rules are in |
 |--|--|
 | the initramfs | `entry_options` |
-| a unit | `mount_sources`, `entry_options` and `mount_units` |
+| a unit | `mount_sources`, `entry_options`, `mount_units` and `cluster_file_systems` |
 | a program, such as ZFS or a container runtime | `mounters` |
 | nothing | `mount_units` |
 """
@@ -15,6 +15,7 @@ has `_netdev` or would stop the boot. So is a local entry that is not mounted, a
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
+from agent.features.audit.layers.cluster_file_systems import cluster_service_doubt
 from agent.features.audit.layers.devices import Devices, Setup
 from agent.features.audit.layers.entry_options import EntryOptions
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
@@ -106,6 +107,7 @@ class Mounts:
             source_obstacle,
             self._options.read_only_obstacle(unit, point.mount),
             self._option_doubt(point, source),
+            self._cluster_doubt(point, source),
         )
         return point.layer(verdict, below, self.mount_units.starter(unit))
 
@@ -126,6 +128,13 @@ class Mounts:
     def _option_doubt(self, point: _MountPoint, source: str) -> Verdict | None:
         file_system = point.mount.kind if point.mount else self._sources.file_system_type(source)
         return self._options.doubt(point.unit, file_system, point.mount, point.kernel_name)
+
+    def _cluster_doubt(self, point: _MountPoint, source: str) -> Verdict | None:
+        if not source.startswith("/dev/"):
+            return None  # the layer below a bind mount has the doubt
+        if point.mount is not None:
+            return cluster_service_doubt(self._devices.boot, point.mount.kind, point.mount.options)
+        return cluster_service_doubt(self._devices.boot, self._sources.file_system_type(source), "")
 
     def _device_source(self, point: _MountPoint, source: str) -> tuple[list[Layer], Verdict | None]:
         """Return the layers below a unit whose source is a device, and the verdict unless its type is right."""

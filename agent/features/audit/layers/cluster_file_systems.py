@@ -1,0 +1,68 @@
+"""The services without which the boot cannot mount a cluster file system. Its entry is not checked unless they all start.
+
+OCFS2 needs `o2cb`, and `ocfs2`, which mounts the entries again once the cluster is online. With another cluster stack it needs
+Corosync and the lock manager instead, as GFS2 does. A file system that was made for one host needs none. Debian ships the services of
+OCFS2 as init scripts. A lock manager that Pacemaker starts is no evidence, because an entry does not wait for it.
+"""
+
+import os
+import re
+from collections.abc import Iterator
+
+from agent.features.audit.layers.model import any_objection, not_checked
+from agent.features.audit.layers.next_boot import NextBoot
+from apply.cells.audit.layers import RETURNS, Verdict
+from apply.host.kernel.files import read_or_empty
+from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS
+from store.shell import shell_command
+
+_WITH_DLM = ("corosync.service", "dlm.service")
+_WITH_O2CB = ("o2cb.service", "ocfs2.service")
+_FOR_ONE_HOST = {"ocfs2": "heartbeat=none", "gfs2": "lockproto=lock_nolock"}
+"""The option that such a mount shows. OCFS2 also shows it with another cluster stack."""
+_O2CB_SETTINGS = ("/etc/sysconfig/o2cb", "/etc/default/o2cb")
+"""In order of precedence."""
+_O2CB_SWITCH = re.compile(r"""^[ \t]*(?:export[ \t]+)?O2CB_ENABLED=["']?(\w*)""", re.MULTILINE)
+_OTHERWISE = "If something else starts the cluster and mounts the file system, accept this"
+
+
+def cluster_service_doubt(boot: NextBoot, file_system: str, options: str) -> Verdict | None:
+    """Return the verdict on a mount whose cluster services may not start at boot, or None. `options` are those of the running mount."""
+    if file_system not in CLUSTER_FILE_SYSTEMS:
+        return None
+    if file_system not in _FOR_ONE_HOST:
+        reason = f"the audit does not know which services {file_system} needs"
+        return not_checked("unknown-cluster-services", reason, "Check that they start at boot, before the mount")
+    words = options.split(",")
+    has_other_stack = any(word.startswith("cluster_stack=") and word != "cluster_stack=o2cb" for word in words)
+    if _FOR_ONE_HOST[file_system] in words and not has_other_stack:
+        return None
+    services = _WITH_DLM if file_system == "gfs2" or has_other_stack else _WITH_O2CB
+    return any_objection(*_doubts(boot, file_system, services))
+
+
+def _doubts(boot: NextBoot, file_system: str, services: tuple[str, ...]) -> Iterator[Verdict]:
+    for unit in services:
+        if not _starts(boot, unit):
+            reason = f"{file_system} needs {unit}, which is not known to start at boot"
+            settle = f"Run `{shell_command('systemctl', 'enable', '--', unit)}`, and check that the service starts. {_OTHERWISE}"
+            yield not_checked(f"needs-{unit}", reason, settle)
+    if services is _WITH_O2CB and (file := _file_that_disables_o2cb(boot)):
+        yield not_checked("o2cb-off", f"{file} does not enable the cluster of ocfs2", f"Set O2CB_ENABLED=true there. {_OTHERWISE}")
+
+
+def _starts(boot: NextBoot, unit: str) -> bool:
+    """Return whether the boot starts a unit, or the init script from which systemd makes it (systemd-sysv-generator(8))."""
+    if boot.units.exists(unit):
+        return boot.service(unit).verdict.result == RETURNS
+    name = unit.removesuffix(".service")
+    is_linked = any(boot.root.glob(f"etc/rc[234].d/S[0-9][0-9]{name}"))
+    return is_linked and os.access(boot.root / "etc/init.d" / name, os.X_OK)
+
+
+def _file_that_disables_o2cb(boot: NextBoot) -> str:
+    """Return the settings file of o2cb unless it enables the cluster. The service then starts, but does nothing."""
+    existing = (name for name in _O2CB_SETTINGS if (boot.root / name.lstrip("/")).is_file())
+    file = next(existing, _O2CB_SETTINGS[-1])
+    values = _O2CB_SWITCH.findall(read_or_empty(boot.root / file.lstrip("/")))
+    return "" if values[-1:] == ["true"] else file
