@@ -133,6 +133,10 @@ class MapDetail(Detail, frozen=True):
     """A smaller size in bytes that an admin has accepted and that this map does not have yet."""
     resizing: bool | UnsetType = UNSET
     """True while the other nodes are following this node's resize, so that their smaller size is no problem yet."""
+    grown_from: int | UnsetType = UNSET
+    """The former size in bytes, for a minute after the LUN has begun to grow here. Another node with that size is not behind yet."""
+    is_new: bool | UnsetType = UNSET
+    """True in the first minute of an unconfigured map, in which further paths may arrive."""
     baseline: Sequence[str] = []
     """The paths that were learned or accepted."""
     priority: int | UnsetType = UNSET

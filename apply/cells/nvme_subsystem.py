@@ -42,6 +42,8 @@ class ListedNamespace(Detail, frozen=True):
     paths: Mapping[str, str] = {}
     missing_paths: Sequence[str] | UnsetType = UNSET
     """The live controllers that used to present this namespace and no longer do."""
+    grown_from: int | UnsetType = UNSET
+    """As in `MapDetail`."""
 
 
 class LostNamespace(Detail, frozen=True):

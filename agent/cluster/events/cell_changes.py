@@ -18,7 +18,7 @@ RowPairs = Mapping[RowKey, tuple[Row | None, Row | None]]
 
 IGNORED_FIELDS = frozenset(
     {"alias", "redundancy", "paths", "queueing", "path_sizes", "lun_numbers", "priority", "better_group", "left_out", "acked", "path_list"}
-    | {"guests", "active_group", "left_out_paths", "left_out_obstacle", "paths_arriving"}
+    | {"guests", "active_group", "left_out_paths", "left_out_obstacle", "paths_arriving", "grown_from", "is_new"}
 )
 """The fields of `MapDetail` whose change alone causes no event. Any other field counts. Of `path_list`, the failed paths still count."""
 _event_fields = attrgetter(*(name for name in MapDetail.__struct_fields__ if name not in IGNORED_FIELDS))

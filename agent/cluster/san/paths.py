@@ -98,6 +98,8 @@ class Pattern(NamedTuple):
     """Whether the node also reports that this connection should present the LUN. One such path is then enough evidence."""
     is_stand_in: bool = False
     """Whether these are the connections of a subsystem that has lost all its namespaces. They show which links work, but are no LUN."""
+    is_new: bool = False
+    """Whether other software may still be attaching paths. Only the search for weaknesses waits for them."""
 
     @property
     def paths_up(self) -> int:

@@ -76,7 +76,7 @@ def map_pattern(cell: CellView) -> Pattern:
     has_outside_device = PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons or bool(detail.paths_arriving)
     detaching, lacks_dropped = DETACHING in reasons, has_outside_device and not missing
     pattern = Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
-    pattern = pattern._replace(arriving=bool(detail.paths_arriving))
+    pattern = pattern._replace(arriving=bool(detail.paths_arriving), is_new=bool(detail.is_new))
     return pattern._replace(has_one_by_design=_expects_one(counts), lacks_expected=len(paths) == 1 < (counts["expected"] or 0))
 
 

@@ -7,7 +7,7 @@ An existing map keeps its cell until its `MapInputs` or its remembered state cha
 maps share their results (`apply.health.maps.path_health`). This module reads no clock, and all state is passed in and returned.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from math import inf
 from operator import attrgetter
 
@@ -24,13 +24,14 @@ from apply.health.holddown import HoldDownState, next_holddown, with_holddown
 from apply.health.maps.attachments import Watch, track_attachments
 from apply.health.maps.expectation import path_expectation
 from apply.health.maps.inputs import HostRules, MapInputs, PollInputs, may_carry
-from apply.health.maps.lun_fields import DerivedDisk, derive_disk, lun_cell
+from apply.health.maps.lun_fields import DerivedDisk, derive_disk, lun_cell, track_growth
 from apply.health.maps.missing_map import MAP_PENDING_SECONDS, missing_map_cell, unknown_map_cell, vanished_map_cell
 from apply.health.maps.path_health import PathHealthCache, advance_holddown
 from apply.health.maps.path_inputs import PathInputsBuilder
 from apply.health.maps.same_disk import DiskFaults, ObservedDisk
 from apply.health.observation import NOT_OBSERVED, MapObservations, PathKey, observe_maps
 from apply.health.renumbering import follow_renumbering
+from apply.health.routine_work import Growth, NewMaps
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
 from store.codes.maps import MAP_NOT_RESIZED, PATH_LEFT_OUT, PATH_SIZES_DIFFER
@@ -50,6 +51,7 @@ class MapMemory(Struct, frozen=True, gc=False):
     baseline: Baseline | None
     disk: ObservedDisk | None
     holddown: HoldDownState | None
+    growth: Growth | None
 
 
 class CachedCell(Struct, frozen=True, gc=False):
@@ -89,6 +91,8 @@ class PollState(Struct, frozen=True):
     rules: HostRules | None = None
     watches: Mapping[str, Watch] = {}
     last_known: Mapping[str, Cell] = {}
+    growths: Mapping[str, Growth] = {}
+    new_maps: NewMaps = NewMaps()
 
 
 class DerivedCells(Struct, frozen=True):
@@ -124,15 +128,16 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
     reported = observed.maps if len(observed.maps) <= MAX_MAPS else dict(sorted(observed.maps.items())[:MAX_MAPS])
     busy = busy_since is not None and view.now - busy_since < MAP_PENDING_SECONDS
     tracked = track_attachments(view, reported, learned, memory.watches, daemon_busy=busy)
+    new_maps = _new_maps(view, memory.new_maps, reported.keys(), baselines)
     cache, builder, path_health = {}, PathInputsBuilder(rules), PathHealthCache(view.now, view.wall)
     for wwid in sorted(reported):
-        inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching)
-        before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid))
+        inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching, is_new=wwid in new_maps.ends_at)
+        before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid), memory.growths.get(wwid))
         cached = memory.cell_cache.get(wwid)
         if cached is not None and inputs == cached.inputs and before == cached.memory and not cached.is_due(view.now, view.wall):
             cache[wwid] = replace(cached, inputs=inputs)  # the newest objects compare fastest in the next poll
             continue
-        cache[wwid] = _derive_map(inputs, before, cached, builder, path_health)
+        cache[wwid] = _derive_map(inputs, before, cached, builder, path_health, view.now)
         if wwid in view.rescanning and cached is not None and _is_between_sizes(cached, cache[wwid]):
             cache[wwid] = cached
         if baseline := cache[wwid].memory.baseline:
@@ -158,28 +163,50 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
         holds[wwid] = next_holddown(memory.holds.get(wwid), "unknown", (DAEMON_GARBAGE,))
         baseline = learned.get(wwid, _NOTHING_LEARNED)
         cells[wwid] = unknown_map_cell(view, view.map_inputs(wwid, rules), DAEMON_GARBAGE, last_known.get(wwid), baseline)
-    after = PollState(observed.paths, observed.suspended, holds, disks, busy_since, observed, cache, rules, tracked.watches, last_known)
+    growths = {wwid: growth for wwid, entry in cache.items() if (growth := entry.memory.growth)}
+    after = PollState(
+        observed.paths, observed.suspended, holds, disks, busy_since, observed, cache, rules, tracked.watches, last_known, growths, new_maps
+    )
     return DerivedCells(sorted(cells.values(), key=attrgetter("id")), after, learned, len(observed.maps) - len(cache), tracked.awaits_usage)
 
 
+def _new_maps(view: PollInputs, before: NewMaps, present: Set[str], baselines: Mapping[str, Baseline]) -> NewMaps:
+    """Return the maps that other software has just attached.
+
+    After a boot and in a maintenance, no map is new, so that the node does not count as ready before its problems are known.
+    """
+
+    def is_attached(wwid: str) -> bool:
+        has_expected_paths = bool(baselines.get(wwid, _NOTHING_LEARNED).identities)
+        return view.learning and wwid not in view.model.luns and not has_expected_paths
+
+    topology = view.topology
+    is_complete = topology is not None and topology.complete and not topology.unreadable and is_daemon_idle(view.daemon_status)
+    return before.after_poll(present, is_attached, view.now, is_complete=is_complete)
+
+
 def _derive_map(
-    inputs: MapInputs, before: MapMemory, cached: CachedCell | None, builder: PathInputsBuilder, path_health: PathHealthCache
+    inputs: MapInputs, before: MapMemory, cached: CachedCell | None, builder: PathInputsBuilder, path_health: PathHealthCache, now: float
 ) -> CachedCell:
     """Derive the cell and the new state of one existing map. `cached` is the previous result, which only saves work."""
     known = before.baseline or _NOTHING_LEARNED
     disk = derive_disk(inputs, inputs.disk_record(known), before.disk, cached.disk if cached else None)
-    paths = path_health.derive(builder.build(inputs, disk.faults, known, before.holddown), known, before.holddown)
+    sound_disk = None if known.disk.risks else before.disk  # the return of a shrunk LUN to its size is no growth
+    growth = track_growth(inputs.wwid, disk, sound_disk, before.growth, now)
+    faults = disk.faults if growth is None else disk.faults._replace(faults=())
+    paths = path_health.derive(builder.build(inputs, faults, known, before.holddown), known, before.holddown)
     baseline, record = known, disk.record if inputs.enabled_lun else known.disk
     if paths.baseline is not None or record != known.disk:
         baseline = replace(paths.baseline or known, disk=record, attachment=known.attachment)
-    cell = lun_cell(inputs, paths, disk)
+    cell = lun_cell(inputs, paths, disk, growth)
     if cached is not None and cell.detail == cached.cell.detail and cell.measures == cached.cell.measures:
         cell = replace(cell, detail=cached.cell.detail, measures=cached.cell.measures)  # later steps skip these by identity
-    after = MapMemory(before.baseline if baseline is known else baseline, disk.observed, paths.holddown)
+    after = MapMemory(before.baseline if baseline is known else baseline, disk.observed, paths.holddown, growth)
     window = inputs.rules.settings.learn_window_seconds
     windows = baseline.windows_of(baseline.candidates, window)
     learned_at = min((since + windows[name] for name, since in baseline.candidates.items()), default=inf)
-    return CachedCell(inputs, after, disk, paths.raw_reasons, cell, paths.expiry, learned_at)
+    expiry = paths.expiry if growth is None else min(paths.expiry, growth.ends_at)
+    return CachedCell(inputs, after, disk, paths.raw_reasons, cell, expiry, learned_at)
 
 
 def _is_between_sizes(before: CachedCell, after: CachedCell) -> bool:

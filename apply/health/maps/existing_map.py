@@ -101,6 +101,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
         missing_paths=sorted(missing),
         left_out_paths=sorted(missing.intersection(inputs.left_out_paths)) or UNSET,
         paths_arriving=(max(len(missing), 1) <= inputs.arriving and len(mpath.usable) == len(present)) or UNSET,
+        is_new=inputs.is_new or UNSET,
         slow_paths=slow or UNSET,
         erring_paths=erring or UNSET,
         queueing=mpath.queueing,
@@ -148,7 +149,8 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
     """Return the informational flags of a map. `missing` are the expected paths that the host lacks."""
     mpath, on_disk = inputs.mpath, inputs.disk
     flags: list[Code] = []
-    if not inputs.arriving and single_failure_domain({path.id for path in mpath.paths}):
+    may_gain_paths = inputs.arriving or inputs.is_new
+    if not may_gain_paths and single_failure_domain({path.id for path in mpath.paths}):
         flags.append(SINGLE_FAILURE_DOMAIN)
     if MERGED_LUNS in on_disk.unsafe:
         flags.append(MERGED_LUNS)

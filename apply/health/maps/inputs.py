@@ -102,6 +102,7 @@ class MapInputs(Struct, frozen=True, gc=False):
 
     `mpath` has no paths if the map does not exist. `drifted` means that the last apply found it to differ from its configuration.
     `detaching` means that other software appears to be removing the map, and `arriving` counts the new devices of its LUN.
+    `is_new` means that other software may still be attaching its paths (see `apply.health.routine_work`).
     """
 
     wwid: str
@@ -128,6 +129,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     access_states: Mapping[str, str] = {}
     stuck: StuckPaths = _NONE_STUCK
     prioritizer: str = ""
+    is_new: bool = False
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -242,7 +244,9 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.planned_paths,
         )
 
-    def map_inputs(self, wwid: str, rules: HostRules, mpath: MapView = _NO_MAP, *, detaching: bool = False) -> MapInputs:
+    def map_inputs(
+        self, wwid: str, rules: HostRules, mpath: MapView = _NO_MAP, *, detaching: bool = False, is_new: bool = False
+    ) -> MapInputs:
         """Return the inputs of one map. The caller passes `rules`, so that all maps share one object."""
         return MapInputs(
             wwid,
@@ -269,6 +273,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.access_states.get(wwid, _NO_STATES),
             self.stuck.get(wwid, _NONE_STUCK),
             self.prioritizers.get(wwid, ""),
+            is_new,
         )
 
 

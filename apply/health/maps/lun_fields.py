@@ -7,16 +7,20 @@ from msgspec import Struct
 
 from apply.cells.multipath_map import LeftOutObstacle, MapMeasures, listed_paths
 from apply.health.baseline import DiskRecord
+from apply.health.disk_identity import is_generic_wwid
 from apply.health.maps.disk_risks import DiskAcceptance, disk_faults, pending_size, update_record
 from apply.health.maps.existing_map import MAX_PATHS_LISTED
 from apply.health.maps.inputs import MapInputs
 from apply.health.maps.path_health import PathHealth
 from apply.health.maps.path_inputs import left_out_devices
-from apply.health.maps.same_disk import DiskFaults, ObservedDisk, array_name, observe_disk, with_disk
+from apply.health.maps.same_disk import DiskFaults, ObservedDisk, agreed_size, array_name, observe_disk, with_disk
 from apply.health.observation import MapView
+from apply.health.routine_work import Growth, next_growth
 from apply.multipathd.topology import LunPaths, sanitize
-from store.codes.maps import DETACHING
+from store.codes.maps import DETACHING, MAP_NOT_RESIZED, PATH_SIZES_DIFFER
 from store.health.cells import Cell
+
+_STEPS_OF_GROWTH = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
 
 
 class DiskInputs(Struct, frozen=True, gc=False):
@@ -62,12 +66,25 @@ def derive_disk(inputs: MapInputs, record: DiskRecord, before: ObservedDisk | No
     return _derive_disk(disk_inputs, record, before)
 
 
-def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
+def track_growth(wwid: str, disk: DerivedDisk, before: ObservedDisk | None, growth: Growth | None, now: float) -> Growth | None:
+    """Return the routine growth of a disk after this poll. There is none if the other size may be that of another disk."""
+    has_other_problem = bool(disk.faults.unsafe) or not _STEPS_OF_GROWTH.issuperset(disk.faults.faults)
+    if disk.observed is None or has_other_problem or disk.inputs.in_doubt:
+        return None
+    former_size = agreed_size(before.sizes, before.size) if before is not None else None
+    largest_size = max((low for low, _ in disk.observed.sizes), default=0)
+    growth = next_growth(growth, former_size, largest_size, now)
+    return None if growth is None or is_generic_wwid(wwid) else growth
+
+
+def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk, growth: Growth | None) -> Cell:
     """Return the cell of a map: that of its paths, with the fields of the LUN. Nested values remain shared with other maps."""
     shared = paths.cell
     detail = {**shared.detail, **disk.fields}
     if inputs.resizing:
         detail["resizing"] = True
+    if growth is not None:
+        detail["grown_from"] = growth.former_size
     if inputs.wrong.other_disk:
         detail["wrong_devices"] = list(inputs.wrong.other_disk[:MAX_PATHS_LISTED])
     left_out = left_out_devices(inputs, path_missing=bool(detail["missing_paths"]))

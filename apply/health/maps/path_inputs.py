@@ -109,6 +109,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     arriving: int
     stuck_paths: list[str]
     has_stuck_io: bool
+    is_new: bool
 
     @property
     def enabled_lun(self) -> LunPolicy | None:
@@ -153,6 +154,7 @@ class PathInputsBuilder:
             arriving=inputs.arriving,
             stuck_paths=_stuck_paths(inputs),
             has_stuck_io=inputs.stuck.io_hangs,
+            is_new=inputs.is_new,
         )
 
     def _sessions_for_missing_paths(self, baseline: Baseline, present: list[str], portals: Mapping[str, object]) -> list[tuple[str, str]]:
@@ -186,7 +188,7 @@ def left_out_devices(inputs: MapInputs, *, path_missing: bool) -> list[str]:
     # With a generic WWID, a device of another size is more likely another disk than a new path.
     may_have_grown = path_missing or not is_generic_wwid(inputs.wwid)
     for dev, size in inputs.outside_map.items():
-        is_wanted = path_missing or dev in inputs.claimed
+        is_wanted = path_missing or (dev in inputs.claimed and not inputs.is_new)
         if (may_have_grown and size > map_size > 0) or (is_wanted and size == map_size):
             devices.append(dev)
     return sorted(devices)

@@ -1,6 +1,6 @@
 """The part of a health poll that concerns the native NVMe subsystems, with its memory from one poll to the next."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -13,6 +13,7 @@ from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
 from apply.health.nvme.detaches import Detaches
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import BASELINE_PREFIX
+from apply.health.routine_work import Growth, next_growth
 from apply.host.kernel.nvme_records import NvmeScan
 from store.codes.maps import DETACHING, NAMESPACE_LOST
 from store.document import keys_not_in
@@ -32,6 +33,8 @@ class SubsystemObserver:
         self._memory: Mapping[NvmeKey, PathMemory] = {}
         self._holddown: dict[str, HoldDownState] = {}
         self._watches: Mapping[str, Mapping[str, Watch]] = {}
+        self._sizes: Mapping[str, int] = {}
+        self._growths: Mapping[str, Growth] = {}
 
     async def cells(self, view: PollInputs, before: Mapping[str, Baseline], store: StoreBaselines, *, learning: bool) -> list[Cell]:
         """Return the cells. The controllers are learned like the paths of a LUN."""
@@ -58,7 +61,30 @@ class SubsystemObserver:
             )
             for cell in cells
         }
-        return [with_holddown(cell, self._holddown[cell.id], view.wall) for cell in cells]
+        self._track_growth(cells, view.now)
+        return [with_holddown(self._with_growth(cell), self._holddown[cell.id], view.wall) for cell in cells]
+
+    def _track_growth(self, cells: Sequence[Cell], now: float) -> None:
+        """Note the namespaces that have grown. The other nodes report their new size at their next poll."""
+        sizes = {}
+        growths = {}
+        for cell in cells:
+            for namespace in cell.detail.get("namespaces", ()):
+                wwid = namespace["wwid"]
+                sizes[wwid] = namespace["size_bytes"] or 0
+                if growth := next_growth(self._growths.get(wwid), self._sizes.get(wwid), sizes[wwid], now):
+                    growths[wwid] = growth
+        self._sizes = sizes
+        self._growths = growths
+
+    def _with_growth(self, cell: Cell) -> Cell:
+        if not self._growths or "namespaces" not in cell.detail:
+            return cell
+        namespaces = []
+        for namespace in cell.detail["namespaces"]:
+            growth = self._growths.get(namespace["wwid"])
+            namespaces.append({**namespace, "grown_from": growth.former_size} if growth else namespace)
+        return replace(cell, detail={**cell.detail, "namespaces": namespaces})
 
     def _held(self, cell: Cell, before: Mapping[str, Baseline], after: Mapping[str, Baseline]) -> HoldDownState | None:
         """Return the hold-down state of the last poll. An accepted loss needs no second poll, during which an alert could list it."""

@@ -32,6 +32,7 @@ from tests.agent.sequences.truth import (
     BLOCKED_SECONDS,
     FIRST_SIZE_GIB,
     FLAP_SECONDS,
+    GROWTH_SECONDS,
     GUESTS,
     LUNS,
     NEXT_STEP_BACK,
@@ -141,7 +142,10 @@ class Sequences(RuleBasedStateMachine):
     def size_changes(self, nodes: Iterable[str], wwid: str, size: int) -> None:
         """The array resizes the LUN, and these nodes rescan it."""
         for node in nodes:
-            self.truth.luns[node, wwid].size = size
+            lun = self.truth.luns[node, wwid]
+            if size > lun.size == lun.map_size:
+                lun.may_grow_until = self.clock.now + 1 + GROWTH_SECONDS  # from the next poll
+            lun.size = size
             self.cluster.hosts[node].update()
         self._after_step()
 

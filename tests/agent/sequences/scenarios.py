@@ -58,6 +58,12 @@ def outage_then_agent_stops(steps: Sequences) -> None:
     steps.agent_stops("n2")
 
 
+def grown_and_resized_late(steps: Sequences) -> None:
+    steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB * 2)
+    steps.minutes_pass(long=False)
+    steps.map_is_resized(["n2"], LUN)
+
+
 def shrunk_then_reboot(steps: Sequences) -> None:
     steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
     steps.agent_restarts("n2", reboot=True)
@@ -214,6 +220,7 @@ SCENARIOS: list[Scenario] = [
     failing_io_is_accepted_then_spreads,
     failed_port_then_dead_lun_is_retired,
     resize_waits_for_a_lost_path,
+    grown_and_resized_late,
     failing_io_in_maintenance_then_shrunk_elsewhere,
     the_other_ports_are_blocked_then_fail,
     all_ports_are_blocked_across_a_restart,

@@ -14,6 +14,7 @@ FIRST_SIZE_GIB = 64
 SERIALS = ("S1", "S2", "S3")
 FLAP_FAILURES, FLAP_SECONDS = 3, 600
 BLOCKED_SECONDS = 20
+GROWTH_SECONDS = 60
 AFTER_UDEV_SECONDS, MAX_ARRIVING_SECONDS = 30, 600
 GUESTS = {100 * (n + 1) + number: (node, wwid) for n, node in enumerate(NODES) for number, wwid in enumerate(LUNS)}
 """The node and the LUN of each guest, by its ID. It runs whenever the LUN has a map."""
@@ -63,6 +64,8 @@ class HostLun:
     """The largest size that the agent has seen the map use, unless an admin has accepted a smaller one since."""
     accepted_size: int | None = None
     """A size that an admin has accepted, and that the map has not had since."""
+    may_grow_until: float = 0.0
+    """Until when the map may be smaller than its paths without a problem."""
     serial: str = SERIALS[0]
     seen_serial: str = SERIALS[0]
     """The serial number that the agent saw last."""
@@ -239,7 +242,8 @@ class Truth:
             return Level.WARNING
         if not lun.counting(now):
             return Level.CRITICAL
-        return Level.WARNING if lun.lacks_paths(now) or lun.flapping(now) or lun.size != lun.map_size else Level.OK
+        sizes_differ = lun.size != lun.map_size and now >= lun.may_grow_until
+        return Level.WARNING if lun.lacks_paths(now) or lun.flapping(now) or sizes_differ else Level.OK
 
     def at_most(self, node: str, wwid: str, now: float) -> Level:
         """Return the worst level that is not a false alarm for a LUN on a node whose agent runs."""

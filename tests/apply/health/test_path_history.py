@@ -56,12 +56,12 @@ def test_one_restart_of_each_fabric_and_each_controller_is_not_flapping() -> Non
 
 
 def test_size_changes_are_not_flapping() -> None:
-    steps = [(path, size) for gib in range(10, 15) for path, size in ((gib + 1, gib), (gib + 1, gib + 1), (gib + 1, gib + 1))]
+    steps = [(path, size) for gib in range(10, 15) for path, size in [(gib + 1, gib)] * 2 + [(gib + 1, gib + 1)] * 2]
     views = (
-        view(UP, now, sizes={W: size << 30}, lun_paths=parse_paths(f"{W}|0:0:0:1|sda|{path}G|a|S1|V,P\n"))
+        view(UP, 60 * now, sizes={W: size << 30}, lun_paths=parse_paths(f"{W}|0:0:0:1|sda|{path}G|a|S1|V,P\n"))
         for now, (path, size) in enumerate(steps)
     )
-    assert [cell(each).reasons for each in poll(*views)] == [("map-not-resized",), ("map-not-resized", "recovering"), ()] * 5
+    assert [cell(each).reasons for each in poll(*views)][4:] == [(), ("map-not-resized",), ("map-not-resized", "recovering"), ()] * 4
 
 
 def test_restarts_of_multipathd_are_not_flapping() -> None:

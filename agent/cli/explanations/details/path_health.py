@@ -24,6 +24,15 @@ DETAILS: Mapping[str, str] = {
         "The period lasts 120 seconds, and covers paths, LUNs, iSCSI sessions and volume groups. The node learns no paths during it, and a "
         "retirement waits."
     ),
+    **dict.fromkeys(
+        ("path-sizes-differ", "map-not-resized", "sizes-differ"),
+        "A LUN has 60 seconds to grow before this is reported. There is no delay if the sizes already differ when the agent starts, or if "
+        "the paths may lead to different disks.",
+    ),
+    "single-failure-domain": (
+        "A new, unconfigured map has 60 seconds to get its other paths, except after a boot or in a maintenance. This also applies to "
+        "`single-point-of-failure`, but not to `san ok-to-stop`."
+    ),
     "paths-settling": "A new device does not count as working until it is in its map, so an outage lasts until then.",
     "path-left-out": "A new device is reported if it is still outside its map 30 seconds after udev has handled it, or after ten minutes.",
     "path-transitioning": (

@@ -387,7 +387,8 @@ def _undersized_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, Effe
     omitted. A size that the other nodes are just adopting in a task is not compared.
     """
     resizing = {node for node, detail in details.items() if detail.resizing}
-    behind = undersized({node: detail.size_bytes for node, detail in details.items()}, resizing)
+    grown_from = {node: detail.grown_from for node, detail in details.items() if detail.grown_from}
+    behind = undersized({node: detail.size_bytes for node, detail in details.items()}, resizing, grown_from)
     return {node: size for node, size in behind.items() if _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
 
 

@@ -70,14 +70,17 @@ def _smaller_namespaces(
 ) -> dict[str, list[str]]:
     """Describe the namespaces that each node sees smaller than another node does. A node without a path adopts the size when it returns."""
     sizes: dict[str, dict[str, int | None]] = defaultdict(dict)
+    grown_from: dict[str, dict[str, int]] = defaultdict(dict)
     for node, detail in details.items():
         is_current = node not in excluded and cells[node].state not in (CellState.UNKNOWN, CellState.PENDING)
         for namespace in detail.namespaces or () if is_current else ():
             if namespace.wwid and namespace.state != CellState.FAILED:
                 sizes[namespace.wwid][node] = namespace.size_bytes
+            if namespace.grown_from:
+                grown_from[namespace.wwid][node] = namespace.grown_from
     smaller = defaultdict(list)
     for wwid, by_node in sizes.items():
-        for node in undersized(by_node):
+        for node in undersized(by_node, grown_from=grown_from.get(wwid, {})):
             smaller[node].append(f"{wwid} ({describe_sizes(by_node, [node])})")
     return smaller
 

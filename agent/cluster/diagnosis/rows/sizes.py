@@ -7,10 +7,13 @@ from store.errors import format_precise_size
 _MAX_LISTED = 4
 
 
-def undersized(sizes: Mapping[str, int | None], resizing: Collection[str] = ()) -> dict[str, int]:
-    """Return the nodes that see a smaller size than other nodes, with that size. The size of a `resizing` node is no reference yet."""
+def undersized(sizes: Mapping[str, int | None], resizing: Collection[str] = (), grown_from: Mapping[str, int] = {}) -> dict[str, int]:
+    """Return the nodes that see a smaller size than other nodes, with that size.
+
+    The size of a `resizing` node is no reference yet. A node on which the LUN has just grown counts with the size in `grown_from`.
+    """
     known = {node: size for node, size in sizes.items() if size}
-    largest = max((size for node, size in known.items() if node not in resizing), default=0)
+    largest = max((min(size, grown_from.get(node, size)) for node, size in known.items() if node not in resizing), default=0)
     return {node: size for node, size in known.items() if size < largest}
 
 

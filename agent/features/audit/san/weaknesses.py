@@ -168,7 +168,8 @@ def _san_groups(san: San, node: SanNode) -> Iterator[Group]:
 
 def _use(san: San, node: SanNode, group: Group) -> _Use:
     links = frozenset(Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths)
-    if group.pattern.truncated or group.pattern.lacks_dropped:  # an unlisted path may avoid any part
+    may_have_more_paths = group.pattern.truncated or group.pattern.lacks_dropped or group.pattern.is_new
+    if may_have_more_paths:  # an unlisted path may avoid any part
         return _Use(node, group, links, frozenset())
     return _Use(node, group, links, _common_parts(san, links))
 
@@ -236,7 +237,8 @@ def _is_minor(part: Part) -> bool:
 def _is_comparable(use: _Use) -> bool:
     """Return whether the paths are those that the node should have. A booting node still lacks some, and a disk without a map has one."""
     pattern = use.group.pattern
-    return pattern.known and not pattern.lacks_dropped and pattern.attachment is not LunAccess.DIRECT
+    is_complete = not (pattern.lacks_dropped or pattern.is_new)
+    return pattern.known and is_complete and pattern.attachment is not LunAccess.DIRECT
 
 
 def _contradictions(san: San) -> Iterator[Weakness]:
@@ -337,6 +339,8 @@ def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
             without["LUNs with more paths than a report can list on", steps.FEWER_PORTS].add(use.node.name)
         if use.group.pattern.lacks_dropped:
             without["LUNs with a path device outside their map on", steps.ADD_PATHS].add(use.node.name)
+        if use.group.pattern.is_new and _common_parts(san, use.links):
+            without["new LUNs whose paths may still be arriving on", steps.WAIT].add(use.node.name)
         for link in use.links:
             if link not in san.links:
                 without["paths of unknown origin on", steps.TRACE_PATHS].add(link.node)

@@ -29,8 +29,8 @@ USUAL = {
 }
 VARIATIONS: dict[str, Any] = {
     **dict.fromkeys(("alias", "vendor", "product", "redundancy", "queueing", "health", "left_out_obstacle"), "other"),
-    **dict.fromkeys(("size_bytes", "accepted_size", "priority", "better_group", "active_group"), 2),
-    **dict.fromkeys(("allowed", "read_only", "monitor_only", "resizing", "paths_arriving"), True),
+    **dict.fromkeys(("size_bytes", "accepted_size", "priority", "better_group", "active_group", "grown_from"), 2),
+    **dict.fromkeys(("allowed", "read_only", "monitor_only", "resizing", "paths_arriving", "is_new"), True),
     **dict.fromkeys(("missing_paths", "flapping_paths", "formerly_marginal_paths", "baseline", "left_out", "used_by"), ("a",)),
     **dict.fromkeys(("serials", "vendors", "products", "confirmed_serials", "confirmed_products"), ("x", "y")),
     **dict.fromkeys(("slow_paths", "erring_paths", "wrong_devices", "left_out_paths"), ("a",)),

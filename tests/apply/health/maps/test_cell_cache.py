@@ -174,7 +174,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     },
 }
 """For each field of `MapInputs` and `HostRules`, a change to a poll that varies it."""
-DERIVED = ("rules", "detaching")
+DERIVED = ("rules", "detaching", "is_new")
 """The fields that no single input of a poll varies."""
 
 

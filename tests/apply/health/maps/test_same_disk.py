@@ -64,27 +64,27 @@ def test_one_disk_or_several(first: str, second: str, expected: tuple[str, tuple
 def test_a_lun_that_grows_path_by_path_never_reads_as_one_that_shrank() -> None:
     """This also applies if the map was recreated from the first path meanwhile, so that the second path lags behind."""
     small, large = "0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 128G SN1 PURE,FA"
-    steps = [(small, small, 64), (large, small, 64), (large, small, 128), (large, large, 128)]
-    polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **path_reports(a, b)) for n, (a, b, size) in enumerate(steps)))
-    assert [cell(one).state for one in polls] == ["healthy", "degraded", "degraded", "degraded"]
-    assert [cell(one).reasons for one in polls[1:3]] == [("path-sizes-differ",)] * 2
-    assert cell(polls[3]).reasons == ("path-sizes-differ", "recovering")
+    steps = [(small, small, 64), (large, small, 64), (large, small, 64), (large, small, 128), (large, large, 128)]
+    polls = poll(*(view(BOTH, 100.0 * n, sizes={W: size << 30}, **path_reports(a, b)) for n, (a, b, size) in enumerate(steps)))
+    assert [cell(one).state for one in polls] == ["healthy", "healthy", "degraded", "degraded", "degraded"]
+    assert [cell(one).reasons for one in polls[2:4]] == [("path-sizes-differ",)] * 2
+    assert cell(polls[4]).reasons == ("path-sizes-differ", "recovering")
 
 
 def test_exact_kernel_sizes_reveal_differences_that_the_daemon_rounds_away() -> None:
     """multipathd prints `2.0T` both for 2 TiB and for 40 GiB more."""
     usual, more = 2 << 40, (2 << 40) + (40 << 30)
     reported = path_reports("0:0:0:1 2.0T SN1 PURE,FA", "1:0:0:1 2.0T SN1 PURE,FA")
-    steps = [((usual, usual), usual), ((more, usual), usual), ((more, more), usual), ((more, more), more), ((more, usual), more)]
+    steps = [((usual, usual), usual), *[((more, usual), usual)] * 2, ((more, more), usual), ((more, more), more), ((more, usual), more)]
     polls = poll(
         *(
-            view(BOTH, 10.0 * n, sizes={W: size}, path_sizes={W: dict(zip(("sda", "sdb"), paths, strict=True))}, **reported)
+            view(BOTH, 100.0 * n, sizes={W: size}, path_sizes={W: dict(zip(("sda", "sdb"), paths, strict=True))}, **reported)
             for n, (paths, size) in enumerate(steps)
         )
     )
     found = [(cell(one).state, cell(one).reasons[:1]) for one in polls]
-    assert found[:3] == [("healthy", ()), ("degraded", ("path-sizes-differ",)), ("degraded", ("map-not-resized",))]
-    assert found[4] == ("failed", ("lun-shrunk",))
+    assert found[1:4] == [("healthy", ()), ("degraded", ("path-sizes-differ",)), ("degraded", ("map-not-resized",))]
+    assert found[5] == ("failed", ("lun-shrunk",))
     assert [path["size_bytes"] for path in cell(polls[1]).detail["path_list"]] == [more, usual]
 
 

@@ -1,11 +1,14 @@
 """The comparison of the sizes of a namespace between the nodes."""
 
+from dataclasses import replace
+
 import pytest
 
 from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, Row
+from tests.apply.health.nvme.collector_host import CollectorHost
 
 
 def node(size, state="healthy", of_namespace="healthy"):
@@ -41,3 +44,18 @@ def test_only_the_smaller_namespace_is_degraded_and_a_live_controller_rescans():
 )
 def test_only_current_sizes_are_compared(peer, own, excluded):
     assert "sizes-differ" not in {finding.code for finding in diagnosed(peer, own, excluded).findings}
+
+
+@pytest.mark.anyio
+async def test_the_other_nodes_have_a_minute_to_see_that_a_namespace_has_grown():
+    async def codes_after(seconds):
+        host.now += seconds
+        [grown] = [cell for cell in await host.collector.poll() if cell.kind == NVME_SUBSYSTEM]
+        cells = (EffectiveCell(CellState.HEALTHY, (), cell) for cell in (grown, small))
+        return [finding.code for finding in diagnosed(*cells).findings]
+
+    host = CollectorHost()
+    small = await host.sees({1: "eui.01"})
+    [subsystem] = host.subsystems
+    host.subsystems = (replace(subsystem, namespaces=(replace(subsystem.namespaces[0], size_bytes=1024),)),)
+    assert [await codes_after(seconds) for seconds in (1, 59, 1)] == [[], [], ["sizes-differ"]]
