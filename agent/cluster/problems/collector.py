@@ -369,9 +369,12 @@ def _feature_level_notes(view: ClusterView, name: str) -> Iterator[str]:
 
 
 def _needs_no_multipath(view: ClusterView, name: str) -> bool:
-    """Return whether that host neither has nor needs multipath."""
+    """Return whether that host lacks multipath and is not known to need it. A starting agent reports before it has decided that."""
     cell = view.cell(name, MULTIPATH_APPLY, "config")
-    return cell is not None and cell.read(ApplyDetail).state == ApplyState.NOT_APPLICABLE
+    apply = cell.read(ApplyDetail) if cell is not None else ApplyDetail()
+    if apply.state == ApplyState.NOT_APPLICABLE:
+        return True
+    return view.node_facts(name).daemon == "not-installed" and not apply.errors
 
 
 def storages_on(view: ClusterView) -> StoragesOn:
