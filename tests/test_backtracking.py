@@ -7,9 +7,9 @@ import pytest
 
 from agent.cli.commands.events import _cursor
 from agent.cli.explanations.manual_pages import with_installed_pages
-from agent.cli.screens.layout import _wrap
 from agent.cli.screens.matrix import _natural_key
 from agent.cli.terminal.output import printable_line
+from agent.cli.terminal.wrapping import wrap_line
 from agent.cluster.diagnosis.path_text import label_paths
 from agent.features.alerts.short_message import neutralize
 from agent.features.incidents.query import guest_in_label
@@ -31,7 +31,7 @@ READERS = {
     "path labels": (lambda text: label_paths({}.get, text), "", "fc:", ""),
     "short alert": (neutralize, "", "!", ""),
     "printed line": (printable_line, "a", " ", "b"),
-    "wrapped line": (lambda text: list(_wrap(text, 80)), "a", " ", ""),
+    "wrapped line": (lambda text: list(wrap_line(text, 80)), "a", " ", ""),
     "manual page": (with_installed_pages, "", "docs/", ""),
     "node order": (_natural_key, "", "0", "a"),
     "event cursor": (_cursor, "", " ", "a"),

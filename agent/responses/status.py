@@ -58,12 +58,23 @@ class AffectedLunJson(LunJson):
     affects: NotRequired[list[ImpactJson]]
 
 
+class LunValueJson(TypedDict):
+    """The value that an option of a LUN has on some nodes, and its source."""
+
+    option: str
+    value: str | None
+    source: str
+    file: str | None
+    nodes: list[str]
+
+
 @final
 class LunDetailsJson(AffectedLunJson):
     """A LUN with its problems and their impact."""
 
     findings: list[FindingJson]
     path_labels: NotRequired[dict[str, str]]
+    values: NotRequired[list[LunValueJson]]
     no_map: NotRequired[list[NoMapJson]]
     not_visible: NotRequired[list[AbsenceJson]]
 

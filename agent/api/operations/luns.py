@@ -32,6 +32,7 @@ from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
 from agent.reports.lun_users import lun_users_json
+from agent.reports.lun_values import lun_values
 from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, port_gaps_json, unmapped_luns, with_disk_of_paths
 from agent.reports.nvme import subsystem_json
 from agent.reports.status import lun_json
@@ -193,7 +194,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
         )
     lun, no_map = with_disk_of_paths(lun_json(node, row), unmapped), no_map_json(view, unmapped, wwid)
     absent = lun_absences(view, unmapped, wwid)
-    return json_response({**lun, "findings": problems, "path_labels": labels, "no_map": no_map, "not_visible": absent})
+    values = lun_values(view, row)
+    return json_response({**lun, "findings": problems, "path_labels": labels, "values": values, "no_map": no_map, "not_visible": absent})
 
 
 def _conflicts_of(conflicts: Collection[str], wwid: str) -> list[Finding]:

@@ -206,7 +206,10 @@ def show(console: Console, wwid: str, users: bool) -> None:
     You can specify the LUN by its alias, by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), or by a device name on this
     node (sdb, /dev/mapper/mpatha). All commands that expect a LUN accept these forms.
 
-    Each problem of the LUN is shown once, with its next step. Add -v for all paths, guests and symptoms, and for the further steps.
+    The table has the value in effect and its source for each option that Pathmesh or a host's file sets, and always for no-path-retry.
+    The value is `unknown` on a node that has not applied the current configuration, or has no current report.
+
+    Each problem of the LUN is shown once, with its next step. Add -v for all options, paths, guests and symptoms, and the further steps.
 
     If a node has no map for the LUN, or does not see it although other nodes do, the output says why. The exit status is 1 until
     the LUN is configured or has a map.

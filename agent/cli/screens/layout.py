@@ -1,50 +1,24 @@
 """Fitting of text and tables to the width of the terminal."""
 
-import os
-import re
-import sys
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import zip_longest
 
 from agent.cli.terminal.console import Console
-from agent.cli.terminal.output import MISSING, ColouredCell, TableCell, printable
-
-_GAP = 2
-_HANGING_INDENT = 4
-_WORD = re.compile(r"( *)((?:`[^`]*`|\d (?:s|min|h|d)\b|[^ ])+)")
-"""A word with the spaces before it. A command in backticks is one word, so that it can be copied from one line. So is a duration."""
-_COLOR = re.compile(r"\x1b\[\d+m")
+from agent.cli.terminal.output import MISSING, TableCell
+from agent.cli.terminal.wrapping import COLUMN_GAP, cell_text, wrap_line
 
 
 def wrap_lines(console: Console, lines: Iterable[str], *, indent: int | None = None) -> Iterator[str]:
     """Wrap lines to the terminal. Output to a pipe is wrapped only if COLUMNS is set, so that `grep` finds whole messages.
 
-    A command in backticks is never split. Do not pass a line with a command that has none. The further rows of a line start in the
-    column `indent`, or else four columns after the line's own start.
+    A command is never split. Do not pass a line with a command that `wrap_line` cannot recognize. It also describes `indent`.
     """
-    if not _has_width():
+    if not console.has_width:
         yield from lines
         return
     width = console.size.columns
     for line in lines:
         # The demo's commands are longer, and their node can be named by words that would move to the next row.
-        yield from _wrap(console.pastable(line), width, indent)
-
-
-def _has_width() -> bool:
-    return sys.stdout.isatty() or bool(os.environ.get("COLUMNS"))
-
-
-def _wrap(line: str, width: int, indent: int | None = None) -> Iterator[str]:
-    margin = " " * (len(line) - len(line.lstrip(" ")) + _HANGING_INDENT if indent is None else indent)
-    current = ""
-    for spaces, word in _WORD.findall(line.rstrip(" ")):  # the search would start again at each trailing space
-        if current and len(_COLOR.sub("", current + spaces + word)) > width:
-            yield current
-            current = margin + word
-        else:
-            current += spaces + word
-    yield current
+        yield from wrap_line(console.pastable(line), width, indent)
 
 
 def fitted_table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, optional: Sequence[str]) -> list[str]:
@@ -54,16 +28,18 @@ def fitted_table(console: Console, header: Sequence[str], rows: Sequence[Sequenc
     argument. If it leaves no room for the required columns, it gets a line of its own.
     """
     if console.verbose:
-        return console.table_lines(header, rows)
-    texts = [list(map(_text_of, row)) for row in rows]
-    widths = [max(map(len, column)) + _GAP for column in zip(header, *texts, strict=True)]
+        wrapped = console.wrapped_table(header, rows)
+        fits = len(list(wrap_lines(console, wrapped))) == len(wrapped)
+        return wrapped if fits else console.table_lines(header, rows)  # rows that are both wrapped and too wide are unreadable
+    texts = [list(map(cell_text, row)) for row in rows]
+    widths = [max(map(len, column)) + COLUMN_GAP for column in zip(header, *texts, strict=True)]
     shown = [index for index, title in enumerate(header) if title not in optional]
     name_width = max(len(header[0]), console.size.columns - sum(widths[index] for index in shown[1:]))
     names = [row[0] if len(row[0]) <= name_width else "" for row in texts]
-    widths[0] = max(map(len, (header[0], *names))) + _GAP
+    widths[0] = max(map(len, (header[0], *names))) + COLUMN_GAP
     for index in map(header.index, optional):
         has_values = any(row[index] not in ("", MISSING) for row in texts)
-        if has_values and sum(widths[column] for column in (*shown, index)) - _GAP <= console.size.columns:
+        if has_values and sum(widths[column] for column in (*shown, index)) - COLUMN_GAP <= console.size.columns:
             shown.append(index)
     shown.sort()
     cells = [[name, *(row[index] for index in shown[1:])] for name, row in zip(names, rows, strict=True)]
@@ -76,24 +52,4 @@ def fitted_table(console: Console, header: Sequence[str], rows: Sequence[Sequenc
 
 def wrapped_table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]]) -> list[str]:
     """Return a table whose longest cells continue on further rows, until it fits the terminal. No title and no word is split."""
-    if not _has_width():
-        return console.table_lines(header, rows)
-    columns = [[_text_of(row[index]) for row in rows] for index in range(len(header))]
-    widths = [max(map(len, (title, *texts))) for title, texts in zip(header, columns, strict=True)]
-    words = ([word for text in texts for _, word in _WORD.findall(text)] for texts in columns)
-    narrowest = [max(map(len, (title, *of_column))) for title, of_column in zip(header, words, strict=True)]
-    for _ in range(sum(widths) + _GAP * (len(widths) - 1) - console.size.columns):
-        if flexible := [index for index, width in enumerate(widths) if width > narrowest[index]]:
-            widths[max(flexible, key=widths.__getitem__)] -= 1
-    wrapped: list[Sequence[TableCell]] = []
-    for row in rows:
-        wrapped += zip_longest(*map(_cell_rows, row, widths), fillvalue="")
-    return console.table_lines(header, wrapped)
-
-
-def _cell_rows(cell: TableCell, width: int) -> list[TableCell]:
-    return [cell._replace(text=text) if isinstance(cell, ColouredCell) else text for text in _wrap(_text_of(cell), width, 0)]
-
-
-def _text_of(cell: TableCell) -> str:
-    return printable(cell.text if isinstance(cell, ColouredCell) else cell)
+    return console.wrapped_table(header, rows)

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from agent.cli.screens.disk_problems import fitted_path_lines, problems_of, unlisted_findings
 from agent.cli.screens.layout import fitted_table, wrap_lines
+from agent.cli.screens.lun_values import value_lines, value_records, value_summary
 from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
 from agent.cli.screens.state_labels import StateLabels
@@ -25,8 +26,10 @@ from agent.cli.terminal.output import (
 )
 from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_guests, describe_impact, guest_label, running_guest_lines
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
+from store.codes.host import LOCAL_VALUE
 from store.codes.table import describe_code, worst_first
 from store.errors import abbreviate_list, amount
+from store.shell import shell_command
 
 if TYPE_CHECKING:
     from agent.responses.cells import CellJson
@@ -53,21 +56,22 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
         console.json({**(section or {"wwid": wwid, "options": None}), "health": health})
         return
     options = section["options"] if section is not None else {}
-    rows = sorted(options.items())
     if console.output == "tsv":
         console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health)))
         return
+    if health is not None and "values" in health:  # the table of values replaces these notes
+        health = {**health, "findings": [finding for finding in health["findings"] if finding["code"] != LOCAL_VALUE]}
+    name = options.get("alias") or wwid
     configured = "configured" if section is not None else "not configured"
     state = StateLabels(health.get("findings") or ()).of(health) if health is not None else ColouredCell("unknown", "unknown")
     alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
     console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(*state)}, {configured}"])
     if health is not None and not console.verbose and (problems := problems_of(console, wwid, health.get("findings") or ())):
-        console.lines(_problem_screen(console, options, health, problems))
+        console.lines(_problem_screen(console, name, options, health, problems))
         return
     if health is not None:
-        console.lines(_fact_lines(_facts(health)))
-    if rows:
-        console.lines(["", *console.table_lines(("OPTION", "VALUE"), rows)])
+        console.lines(_fact_lines(console, _facts(health, name)))
+    console.lines(value_lines(console, options, health.get("values") if health is not None else None))
     if health is None:
         return
     findings = health.get("findings") or ()
@@ -84,22 +88,22 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
 
 
 def _problem_screen(
-    console: Console, options: Mapping[str, str], health: "LunDetailsJson", problems: "Sequence[ProblemDetailsJson]"
+    console: Console, name: str, options: Mapping[str, str], health: "LunDetailsJson", problems: "Sequence[ProblemDetailsJson]"
 ) -> list[str]:
     """Return the lines below the title for a LUN with problems: each problem with its next step, instead of the steps of all symptoms.
 
     The paths get the rows that are left of one screen.
     """
-    facts = _facts(health)
+    facts = _facts(health, name)
     if format_array(health):
         facts["array"] += f", {facts.pop('size')}"
     else:
         del facts["array"]
     facts.pop(f"{health.get('state')} since", None)  # each problem shows its duration
-    if settings := [f"{name}={value}" for name, value in sorted(options.items()) if name != "alias"]:  # the title has the alias
-        facts["options"] = " ".join(settings)
+    if settings := value_summary(options, health.get("values")):
+        facts["options"] = settings
     cells, findings = health.get("nodes") or {}, health["findings"]
-    above = [*wrap_lines(console, _fact_lines(facts)), *(["", *_node_table(console, cells)] if cells else [])]
+    above = [*_fact_lines(console, facts), *(["", *_node_table(console, cells)] if cells else [])]
     others = [*console.finding_lines(unlisted_findings(findings, problems))]
     others += filter(None, _flag_lines(cells, {finding["code"] for finding in findings}))
     if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
@@ -146,24 +150,27 @@ def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") ->
             yield from (("node", node, "guest", guest_label(guest)) for guest in guests["running"])
             yield "node", node, "guests_omitted", str(guests["omitted"])
             yield "node", node, "guests_complete", format_value(guests["complete"])
+    yield from value_records(health.get("values", ()))
 
 
-def _facts(health: "LunDetailsJson") -> dict[str, str]:
+def _facts(health: "LunDetailsJson", name: str) -> dict[str, str]:
+    users_command = shell_command("pathmesh", "lun", "show", name, "--users")
     source = format_value(health.get("expected_source"))
     facts = {
         "array": format_array(health) or "-",
         "size": format_size(health.get("size_bytes")),
         "device": format_value(health.get("device")),
         "expected on": f"{format_value(health.get('expected_nodes'))} ({_EXPECTED_SOURCES.get(source, source)})",
-        "used by": _users(health) or "-",
+        "used by": _users(health) or f"no known storage or guest. For volumes and mounts, run `{users_command}`",
     }
     if health.get("since"):
         facts[f"{health.get('state')} since"] = f"{'before ' if health.get('since_before') else ''}{health['since']}"
     return facts
 
 
-def _fact_lines(facts: Mapping[str, str]) -> list[str]:
-    return format_table(("", ""), facts.items(), color=False, indent="  ")
+def _fact_lines(console: Console, facts: Mapping[str, str]) -> list[str]:
+    lines = format_table(("", ""), facts.items(), color=False, indent="  ")
+    return list(wrap_lines(console, lines))
 
 
 def _users(health: "LunDetailsJson") -> str:

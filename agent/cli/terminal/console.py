@@ -11,6 +11,7 @@ from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, SocketMissing, default_hint
 from agent.cli.terminal.output import TableCell, format_records, format_table, paint, printable, printable_line
 from agent.cli.terminal.problems import group_problems, problem_text
+from agent.cli.terminal.wrapping import without_excess_columns, wrap_cells, wrap_line
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -133,6 +134,11 @@ class Console:
 
         return get_terminal_size()
 
+    @property
+    def has_width(self) -> bool:
+        """Whether results are fitted to `size`. In a pipe they are not, unless COLUMNS is set, so that `grep` finds whole lines."""
+        return sys.stdout.isatty() or bool(os.environ.get("COLUMNS"))
+
     def paint(self, text: str, role: str) -> str:
         """Return `text` in the colour of a state or role, if results are coloured."""
         return paint(text, role) if self.use_color else text
@@ -192,12 +198,25 @@ class Console:
         """Return the lines of an aligned table, coloured if results are coloured."""
         return format_table(header, rows, color=self.use_color, indent=indent)
 
-    def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "") -> None:
-        """Print rows as an aligned table, TSV or CSV. `empty` is the message to show if there are no rows."""
+    def wrapped_table(
+        self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, optional: Sequence[str] = (), indent: str = ""
+    ) -> list[str]:
+        """Return the lines of a table that fits the terminal.
+
+        First the `optional` columns are left out, beginning with the last, unless --verbose was given. Then the longest cells are wrapped.
+        """
+        if self.has_width:
+            width = self.size.columns - len(indent)
+            header, rows = without_excess_columns(header, rows, width, () if self.verbose else optional)
+            rows = wrap_cells(header, rows, width)
+        return self.table_lines(header, rows, indent=indent)
+
+    def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "", optional: Sequence[str] = ()) -> None:
+        """Print rows as a `wrapped_table`, TSV or CSV. `empty` is the message to show if there are no rows."""
         if self.output == "tsv":
             self.lines(format_records(header, rows, csv=self.csv))
         elif rows:
-            self.lines(self.table_lines(header, rows))
+            self.lines(self.wrapped_table(header, rows, optional=optional))
         elif empty:
             self.info(empty)
 
@@ -207,19 +226,25 @@ class Console:
 
     # -- standard error: messages --------------------------------------------------------------------------------
 
+    def message(self, text: str, *, color: bool | None = None) -> None:
+        """Print printable lines on standard error. They are wrapped only for a terminal, so that logs and scripts get whole messages."""
+        if sys.stderr.isatty():
+            text = "\n".join(row for line in text.split("\n") for row in wrap_line(line, self.size.columns))
+        _echo(text, err=True, color=color)
+
     def info(self, message: str) -> None:
         """Print an informational message, unless --quiet was given."""
         if not self.quiet:
-            _echo(printable_line(self.pastable(message)), err=True)
+            self.message(printable_line(self.pastable(message)))
 
     def problem(self, problem: Mapping[str, Any]) -> None:
         """Print a problem from the API: severity, key, option and message, then the hint on a separate line."""
         head, hint = map(self.pastable, problem_text(problem))
         severity = str(problem.get("severity") or "error")
         color = _should_color(self.color, sys.stderr.isatty())
-        _echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
+        self.message((paint(severity, severity) if color else severity) + head, color=True)
         if hint:
-            _echo(f"  step: {hint}", err=True)
+            self.message(f"  step: {hint}")
 
     def warn(self, message: str) -> None:
         """Print a warning, even if --quiet was given."""
@@ -246,7 +271,7 @@ class Console:
             hint = with_demo_hint(hint)
         text = f"pathmesh: {printable_line(error.message)}" + (f"\n  step: {printable_line(hint)}" if hint else "")
         text = self.pastable(text)
-        _echo(with_priority("error", text) if is_journal() else text, err=True)
+        self.message(with_priority("error", text) if is_journal() else text)
         for problem in error.problems if isinstance(error, ApiError) else _text_problems(error):
             if str(problem.get("message")) not in error.message:
                 self.problem(problem)

@@ -216,8 +216,9 @@ def test_the_value_that_takes_over_after_an_unset_is_named_with_its_file(cluster
 
     n1.run("lun", "unset", "ledger", "no-path-retry")
     assert rollout(cluster) == dict.fromkeys(APPLIED, ("applied", "local-value"))
-    for command in (("config", "rollout"), ("lun", "show", "ledger"), ("apply",)):
+    for command in (("config", "rollout"), ("apply",)):
         assert "10-old.conf: no_path_retry queue" in " ".join(n1.run(*command).stdout.split())
+    assert re.search(r"no-path-retry +queue +each host's 10-old.conf", n1.run("lun", "show", "ledger").stdout)
     assert "5ec2e7" not in n1.run("dump").stdout + n1.run("lun", "show", "ledger").stdout
     assert "10-old.conf" not in n1.run("lun", "show", "spare").stdout
 

@@ -43,14 +43,19 @@ def postponed_removals(cells: ReportedCells, node: str) -> dict[str, Finding]:
 
 
 def local_values_of(view: ClusterView, node: str, wwid: str) -> list[LocalValue]:
-    """Return the values that a configured LUN gets from a node's own files."""
+    """Return the values that a configured LUN gets from a node's own files, for the options that a LUN can have."""
+    return [value for value in reported_local_values(view, node, wwid) if value.keyword in _OF_ONE_MAP]
+
+
+def reported_local_values(view: ClusterView, node: str, wwid: str) -> list[LocalValue]:
+    """Return the values that a configured LUN gets from a node's own files, including those that only all maps can have."""
     lun = view.config.for_node(node).model.luns.get(wwid)
     if lun is None or not lun.enabled or wwid not in view.maps(node).cells:
         return []
     reported = apply_detail(view, node).local_values or ()
     shared = {value.keyword: value for value in reported if not value.wwids and value.keyword not in lun.options}
     own = {value.keyword: value for value in reported if wwid in value.wwids}
-    return [value for keyword, value in (shared | own).items() if keyword in _OF_ONE_MAP]
+    return list((shared | own).values())
 
 
 def unapplied_findings(view: ClusterView, wwid: str) -> list[Finding]:

@@ -18,7 +18,7 @@ def cell(*ids: int, complete: bool = True) -> dict[str, Any]:
     [
         ([], [cell(), cell(109)], "VM 109 on n2"),
         (["pool"], [cell(101, 102)], "pool (lvm); VM 101 and VM 102 on n1"),
-        ([], [cell(), {"state": "healthy"}], "-"),
+        ([], [cell(), {"state": "healthy"}], "no known storage or guest. For volumes and mounts, run `pathmesh lun show 3600a --users`"),
         ([], [cell(), cell(complete=False), {"state": "unknown"}], "guests unknown on n2, n3"),
         ([], [cell(number) for number in range(1, 6)], "VM 1 on n1; VM 2 on n2; VM 3 on n3; guests on 2 more nodes"),
     ],
