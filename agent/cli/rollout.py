@@ -65,8 +65,8 @@ def show_rollout(console: Console, body: "RolloutJson") -> None:
         console.table(header, [(str(body["edit"]), *(format_value(node.get(name)) for name in header[1:])) for node in body["nodes"]])
         return
     author = f"  {format_edit_author(body)}, {body.get('wall')}" if body.get("author") else ""
-    console.lines([f"change {format_edit(body['edit'])}{author}{format_reason(body)}"])
-    console.lines(console.table_lines(("NODE", "STATE", "REPORT", "AGE", "DETAILS"), [_rollout_row(node) for node in body["nodes"]]))
+    console.lines(wrap_lines(console, [f"change {format_edit(body['edit'])}{author}{format_reason(body)}"]))
+    console.lines(console.wrapped_table(("NODE", "STATE", "REPORT", "AGE", "DETAILS"), [_rollout_row(node) for node in body["nodes"]]))
     hints = dict.fromkeys(node["hint"] for node in body["nodes"] if node.get("hint"))
     console.lines(wrap_lines(console, (f"step: {printable_line(hint)}" for hint in hints)))
 

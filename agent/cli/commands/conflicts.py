@@ -13,6 +13,7 @@ from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.errors import EXIT_CONFLICT, ApiError
 from agent.cli.screens.conflicts import conflict_lines
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit
 from agent.cli.writes import (
@@ -58,7 +59,7 @@ def conflicts(console: Console) -> None:
         console.table(header, [row for conflict in open_conflicts for row in _tsv_records(conflict)])
     else:
         for conflict in open_conflicts:
-            console.lines(conflict_lines(console, conflict))
+            console.lines(wrap_lines(console, conflict_lines(console, conflict)))
         if not open_conflicts:
             console.info("no conflicts")
     if open_conflicts:

@@ -13,6 +13,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.commands.incidents.options import selection_options, selection_query
 from agent.cli.errors import AgentUnreachable, ApiError
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_records, printable, printable_line
 from agent.cli.terminal.streams import flush_or_stop
@@ -28,6 +29,8 @@ MIN_RECONNECT_SECONDS, MAX_RECONNECT_SECONDS = 0.5, 5.0
 
 _HEADER = ("cursor", "at", "kind", "node", "message")
 _CURSOR_WIDTH, _KIND_WIDTH = 6, 17
+_ALIGNED_COLUMNS = 120
+"""In a narrower terminal, aligning the messages would leave them too little room."""
 _CURSOR_DIGITS = 15
 _MAX_PAGE = 1000
 _RANGE_GAP = "warning: some events of this time are no longer stored, but `pathmesh incidents` may still list its outages"
@@ -126,7 +129,7 @@ def _print_page(console: Console, body: "EventsJson") -> None:
         console.table(_HEADER, [_tsv_record(event) for event in body["events"]])
     else:
         shown = [event for event in body["events"] if not _is_folded(console, event)]
-        console.lines(_event_line(console, event) for event in shown)
+        console.lines(line for event in shown for line in _event_lines(console, event))
         if folded := len(body["events"]) - len(shown):
             console.info(f"events of LUNs that an outage explains are not shown ({folded}): run `pathmesh events -v` to list them")
         if not body["events"]:
@@ -264,7 +267,7 @@ def _show(console: Console, message: ServerSentEvent) -> None:
     elif console.output == "tsv":
         console.lines(list(format_records(_HEADER, [_tsv_record(event)], csv=console.csv))[1:])
     elif not _is_folded(console, event):
-        console.lines([_event_line(console, event)])
+        console.lines(_event_lines(console, event))
     flush_or_stop()
 
 
@@ -286,11 +289,14 @@ def _role_of(kind: str, event: "EventJson") -> str:
     return _TASK_ROLES.get(str(event.get("state")), "") if kind.startswith("task-") else _ROLES.get(kind, "")
 
 
-def _event_line(console: Console, event: "EventJson") -> str:
+def _event_lines(console: Console, event: "EventJson") -> Iterator[str]:
     kind = printable(str(event.get("kind")))
-    label = console.paint(kind, _role_of(kind, event)) + " " * max(0, _KIND_WIDTH - len(kind))
+    is_narrow = console.has_width and console.size.columns < _ALIGNED_COLUMNS
+    padding = "" if is_narrow else " " * max(0, _KIND_WIDTH - len(kind))
+    label = console.paint(kind, _role_of(kind, event)) + padding
     cursor = printable(str(event.get("cursor"))).rjust(_CURSOR_WIDTH)
-    return f"{cursor}  {_local_time(str(event.get('at')))}  {label}  {printable_line(str(event.get('message')))}"
+    line = f"{cursor}  {_local_time(str(event.get('at')))}  {label}  {printable_line(str(event.get('message')))}"
+    return wrap_lines(console, [line], indent=_CURSOR_WIDTH + 4)
 
 
 def _local_time(timestamp: str) -> str:

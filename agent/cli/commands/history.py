@@ -12,6 +12,7 @@ from agent.cli.commands.trials import end_trial, finish_change, open_trials, pri
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.param_types import Duration
 from agent.cli.rollout import ROLLOUT_ROUTE, ROLLOUT_WAIT_SECONDS, report_unfinished, show_rollout, wait_for_rollout
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, write_options
@@ -56,7 +57,7 @@ def history(console: Console, key: str | None, limit: int) -> None:
         console.table(header, [row for entry in body["edits"] for row in _tsv_records(entry)])
     else:
         for entry in body["edits"]:
-            console.lines(_edit_lines(console, entry))
+            console.lines(wrap_lines(console, _edit_lines(console, entry)))
         if not body["edits"]:
             console.info("no changes")
         elif body["next"]:

@@ -113,6 +113,8 @@ def maps(console: Console, name: str | None) -> None:
 
     The default is this node. Each path is shown with its priority. The path group that is marked `active` carries the I/O.
     For this node's busy maps, each path also shows its request rate, latency, errors and timeouts.
+
+    Columns that do not fit the terminal are left out. Use -v to show all columns.
     """
     node_name = name or str(console.get("/v1/status")["node"])
     body = _fetch_maps(console, node_name)

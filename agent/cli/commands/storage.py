@@ -295,7 +295,7 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
         for entry in body["volumes"]
     ]
     header = ("VOLUME", "ALIAS", "SIZE", "STATE", "USED BY", "ELSEWHERE")
-    console.table(header, rows, empty=f"{body['node']} has no volume of {storage_id}")
+    console.table(header, rows, empty=f"{body['node']} has no volume of {storage_id}", optional=("SIZE",))
 
 
 @storage.command("activate")

@@ -1,8 +1,9 @@
 """The output of `pathmesh node maps`: the maps of one node, each with a table of its path groups and paths."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status_luns import format_cell_state
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, TableCell, format_age, format_array, format_size, format_value, printable
@@ -30,16 +31,25 @@ def maps_screen(console: Console, body: "MapListJson") -> Iterator[str]:
         yield f"Maps on {printable(str(body['node']))}{age}"
     label = labeller_of(body)
     for entry in body["maps"]:
-        yield from ("", _title(console, entry))
+        yield from wrap_lines(console, ["", _title(console, entry)])
         rows = list(_path_rows(entry, label))
         if rows:
             io_header = _IO_HEADER if _has_io(entry) else ()
-            header = (*_HEADER, *io_header, "PATH", "DISK" if any(row[-1] for row in rows) else "")
-            yield from console.table_lines(header, rows, indent="  ")
+            header = (*_HEADER, *io_header, "PATH", *(["DISK"] if any(row[-1] for row in rows) else []))
+            rows = [row[: len(header)] for row in rows]
+            yield from console.wrapped_table(header, rows, optional=_optional_columns(header, rows), indent="  ")
         for kind, paths in (("slow path", entry.get("slow_paths")), ("erring path", entry.get("erring_paths"))):
             yield from (f"  {console.paint(kind, 'degraded')} {printable(label(str(path)))}" for path in paths or ())
         for path in entry.get("missing_paths") or ():
             yield f"  {console.paint('lost path', 'failed')} {printable(label(str(path)))}"
+
+
+def _optional_columns(header: Sequence[str], rows: Sequence[Sequence[TableCell]]) -> list[str]:
+    """Return the columns that may be left out, most important first. Alerts about slow and erring paths refer to the I/O figures."""
+    counters = [title for title in ("ERRORS", "TIMEOUTS") if title in header]
+    nonzero = [title for title in counters if any(row[header.index(title)] not in ("0", "-") for row in rows)]
+    titles = dict.fromkeys([*nonzero, "LATENCY", "PRIO", "CHECKER", "DM", "IO/S", *counters])
+    return [title for title in titles if title in header]
 
 
 def _title(console: Console, entry: "NodeMapJson") -> str:

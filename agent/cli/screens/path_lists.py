@@ -10,5 +10,6 @@ from agent.cluster.diagnosis.path_text import labeller_of
 
 def path_list(console: Console, response: Mapping[str, Any], paths: Iterable[str] | None) -> str:
     """Format paths with the labels in the response. TSV keeps the identities."""
-    label = str if console.output == "tsv" else labeller_of(response)
-    return format_value([label(path) for path in paths or ()])
+    if console.output == "tsv":
+        return format_value(list(paths or ()))
+    return format_value(", ".join(map(labeller_of(response), paths or ())))

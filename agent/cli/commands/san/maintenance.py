@@ -93,6 +93,6 @@ def _show_check(console: Console, check: "VerdictJson", part: str) -> None:
     if len(losses) > _MAX_LISTED_LUNS:
         details.append(f"and {len(losses) - _MAX_LISTED_LUNS} more")
     details += [f"warning: {warning}" for warning in check["warnings"]]
-    click.echo(printable_line(f"ok to stop? {_ANSWERS.get(check['answer'], 'cannot tell')}: {console.pastable(message)}"), err=True)
+    console.message(printable_line(f"ok to stop? {_ANSWERS.get(check['answer'], 'cannot tell')}: {console.pastable(message)}"))
     for line in details:
-        click.echo(f"  {printable_line(console.pastable(line))}", err=True)
+        console.message(f"  {printable_line(console.pastable(line))}")

@@ -12,6 +12,7 @@ from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
 from agent.cli.errors import EXIT_FAILED, ApiError
 from agent.cli.param_types import FOREVER, Duration, FlagWithValue
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cluster.diagnosis.impact.text import describe_guests
@@ -132,11 +133,11 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     lines += [f"  {printable_line(reason)}" for reason in body["reasons"] if reason != body["message"]]
     if rows:
         listed = rows if console.verbose else rows[:_MAX_ROWS]
-        lines += ["", *console.table_lines(("LUN", "NODE", "GUESTS"), listed, indent="  ")]
+        lines += ["", *console.wrapped_table(("LUN", "NODE", "GUESTS"), listed, indent="  ")]
         lines += [f"  and {len(rows) - len(listed)} more: add -v to list all"] if len(rows) > len(listed) else []
     lines += [f"{console.paint('warning', 'warning')}: {printable_line(warning)}" for warning in body["warnings"]]
     lines += [f"to do: {printable_line(step)}" for step in body.get("steps", ())]
     if body["answer"] == "yes":
         lines += [f"not checked: {printable_line(omission['message'])}" for omission in body.get("not_checked", ())]
         lines.append("The array's own check passed." if body.get("check") == "passed" else printable_line(body["scope"]))
-    console.lines(map(without_wait_option, lines) if body.get("timed_out") else lines)
+    console.lines(wrap_lines(console, map(without_wait_option, lines) if body.get("timed_out") else lines))
