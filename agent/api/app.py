@@ -48,7 +48,7 @@ from agent.api.operations import (
 )
 from agent.api.operations.san.table import OPERATIONS as SAN_OPERATIONS
 from agent.api.operations.tasks.table import OPERATIONS as TASK_OPERATIONS
-from agent.api.requests import JsonResponse, check_no_body, check_parameters, json_decoder_for, with_normalized_query
+from agent.api.requests import JsonResponse, check_no_body, check_parameters, json_decoder_for, query_flag, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.api.unreplicated import UNREPLICATED_HEADER, change_count, is_isolated
@@ -177,7 +177,8 @@ class _Endpoint:
 
 def _log_write(operation: Operation, request: Request, client: Client) -> None:
     session = {"session": client.session} if client.session else {}
-    _log.info("write", method=operation.method, path=redact_tokens(request.scope["path"]), uid=client.uid, pid=client.pid, **session)
+    event = "dry run" if query_flag(request, "dry_run") else "write"
+    _log.info(event, method=operation.method, path=redact_tokens(request.scope["path"]), uid=client.uid, pid=client.pid, **session)
 
 
 @cache

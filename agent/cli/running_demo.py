@@ -26,8 +26,10 @@ SETUP_COMMANDS = frozenset({"agent", "init", "join", "restore", "simulate-host"}
 """These could connect a node of the demo to a real cluster, or leave a process that the demo does not stop."""
 _LONGEST_SOCKET = "n32/run/pathmesh.sock"
 _PROGRAM = re.compile(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)")
-_PLACE = re.compile(r"[^`\n]*` \(?(?:on (?P<node>n[0-9]+)|there|on that node|on another (?:admin )?node)\b")
-"""The rest of a quoted command, if the text then says on which node to run it."""
+_PLACE = re.compile(
+    r"[^`\n]*` \(?(?:on (?P<node>n[0-9]+)(?!(?:,| and| or) n?[0-9])|on n[0-9]+|there|on that node|on another (?:admin )?node)\b"
+)
+"""The rest of a quoted command, if the text then says on which node to run it. `node` is set if that is a single node."""
 
 
 def find_demo(directory: Path | None = None) -> Path:

@@ -43,7 +43,9 @@ def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every
             if result:
                 return result
         if time.monotonic() > deadline:
-            raise NotReached(f"{what}: not within {seconds:g} s; last seen: {str(last_result)[:500]}")
+            says_nothing = last_result is None or last_result is False
+            detail = "" if says_nothing else f" (last result: {str(last_result)[:500]})"
+            raise NotReached(f"gave up after {seconds:g} s of waiting until {what}{detail}")
         time.sleep(every)
 
 
@@ -175,7 +177,7 @@ class Node:
         """Start the simulated host and wait until it answers."""
         arguments = ["simulate-host", "--socket", self.host_socket, "--etc-dir", self.etc, "--luns", self.luns, "--program", self.program]
         self.host = self._start("host", arguments)
-        wait_for(f"{self.name}'s simulated host", lambda: self.alive("host") and self.host_socket.exists(), START_SECONDS)
+        wait_for(f"{self.name}'s simulated host is ready", lambda: self.alive("host") and self.host_socket.exists(), START_SECONDS)
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True, prefix: tuple[str, ...] = ()) -> None:
         """Start the agent and, with `wait`, wait until it has the cluster's state. `prefix` is a wrapper command."""

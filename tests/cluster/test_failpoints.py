@@ -276,5 +276,7 @@ def test_no_managed_file_or_line_is_left_at_the_end(node: Node) -> None:
 
 
 def test_a_failed_wait_reports_its_last_observation() -> None:
-    with pytest.raises(NotReached, match="never: not within 0 s; last seen: 0"):
-        wait_for("never", lambda: 0, 0)
+    with pytest.raises(NotReached, match=r"after 0 s of waiting until it counts \(last result: 0\)"):
+        wait_for("it counts", lambda: 0, 0)
+    with pytest.raises(NotReached, match=r"waiting until it is true$"):
+        wait_for("it is true", lambda: False, 0)

@@ -43,7 +43,7 @@ def guest() -> None:
 def list_guests(console: Console, node: str | None, lun: str | None) -> None:
     """List the running guests that use a LUN.
 
-    HEALTHY ON lists the other nodes on which all LUNs of the guest are known to be healthy.
+    HEALTHY ELSEWHERE lists the other nodes on which all LUNs of the guest are known to be healthy.
     """
     body: GuestListJson = _get(console, GUESTS_ROUTE)
     selection = select(console, node, lun)
@@ -51,7 +51,7 @@ def list_guests(console: Console, node: str | None, lun: str | None) -> None:
     if console.output == "json":
         console.json(body)
         return
-    header = ("ID", "NAME", "TYPE", "NODE", "STATE", "LUNS", "HEALTHY ON")
+    header = ("ID", "NAME", "TYPE", "NODE", "STATE", "LUNS", FormattedValue("HEALTHY ELSEWHERE", "HEALTHY ON"))
     empty = "no running guest matches the filter" if selection.is_active else "no running guest was found on a LUN"
     console.table(header, [_guest_row(entry) for entry in body["guests"]], empty=empty)
     for gap in body["gaps"]:

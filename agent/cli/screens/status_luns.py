@@ -21,7 +21,7 @@ from agent.cli.terminal.output import (
 )
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
-from store.codes.maps import PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_PATH
+from store.codes.maps import DETACHING, PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_PATH
 from store.errors import abbreviate_list, amount, format_author, list_nodes
 
 LUNS_SHOWN = 10
@@ -135,6 +135,8 @@ def _short_status(cell: _Json, lun_state: object) -> str:
     """Describe a LUN's status on one node, without the codes that the path counts already express."""
     state, paths = str(cell.get("state", "unknown")), format_paths(cell)
     words = [format_cell_state(cell)] if isinstance(cell.get("last"), Mapping) else [state] if state != lun_state or not paths else []
+    if state == "unexpected":  # beside a healthy LUN, that word would read as a fault
+        words = ["being detached" if DETACHING in (cell.get("reasons") or ()) else "not configured"]
     if paths:
         words.append(f"{LAST_PATH_LABEL} ({paths})" if on_last_path(cell) else _with_unit(paths))
     if _is_queueing(cell):

@@ -111,10 +111,11 @@ def _queueing_changes(old: MapState, new: MapState) -> Iterator[SideEffect]:
 
 
 def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[SideEffect]:
+    existing = set(old)  # includes the disks that only the kernel had. Others have arrived meanwhile, as they do during a boot
     old, new = ({device: path for device, path in paths.items() if path.listed} for paths in (old, new))
     if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
         yield SideEffect(MAP_CHANGED, f"multipathd no longer treats {abbreviate_names(reinstated)} as marginal")
     if lost := old.keys() - new.keys():
         yield SideEffect(MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}")
-    if gained := new.keys() - old.keys():
+    if gained := existing & (new.keys() - old.keys()):
         yield SideEffect(MAP_CHANGED, f"multipathd now also uses {abbreviate_names(gained)}")

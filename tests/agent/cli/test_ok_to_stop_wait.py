@@ -45,9 +45,10 @@ def test_a_yes_that_a_new_poll_refutes_does_not_end_the_wait() -> None:
     assert (result["answer"], result["timed_out"], taken) == ("no", True, 9)
 
 
-def test_a_waiting_command_does_not_advise_its_own_option() -> None:
-    _, _, progress = wait(reply("unknown") | {"reasons": [f"a path is new. {WAIT}"]}, reply())
-    assert progress == ["a path is new. Wait"]
+@pytest.mark.parametrize(("advice", "shown"), [("", ""), (". If it stays, look", ". If it stays, look"), (", or look", ". Wait, or look")])
+def test_a_waiting_command_does_not_advise_its_own_option(advice: str, shown: str) -> None:
+    _, _, progress = wait(reply("unknown") | {"reasons": [f"a path is new. {WAIT}{advice}"]}, reply())
+    assert progress == [f"a path is new{shown}"]
 
 
 def test_an_error_at_the_start_is_raised() -> None:

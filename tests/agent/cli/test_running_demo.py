@@ -156,6 +156,13 @@ def test_stop_and_start_need_a_running_demo(new_demo, run, action):
     assert result.exit_code == 3 and "no demo is running" in result.stderr
 
 
+@pytest.mark.parametrize(("place", "node"), [("n2, n3", "NODE"), ("n12, n3", "NODE"), ("n2 and 3 more", "NODE"), ("n2, not here", "n2")])
+def test_a_hint_for_several_nodes_names_none_of_them_in_its_command(place, node):
+    console = Console()
+    console.demo = True
+    assert console.pastable(f"Run `pathmesh incidents` on {place}") == f"Run `pathmesh demo on {node} incidents` on {place}"
+
+
 def test_hints_stay_on_the_node_of_demo_on():
     console = Console()
     console.demo, console.demo_node = True, Path("/demo/n3")

@@ -8,6 +8,8 @@ import re
 from store.shell import shell_command
 
 _ADD_OPTION = re.compile(r"\b([Aa])dd `(?=--)")
+_ONLY_WAIT = re.compile(r"\. Add `--wait`(?!,)")
+"""A sentence that advises nothing else."""
 
 
 def with_whole_commands(reason: str, part: str) -> str:
@@ -18,4 +20,4 @@ def with_whole_commands(reason: str, part: str) -> str:
 
 def without_wait_option(reason: str) -> str:
     """Return a reason for a command that already has --wait."""
-    return reason.replace("Add `--wait`", "Wait").replace("add `--wait`", "wait")
+    return _ONLY_WAIT.sub("", reason).replace("Add `--wait`", "Wait").replace("add `--wait`", "wait")

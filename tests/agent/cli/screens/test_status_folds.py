@@ -33,6 +33,12 @@ def test_luns_share_a_row_only_if_their_states_and_their_paths_are_equal():
     assert [line.split() for line in status(without_cells)[-2:]] == [["failed", "a"], ["healthy", "b"]]
 
 
+def test_a_healthy_lun_that_is_not_configured_is_not_called_unexpected():
+    cell = {"state": "unexpected", "paths": {"usable": 2, "visible": 2}}
+    luns = [{"wwid": "a", "state": "healthy", "nodes": {"n1": cell, "n2": cell | {"reasons": ["detaching"]}}}]
+    assert " ".join(status(luns)[-1].split()) == "healthy a n1: not configured, 2 paths; n2: being detached, 2 paths"
+
+
 def test_the_omitted_luns_with_problems_are_counted():
     luns = [lun(f"x{number}{copy}", "degraded", number + 2, 20) for number in range(11) for copy in "ab"]
     assert status([*luns, lun("y", "healthy", 2, 2)])[-1].startswith("  and 3 more (2 with problems)")

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, merge_error_history
-from apply.multipathd.map_states import parse_map_line
-from apply.reconcile.maps.side_effects import _queueing_changes, is_undone, side_effects
+from apply.multipathd.map_states import PathState, parse_map_line
+from apply.reconcile.maps.side_effects import _path_changes, _queueing_changes, is_undone, side_effects
 from scripts.golden.host.side_effects import OUTCOME
 
 
@@ -22,6 +22,12 @@ def test_off_during_the_first_path_checks_stands_for_a_number_of_retries(queuein
     checked, unchecked = queueing_map(queueing, 2), queueing_map("off", 0)
     assert [change.code for change in _queueing_changes(checked, unchecked)] == codes
     assert [change.code for change in _queueing_changes(unchecked, checked)] == codes
+
+
+def test_a_path_that_arrives_during_an_apply_is_no_side_effect():
+    path, refused = PathState(1), PathState(1, listed=False)
+    changes = _path_changes({"sda": path, "sdb": refused}, {"sda": path, "sdb": path, "sdc": path})
+    assert [change.text for change in changes] == ["multipathd now also uses sdb"]
 
 
 def test_a_stored_note_keeps_the_former_queueing():
