@@ -127,6 +127,7 @@ class IncidentDetailJson(IncidentJson):
 
     `reason` says why the paths were down, if they had one known reason, and `reason_code` is its code.
     While the incident lasts, `hint` is the next step that follows from the current reason.
+    `follow_up` has the steps that remain after I/O has failed or waited for long. They name the guests to check.
     """
 
     node: str
@@ -139,3 +140,4 @@ class IncidentDetailJson(IncidentJson):
     luns: list[IncidentSubjectJson]
     stopped_io: list[StoppedIoJson]
     omitted_stopped_io: int
+    follow_up: NotRequired[list[str]]

@@ -9,6 +9,7 @@ from agent.api.requests import JsonResponse, json_response, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.base.times.parse import parse_time
 from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.features.incidents.follow_up import safe_steps
 from agent.features.incidents.query import Query, list_incidents, show_incident, summarize_incidents
 from agent.features.incidents.reasons import next_step
 from agent.node import Node
@@ -51,6 +52,8 @@ async def get_incident(node: Node, request: Request) -> JsonResponse[IncidentDet
     incident = await show_incident(node.incidents, request.path_params["id"].lower())
     if incident["end"] is None:
         incident["hint"] = next_step(incident, problem_list(await node.problems.current()).problems)
+    if incident.get("follow_up"):
+        incident["follow_up"] = safe_steps(incident, problem_list(await node.problems.current()).problems)
     return json_response(incident)
 
 

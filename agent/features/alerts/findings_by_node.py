@@ -15,6 +15,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails
 from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
+from agent.features.alerts.lun_users import interrupted_users
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -79,7 +80,8 @@ class ProblemCollector:
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
         # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
-        problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
+        rowless = [item._replace(ids=(name,)) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
+        problems += [AlertProblem(item, users=interrupted_users(self._view, item)) for item in rowless]
         state = diagnose_current(evidence).state if evidence.outages.maintenance or in_setup else diagnosis.state
         return ProblemScan(
             [*_with_outages(problems, evidence.outages)],
@@ -110,6 +112,7 @@ class ProblemCollector:
                     _path_summary(cells.get(node)),
                     recovering=node in recovering,
                     namespaces=_namespaces(node_finding, cells.get(node)),
+                    users=interrupted_users(self._view, node_finding),
                 )
                 for node_finding in _split_by_node(row_findings(evidence, row))
                 if (node := "".join(node_finding.nodes)) not in carried_over

@@ -1,10 +1,13 @@
 """The steps that remain after a problem has ended, such as a check of the data. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
+from agent.cluster.diagnosis.impact.interrupted_io import RESUME_STEP, check_step, combined_guests, may_have_guests
+from agent.features.alerts.interruptions import Interruption
 from agent.features.alerts.problem_tracker import AlertProblem
 from agent.features.alerts.schedule import DueAlert
+from agent.responses.cells import GuestsJson
 from store.codes.table import lookup_condition
 
 
@@ -23,6 +26,31 @@ def follow_ups(due: DueAlert, name_of: Callable[[str], str]) -> dict[str, list[s
         if step and key not in due.marks and step not in lasting:
             steps[step] = []
     return dict(sorted(steps.items()))
+
+
+def interruption_steps(interruptions: Sequence[Interruption], name_of: Callable[[str], str]) -> list[str]:
+    """Return the steps after I/O has failed or waited for long. They name the guests."""
+    if not interruptions:
+        return []
+    by_node = _guests_by_node(interruptions)
+    steps = [check_step(interrupted_luns(interruptions, name_of), by_node)]
+    if may_have_guests(by_node) and not any(interruption.risks_data for interruption in interruptions):
+        steps.append(RESUME_STEP)
+    return steps
+
+
+def interrupted_luns(interruptions: Sequence[Interruption], name_of: Callable[[str], str]) -> list[str]:
+    """Return the names of the LUNs, or none unless all are known."""
+    if not all(interruption.luns for interruption in interruptions):
+        return []
+    return sorted({name_of(lun) for interruption in interruptions for lun in interruption.luns})
+
+
+def _guests_by_node(interruptions: Sequence[Interruption]) -> dict[str, GuestsJson]:
+    reports: dict[str, list[GuestsJson]] = defaultdict(list)
+    for interruption in interruptions:
+        reports[interruption.node].append(interruption.guests)
+    return {node: combined_guests(of_node) for node, of_node in reports.items()}
 
 
 def _luns_by_step(problems: Iterable[AlertProblem]) -> dict[str, set[str]]:

@@ -10,8 +10,12 @@ from typing import Any, NamedTuple
 
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import describe_lost_disks
+from agent.cluster.diagnosis.impact.collect import has_guests
+from agent.cluster.diagnosis.impact.interrupted_io import combined_guests
+from agent.cluster.diagnosis.impact.text import describe_guests
 from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
+from agent.features.alerts.follow_up import interrupted_luns
 from agent.features.alerts.origin import Origin, alert_urgency
 from agent.features.alerts.problem_tracker import AlertProblem
 from agent.features.alerts.schedule import AlertKind, DueAlert
@@ -40,18 +44,34 @@ class _News(NamedTuple):
     """Whether the sentence is that of a symptom, which does not show the harm of its problem."""
 
 
-def headline(message: Mapping[str, Any], due: DueAlert, problems: Sequence[Problem], origin: Origin, to_check: Sequence[str]) -> Headline:
-    """Return the words for a message with these problems, the worst first. `to_check` names the LUNs of its `follow_up`."""
+def headline(
+    message: Mapping[str, Any], due: DueAlert, problems: Sequence[Problem], origin: Origin, steps: Mapping[str, Sequence[str]]
+) -> Headline:
+    """Return the words for a message with these problems, the worst first. `steps` is the result of `follow_ups`."""
     if due.kind is AlertKind.TEST:
         return Headline(f"test from {origin.node}")
     if not problems and message["follow_up"]:
-        lead = "problems have ended, but check the data"
-        return Headline(f"{lead} on ", abbreviate_list(to_check, _MAX_NAMES)) if to_check else Headline(lead)
+        return _with_follow_up(due, origin, steps)
     if not problems:
         lead = "no problems outside maintenance" if origin.maintenance or origin.outages.maintenance else "all problems resolved"
         news = _recovery(due, origin) or _transient(due, origin)
         return Headline(f"{lead}. {news.label}: ", news.sentence) if news else Headline(lead)
     return _with_problems(message, due, problems, origin)
+
+
+def _with_follow_up(due: DueAlert, origin: Origin, steps: Mapping[str, Sequence[str]]) -> Headline:
+    lead = "problems have ended, but check"
+    guests = combined_guests(interruption.guests for interruption in due.interruptions)
+    if has_guests(guests) and not steps:
+        return Headline(f"{lead} ", describe_guests(guests, 2))
+    lun_lists = list(steps.values())
+    if due.interruptions:
+        lun_lists.append(interrupted_luns(due.interruptions, origin.short_name_of))
+    luns = sorted({name for names in lun_lists for name in names})
+    is_subsystem = any(name.startswith("nqn.") for name in luns)  # its name does not fit into a subject
+    if not all(lun_lists) or is_subsystem:
+        return Headline(f"{lead} the data")
+    return Headline(f"{lead} the data on ", abbreviate_list(luns, _MAX_NAMES))
 
 
 def _with_problems(message: Mapping[str, Any], due: DueAlert, problems: Sequence[Problem], origin: Origin) -> Headline:

@@ -8,7 +8,7 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.alerts.follow_up import follow_ups
+from agent.features.alerts.follow_up import follow_ups, interruption_steps
 from agent.features.alerts.headline import headline
 from agent.features.alerts.origin import Origin, alert_urgency
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
@@ -66,10 +66,12 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "more_findings": len(findings[max_lines:]),
         "passed": _findings(due.transient, origin)[:max_lines],
         "duration": _duration_json(due, origin),
-        "follow_up": [_follow_up_text(step, names) for step, names in steps.items()],
+        "follow_up": [
+            *(_follow_up_text(step, names) for step, names in steps.items()),
+            *interruption_steps(due.interruptions, origin.short_name_of),
+        ],
     }
-    to_check = sorted({name for names in steps.values() for name in names}) if all(steps.values()) else []
-    subject = subject_line(origin.cluster, headline(message, due, problems, origin, to_check), due.last_subject)
+    subject = subject_line(origin.cluster, headline(message, due, problems, origin, steps), due.last_subject)
     return {
         **message,
         "subject": subject,

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from agent.features.alerts.delivery_state import Fingerprints
+from agent.responses.cells import GuestsJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.host import AGENT_CRASHING
@@ -52,6 +53,7 @@ class AlertProblem(NamedTuple):
     `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
     `namespaces` are the WWIDs of the affected namespaces, if the finding is about an NVMe subsystem.
     `causes` has the ID of the outage behind each down path, if outages explain the problem.
+    `users` are the guests, if the problem interrupts the I/O of a LUN that may be in use. They are not part of its fingerprint.
     """
 
     finding: Finding
@@ -60,6 +62,7 @@ class AlertProblem(NamedTuple):
     recovering: bool = False
     namespaces: frozenset[str] = frozenset()
     causes: Mapping[str, str] = {}
+    users: GuestsJson | None = None
 
     @property
     def node(self) -> str:

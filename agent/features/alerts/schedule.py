@@ -22,6 +22,7 @@ from agent.features.alerts.changes import Changes
 from agent.features.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert, SubjectMark
 from agent.features.alerts.down_ports import down_ports
 from agent.features.alerts.durations import Duration, Durations
+from agent.features.alerts.interruptions import Interruption, Interruptions
 from agent.features.alerts.pending import ChangeKind, PendingChanges
 from agent.features.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS
@@ -75,6 +76,7 @@ class DueAlert(NamedTuple):
     duration: Duration | None = None
     changes: Changes = Changes()
     last_subject: SubjectMark | None = None
+    interruptions: Sequence[Interruption] = ()
 
 
 def elect_sender(reports: Mapping[str, DeliveryReport]) -> str:
@@ -105,6 +107,7 @@ class Schedule:
         """The highest failure number that does not belong to the currently pending alert."""
         self._pending = PendingChanges()
         self._durations = Durations()
+        self._interruptions = Interruptions()
         self._delays = {
             ChangeKind.NEW_ERROR: CONFIRM_SECONDS,
             ChangeKind.WORSE: CONFIRM_SECONDS,
@@ -138,6 +141,8 @@ class Schedule:
             self._sent_at = max(self._sent_at, now - max(age, 0))
             self._pending.mark_sent()
             self._durations.forget_ended()
+            if not sent.marks:
+                self._interruptions.forget_ended()
 
     def due(
         self,
@@ -157,8 +162,11 @@ class Schedule:
         chosen, healing = elect_sender(candidates), now - self._healed_at < PARTITION_HEAL_SECONDS
         self._pending.update(snapshot, self.report.sent, now, remember=not healing)
         self._durations.update(snapshot, self.report.sent.marks, self._sent_at, now)
+        self._interruptions.update(snapshot, self.report.sent.marks, self._sent_at, now)
         if not self.waiting:
             self._durations.forget_ended()
+        if not self.waiting and not self.report.sent.marks:  # the last alert came from a node that saw the end earlier
+            self._interruptions.forget_ended()
         self._merge_failures(reports.values(), now)
         is_unheard = chosen in uninformed and self._pending.has_new_error_on(self._name)
         self._unheard_since = min(self._unheard_since, now) if is_unheard else inf
@@ -219,6 +227,7 @@ class Schedule:
             duration=self._durations.of_ended(),
             changes=self._pending.changes(snapshot, last.marks),
             last_subject=last.subject or None,
+            interruptions=self._interruptions.ended_after(self._sent_at if due.problems else -inf),
         )
 
     def _is_due(self, snapshot: ProblemSnapshot, now: float) -> bool:
@@ -246,6 +255,8 @@ class Schedule:
             self._sent_at = now
             self._pending.mark_sent(due.problems, due.transient)
             self._durations.forget_ended()
+            if not due.problems:
+                self._interruptions.forget_ended()
         # Delivering the very message that another node could not deliver points to a fault of that node, which must stay visible.
         cleared = max(self.report.cleared or 0, self._latest_failure if is_test or self.report.failed else self._earlier_failures)
         self.report = DeliveryReport(sent, cleared=cleared or UNSET)

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from agent.cluster.view.time_format import format_timestamp
+from agent.features.incidents.follow_up import follow_up
 from agent.features.incidents.model import ACCESS, SILENT, UNREACHABLE, Filters, GuestDisk, Incident, Level, Step, StoppedIo
 from agent.features.incidents.selection import Figures, Selection
 from agent.features.incidents.spans import Interval, length
@@ -132,6 +133,7 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
         "luns": [{"kind": "lun", "id": lun, "name": name} for lun, name in sorted(incident.luns.items(), key=lambda item: item[1])],
         "stopped_io": [stopped_json(lun, times) for lun, times in stopped],
         "omitted_stopped_io": len(incident.stopped) - len(stopped),
+        "follow_up": follow_up(incident),
     }
 
 

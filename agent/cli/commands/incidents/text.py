@@ -98,6 +98,7 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
         yield f"  ({amount(incident['omitted_steps'], 'step')} in the middle omitted)"
     yield ""
     yield from _stopped_lines(incident, most)
+    yield from (printable_line(f"{step}.") for step in incident.get("follow_up", ()))
 
 
 def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:

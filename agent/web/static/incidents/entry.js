@@ -76,6 +76,7 @@ function detailView(app, incident, listed) {
     listed.partly_observed && h("p", {}, t("incidents.partly-observed")),
     listed.estimated && h("p", {}, t("incidents.estimated")),
     section(t("incidents.stopped-io"), stopped.map(stoppedIoLine), incident.omitted_stopped_io),
+    ...(incident.follow_up ?? []).map((step) => h("p", { lang: "en" }, `${step}.`)),
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),
     before.length > 0 && h("details", { class: "folded" }, h("summary", {}, `${t("incidents.before")} (${before.length})`), h("ol", { class: "course" }, before.map(stepLine))),
     h("p", { class: "muted" }, t("incidents.ticket", { node: incident.node }), " ", command(`pathmesh incidents show ${incident.id}`)),
