@@ -2,6 +2,7 @@
 
 import inspect
 import os
+import re
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from importlib import import_module
@@ -15,7 +16,7 @@ from agent.cli.process import EXIT_INTERRUPTED, run_command
 from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from store.errors import PathmeshError
+from store.errors import PathmeshError, quote_for_message, redact_tokens
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
@@ -26,6 +27,13 @@ _WORDS = "pathmesh.words"
 _LONG_VERBS = {"list": "ls", "remove": "rm"}
 _OLD_NAMES = {"fallen": "revoked", "anew": "force-new"}
 """Released command names and their replacements. The old names keep working, but are not listed."""
+MAX_ARGUMENT_CHARS = 4096
+"""The agent's limit `parameter_chars`, which is also the kernel's limit for a path."""
+_LONG_TEXTS = frozenset({"token", "check", "words"})
+"""The parameters that may be longer: a pasted token, and other command lines."""
+_ASSIGNMENTS = frozenset({"options", "more"})
+"""The parameters of the form OPTION=VALUE. Their values may be longer too."""
+_LONG_WORD = re.compile(r"(?<!\S)(\S{60})\S{400,}(\S{20})")
 
 
 def global_options(*, environment: bool) -> list[click.Option]:
@@ -84,6 +92,8 @@ class Command(click.Command):
                 attach_completion(ctx, param, file=_is_file_param(param))
         for param in self.params:
             value = ctx.params.get(param.name or "")
+            if not ctx.resilient_parsing:
+                _check_length(param, value)
             if isinstance(value, str | tuple) and not _is_file_param(param) and param.type is not click.UNPROCESSED:
                 ctx.params[param.name or ""] = _decode_argument(param, value)
         return rest
@@ -101,6 +111,7 @@ class Command(click.Command):
             from agent.cli.corrections import step_for_name_list
 
             error.hint = step_for_name_list(ctx, error.message) or error.hint
+            error.message = _without_long_words(error.message)
             raise
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
@@ -117,6 +128,16 @@ class Command(click.Command):
             names = " ".join(max(option.opts, key=len) for option in shared)
             with formatter.section("Global options (before or after the command)"):
                 formatter.write_text(names)
+
+
+def _check_length(param: click.Parameter, value: object) -> None:
+    """Reject a name that the agent or the kernel would reject, before it fills a request or a message."""
+    if param.name in _LONG_TEXTS:
+        return
+    for item in value if isinstance(value, tuple) else (value,):
+        text = str(item).partition("=")[0] if param.name in _ASSIGNMENTS else str(item)
+        if len(text) > MAX_ARGUMENT_CHARS:
+            raise CliUsageError(f"{quote_for_message(text)} has {len(text):,} characters, but at most {MAX_ARGUMENT_CHARS:,} are allowed")
 
 
 def _is_file_param(param: click.Parameter) -> bool:
@@ -177,6 +198,7 @@ class CommandGroup(Command, click.Group):
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         if self.name == "guest" and args[0].isdecimal():  # a name could be a mistyped command, but an ID cannot
             args = ["show", *args]
+        args = self._with_plural_as_list(ctx, args)
         args = [self._usual_spelling(ctx, args), *args[1:]]
         name = args[0].replace("_", "-")
         if name == "help" and not ctx.resilient_parsing:
@@ -187,6 +209,19 @@ class CommandGroup(Command, click.Group):
             suggestions = ", ".join(map(repr, suggest_commands(ctx, name, args[1:])))
             raise CliUsageError(f"no such command {args[0]!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
         return super().resolve_command(ctx, args)
+
+    def _with_plural_as_list(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Return the arguments with `lun ls` in place of `luns`, and likewise for each group that has `ls`. Only lists work this way."""
+        word, *rest = args
+        names = self.list_commands(ctx)
+        singular = word.removesuffix("s")
+        group = self.get_command(ctx, singular) if word not in names and singular in names else None
+        if not isinstance(group, click.Group) or "ls" not in group.list_commands(ctx):
+            return args
+        if rest[:1] in (["ls"], ["list"]):
+            return [singular, *rest]
+        has_other_verb = bool(rest) and rest[0] in group.list_commands(ctx)
+        return args if has_other_verb else [singular, "ls", *rest]
 
     def _usual_spelling(self, ctx: click.Context, args: Sequence[str]) -> str:
         """Return the command for a verb that other programs use. A command that changes something needs its own verb, short or long."""
@@ -311,10 +346,25 @@ def _usage_text(error: click.UsageError, console: Console) -> str:
 
     ctx = error.ctx
     step = "" if ctx is None else correction(ctx, ctx.meta.get(_WORDS, ()))
-    text = console.pastable(f"pathmesh: {printable_line(_usage_message(error, is_corrected=bool(step)))}")
+    if len(step) > MAX_ARGUMENT_CHARS:
+        step = ""
+    message = _without_middle(_usage_message(error, is_corrected=bool(step)))
+    text = console.pastable(f"pathmesh: {printable_line(message)}")
     if step:
         return f"{text}\n  step: {console.pastable(printable_line(step))}"
     return text if ctx is None else f"{text}\n  step: Run `{ctx.command_path} --help` for usage"
+
+
+def _without_long_words(message: str) -> str:
+    return _LONG_WORD.sub(r"\1...\2", redact_tokens(message))  # a shortened token would not be recognized
+
+
+def _without_middle(message: str) -> str:
+    """Shorten a message that quotes an absurdly long argument. The cause is at one of its ends."""
+    message = _without_long_words(message)
+    if len(message) <= MAX_ARGUMENT_CHARS:
+        return message
+    return f"{message[:120]}...{message[-120:]}"
 
 
 def _usage_message(error: click.UsageError, *, is_corrected: bool) -> str:

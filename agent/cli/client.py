@@ -25,6 +25,9 @@ MAX_HEAD_BYTES = 64 * 1024
 MAX_BODY_BYTES = 256 * 1024 * 1024
 """Maximum size of a response body. It exceeds the dump of the largest cluster, and stops an endless body from exhausting memory."""
 
+MAX_WAIT_SECONDS = 24 * 86_400
+"""The longest wait for a socket. poll(2) takes its timeout as 31 bits of milliseconds."""
+
 TEXT = "text/plain"
 JSON = "application/json"
 
@@ -157,7 +160,7 @@ class AgentClient:
         """Connect, send a request, and yield a reader for the response."""
         deadline = time.monotonic() + self.timeout
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-            connection.settimeout(self.timeout)
+            connection.settimeout(min(self.timeout, MAX_WAIT_SECONDS))
             try:
                 connection.connect(self.path)
             except TimeoutError:
@@ -284,7 +287,7 @@ class _ResponseReader:
         remaining = self.deadline - time.monotonic()
         if remaining <= 0:
             raise self.timeout_error()
-        self.connection.settimeout(remaining)
+        self.connection.settimeout(min(remaining, MAX_WAIT_SECONDS))
         try:
             data = self.connection.recv(65536)
         except TimeoutError:

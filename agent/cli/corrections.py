@@ -5,8 +5,8 @@ from itertools import pairwise
 
 import click
 
-from agent.cli.param_types import with_bare_values
 from agent.cli.suggestions import is_verb, suggest_commands
+from agent.cli.syntax_check import is_well_formed, parse_raw
 from apply.options.lookup import canonical_name, describe_options
 from store.durations import parse_seconds
 from store.shell import shell_command
@@ -43,11 +43,13 @@ _WHOLE_AUDIT = "The audit covers all nodes and LUNs: run `pathmesh audit`. To ch
 def correction(ctx: click.Context, words: Sequence[str]) -> str:
     """Return a step with the command that `words`, the arguments of the context's command, probably mean, or an empty text."""
     try:
-        _, extra = _parse(ctx, words)
+        values, extra = parse_raw(ctx, words)
     except click.NoSuchOption as error:
         return _for_unknown_option(ctx, words, error.option_name)
     except click.UsageError:
         return ""
+    if step := _for_file_as_format(ctx, words, values.get("output")):
+        return step
     if ctx.command.name == "set" and not extra:
         return _for_missing_equals_sign(ctx, words)
     if len(extra) != 1 or extra[0].startswith("-"):
@@ -68,6 +70,22 @@ def step_for_name_list(ctx: click.Context, message: str) -> str:
             return f"Repeat {option} for each name, instead of separating the names with commas"
         return f"{option} takes one name. Run the command once for each {_FILTERS[option]}, or omit the option"
     return ""
+
+
+def _for_file_as_format(ctx: click.Context, words: Sequence[str], output: object) -> str:
+    """Return the step for a file name after `-o`, which other programs use for their output file."""
+    is_file_name = isinstance(output, str) and ("." in output or "/" in output)
+    if not is_file_name or not any("--file" in param.opts for param in ctx.command.params):
+        return ""
+    corrected = []
+    for word, following in pairwise([*words, ""]):
+        if word in ("-o", "--output") and following == output:
+            corrected.append("--file")
+        elif word in (f"-o{output}", f"--output={output}"):
+            corrected += ["--file", str(output)]
+        else:
+            corrected.append(word)
+    return f"To write a file, run {_quoted(ctx, corrected)}" if "--file" in corrected else ""
 
 
 def _for_missing_equals_sign(ctx: click.Context, words: Sequence[str]) -> str:
@@ -101,7 +119,7 @@ def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
     steps = []
     for option, noun in _FILTERS.items():
         corrected = [*before, option, word, *after]
-        if option not in words and _is_well_formed(ctx, corrected):
+        if option not in words and is_well_formed(ctx, corrected):
             steps.append(f"If {word!r} is a {noun}, run {_quoted(ctx, corrected)}")
     return ". ".join(steps)
 
@@ -112,7 +130,7 @@ def _for_wait_after_change(ctx: click.Context, words: Sequence[str]) -> str:
     after = list(words[position + 1 :])
     wait = f"--wait={after.pop(0)}" if after and parse_seconds(after[0]) is not None else "--wait"
     change = [*words[:position], *after]
-    if not _is_well_formed(ctx, change):
+    if not is_well_formed(ctx, change):
         return ""
     return f"Run {_quoted(ctx, change)}, and then `{shell_command('pathmesh', 'config', 'rollout', wait)}`"
 
@@ -136,13 +154,13 @@ def _for_unknown_option(ctx: click.Context, words: Sequence[str], option: str) -
         corrected = [value, *before, *after]
     elif ctx.command.name in ("add", "set") and _is_config_option(name):
         corrected = [*before, *after, f"{name}={value}"]
-    if corrected and _is_well_formed(ctx, corrected):
+    if corrected and is_well_formed(ctx, corrected):
         return f"Run {_quoted(ctx, corrected)}"
     for synonym in next((names for names in _OPTION_SYNONYMS if option in names), ()):
         corrected = [*before, synonym, value, *after]
-        if _is_well_formed(ctx, corrected):
+        if is_well_formed(ctx, corrected):
             return f"Run {_quoted(ctx, corrected)}"
-        if ctx.command.name == "maintenance" and synonym == "--expires" and _is_well_formed(ctx, [*corrected, "on"]):
+        if ctx.command.name == "maintenance" and synonym == "--expires" and is_well_formed(ctx, [*corrected, "on"]):
             return f"Run {_quoted(ctx, [*corrected, 'on'])}"
     return _other_command_for(ctx, option, value)
 
@@ -164,22 +182,6 @@ def _with_value_apart(words: Sequence[str], option: str) -> Iterator[str]:
             yield from word.split("=", 1)
         else:
             yield word
-
-
-def _parse(ctx: click.Context, words: Sequence[str]) -> tuple[dict[str, object], list[str]]:
-    """Return the raw values and the surplus words. No callback runs. Raises click's error for an unknown or incomplete option."""
-    values, extra, _ = ctx.command.make_parser(ctx).parse_args(list(with_bare_values(words, ctx.command.params)))
-    return values, extra
-
-
-def _is_well_formed(ctx: click.Context, words: Sequence[str]) -> bool:
-    try:
-        values, extra = _parse(ctx, words)
-    except click.UsageError:
-        return False
-    # click's marker for an absent value differs between its versions.
-    given = {name for name, value in values.items() if isinstance(value, str | tuple | list) and value}
-    return not extra and all(param.name in given for param in ctx.command.params if param.required)
 
 
 def _path(ctx: click.Context) -> list[str]:

@@ -1,6 +1,10 @@
-"""Suggestions ("did you mean") for a mistyped or unknown command. A suggested command is never run."""
+"""Suggestions ("did you mean") for a mistyped or unknown command. A suggested command is never run.
+
+A suggestion is a guess, and users paste it. It therefore parses, and only previews a change to the storage or the configuration.
+"""
 
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from itertools import takewhile
@@ -8,6 +12,7 @@ from itertools import takewhile
 import click
 
 from agent.cli.repeated_commands import REPEATED_COMMANDS
+from agent.cli.syntax_check import is_well_formed, parse_raw
 from store.codes.hints import fill_placeholders
 from store.shell import shell_command
 
@@ -27,7 +32,8 @@ _SYNONYMS = (
 _EQUIVALENTS = {
     **{verb: shell_command("systemctl", verb, "pathmesh") for verb in ("start", "stop", "restart", "enable", "disable")},
     **dict.fromkeys(("log", "logs"), "journalctl -u pathmesh"),
-    **dict.fromkeys(("reload", "reconfigure", "sync"), "pathmesh apply --now"),
+    **dict.fromkeys(("reload", "reconfigure"), "pathmesh apply"),
+    **dict.fromkeys(("sync", "config sync", "config status"), "pathmesh config rollout"),
     **dict.fromkeys(("health", "problems", "errors", "alerts ls", "alerts status", "cluster status", "node status"), "pathmesh status"),
     **dict.fromkeys(("top", "watch", "monitor"), "pathmesh status --watch"),
     **dict.fromkeys(("path", "paths", "topology", "lun paths"), "pathmesh node maps"),
@@ -43,7 +49,6 @@ _EQUIVALENTS = {
     "anew": "pathmesh cluster force-new",
     "version": "pathmesh --version",
     "wait": "pathmesh config rollout --wait",
-    "config status": "pathmesh config rollout",
     "node paths": "pathmesh node maps NODE",
     "lun rename": "pathmesh lun set LUN --alias NAME",
     "config log": "pathmesh config history",
@@ -58,6 +63,11 @@ _EQUIVALENTS = {
 }
 """Suggested command lines by group and word. The first verb of a group in `_SYNONYMS` represents the whole group."""
 
+_HOST_CHANGES_WITHOUT_DRY_RUN = frozenset({"deactivate", "init", "join", "restore"})
+
+_NOUNS = {**dict.fromkeys(("peer", "host"), "node"), **dict.fromkeys(("vm", "ct", "container"), "guest")}
+"""Other words for the groups of commands, in the singular."""
+
 
 def is_verb(word: str) -> bool:
     """Return whether a word is a common verb of command lines, and so probably not a name."""
@@ -66,7 +76,40 @@ def is_verb(word: str) -> bool:
 
 def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = ()) -> list[str]:
     """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
-    word = word.lower()
+    suggestions = []
+    for guess in _guesses(ctx, word.lower(), arguments):
+        is_own_command = guess.startswith("pathmesh ")
+        suggestions.append(_safe_to_paste(ctx, guess) if is_own_command else guess)
+    return suggestions
+
+
+def _safe_to_paste(ctx: click.Context, command_line: str) -> str:
+    """Return the command line as a dry run if it is a change, or the command's help if the line does not parse or has no dry run."""
+    program, *words = shlex.split(command_line)
+    path = [program]
+    ctx = ctx.find_root()
+    while words and isinstance(ctx.command, click.Group) and (command := ctx.command.get_command(ctx, words[0])):
+        path.append(words.pop(0))
+        ctx = click.Context(command, ctx, path[-1])
+    lacks_subcommand = isinstance(ctx.command, click.Group) and ctx.command.no_args_is_help and not words
+    if lacks_subcommand or ctx.command.name in _HOST_CHANGES_WITHOUT_DRY_RUN or not is_well_formed(ctx, words):
+        return shell_command(*path, "--help")
+    if not _needs_dry_run(ctx, words):
+        return command_line
+    return shell_command(*path, "--dry-run", *words) if "--" in words else f"{command_line} --dry-run"
+
+
+def _needs_dry_run(ctx: click.Context, words: Sequence[str]) -> bool:
+    values, _ = parse_raw(ctx, words)
+    given = {name for name, value in values.items() if value is True}
+    if "dry_run" in given or ctx.command.name == "maintenance":  # a maintenance changes no host
+        return False
+    if ctx.command.name == "rollout":
+        return bool(given & {"proceed", "abort"})
+    return any(param.name == "dry_run" for param in ctx.command.params)
+
+
+def _guesses(ctx: click.Context, word: str, arguments: Sequence[str]) -> list[str]:
     commands = _subcommand_names(ctx, ctx.command)
     synonyms = next((verbs for verbs in _SYNONYMS if word in verbs), (word,))
     if word == "help":
@@ -75,6 +118,8 @@ def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = (
         return ["pathmesh node maintenance", "pathmesh san maintenance", "pathmesh accept"]
     if (ctx.command.name, word) == ("config", "set") and arguments and "=" in arguments[0]:
         return [shell_command("pathmesh", "defaults", "set", *arguments)]
+    if ctx.parent is None and (command_line := _for_top_level_word(ctx, word, arguments)):
+        return [command_line]
     if command_line := _with_noun_first(ctx, (word, synonyms[0]), arguments):
         return [command_line]
     group = "" if ctx.parent is None else f"{ctx.command.name} "
@@ -90,6 +135,28 @@ def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = (
     if len(elsewhere) == 1 and ctx.parent is None:  # after another group's name, the arguments would name something else
         return [shell_command(*elsewhere[0].split(), *arguments)]
     return elsewhere or get_close_matches(word, commands)
+
+
+def _for_top_level_word(ctx: click.Context, word: str, arguments: Sequence[str]) -> str | None:
+    """Return the command line for a first word whose meaning depends on its arguments."""
+    names = list(takewhile(lambda argument: not argument.startswith("-"), arguments))
+    if word in ("completion", "completions"):
+        shell = next((name for name in names if name in ("zsh", "fish")), "bash")
+        return f"_PATHMESH_COMPLETE={shell}_source pathmesh"
+    if word == "diff" and len(names) > 1:  # two nodes, because `config diff` takes one file
+        return "pathmesh config rollout"
+    group = _NOUNS.get(word.removesuffix("s"))
+    if group is None:
+        return None
+    assert isinstance(ctx.command, click.Group)
+    if not names or names[0] == "list":
+        return shell_command("pathmesh", group, "ls", *arguments[len(names) :])
+    if names[0] in _subcommand_names(ctx, ctx.command.get_command(ctx, group)):
+        return shell_command("pathmesh", group, *arguments)
+    if is_verb(names[0]):
+        return shell_command("pathmesh", group, "--help")
+    show = ("guest", "show") if group == "guest" else ("status", "--node")
+    return shell_command("pathmesh", *show, *arguments)
 
 
 def _with_noun_first(ctx: click.Context, verbs: Sequence[str], arguments: Sequence[str]) -> str | None:

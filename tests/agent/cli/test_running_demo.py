@@ -231,4 +231,4 @@ def test_hints_in_documents_stay_in_the_demo(run, tmp_path, monkeypatch):
 
 
 def test_suggestions_stay_in_the_demo(new_demo, run):
-    assert "'pathmesh --demo apply --now'" in run("--demo", "reload").stderr
+    assert "'pathmesh --demo apply'" in run("--demo", "reload").stderr

@@ -1,8 +1,12 @@
 """Suggestions of the matching Pathmesh command for commands known from other programs."""
 
+import re
 from typing import Any
 
 import pytest
+
+from agent.cli.suggestions import _EQUIVALENTS
+from tests.agent.pasting import parse
 
 LUN = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -11,12 +15,31 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
     ("guess", "meant"),
     [
         ("history", "'pathmesh config history'"),
-        ("diff", "'pathmesh config diff'"),
-        ("undo", "'pathmesh config revert'"),
-        ("remove x", "'pathmesh lun rm', 'pathmesh storage rm'"),
-        ("get", "'pathmesh guest show', 'pathmesh incidents show', 'pathmesh lun show'"),
+        ("diff", "'pathmesh config diff --help'"),
+        ("diff san.cfg", "'pathmesh config diff san.cfg'"),
+        ("diff n1 n2", "'pathmesh config rollout'"),
+        ("sync", "'pathmesh config rollout'"),
+        ("reload", "'pathmesh apply'"),
+        ("peers", "'pathmesh node ls'"),
+        ("host n2", "'pathmesh status --node n2'"),
+        ("vm 101", "'pathmesh guest show 101'"),
+        ("vm list --json", "'pathmesh guest ls --json'"),
+        ("vm rm 101", "'pathmesh guest --help'"),
+        ("completion bash", "'_PATHMESH_COMPLETE=bash_source pathmesh'"),
+        ("completion zsh", "'_PATHMESH_COMPLETE=zsh_source pathmesh'"),
+        ("delete lun x", "'pathmesh lun rm x --dry-run'"),
+        ("delete lun -- x", "'pathmesh lun rm --dry-run -- x'"),
+        ("deactivate san vol", "'pathmesh storage deactivate --help'"),
+        ("activate san vol", "'pathmesh storage activate san vol --dry-run'"),
+        ("lun disable x", "'pathmesh lun set x disable=1 --dry-run'"),
+        ("rollout", "'pathmesh config rollout'"),
+        ("rollout --abort", "'pathmesh config rollout --abort --dry-run'"),
+        ("history a b", "'pathmesh config history --help'"),
+        ("undo", "'pathmesh config revert --"),
+        ("remove x", "'pathmesh lun rm --help', 'pathmesh storage rm --help'"),
+        ("get", "'pathmesh guest show --help', 'pathmesh incidents show --help'"),
         ("restart", "'systemctl restart pathmesh'"),
-        ("luns", "'lun'"),
+        ("luns rm x", "'lun'"),
         ("lun delete x", "'rm'"),
         ("lun grow x", "'resize'"),
         ("lun history", "'pathmesh config history'"),
@@ -27,9 +50,9 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("ok-to-stop CT0 --wait=2m", "'pathmesh san ok-to-stop CT0 --wait=2m'"),
         ("node ok-to-stop n2", "'pathmesh node maintenance n2 on --dry-run'"),
         ("node history n2", "'pathmesh config history'?"),
-        ("maintenance", "'pathmesh node maintenance', 'pathmesh san maintenance'?"),
+        ("maintenance", "'pathmesh node maintenance --help', 'pathmesh san maintenance --help'?"),
         ("node maintenace", "'maintenance'"),
-        ("fallen", "'pathmesh node revoked'"),
+        ("fallen", "'pathmesh node revoked --dry-run'"),
         ("list luns", "'pathmesh lun ls'"),
         ("show luns", "'pathmesh lun ls'"),
         ("show lun x", "'pathmesh lun show x'"),
@@ -37,18 +60,42 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("node reboot n2", "'pathmesh node maintenance n2 on'"),
         ("node paths n2", "'pathmesh node maps n2'"),
         ("lun rename a b --dry-run", "'pathmesh lun set a --alias b --dry-run'"),
-        ("config set min-paths=2", "'pathmesh defaults set min-paths=2'"),
+        ("config set min-paths=2", "'pathmesh defaults set min-paths=2 --dry-run'"),
         ("config status", "'pathmesh config rollout'"),
         ("hba ls", "'pathmesh san ls'"),
-        ("mute", "'pathmesh node maintenance'"),
+        ("mute", "'pathmesh node maintenance --help'"),
         ("metrcs", "'metrics'"),
-        ("cluster join", "'pathmesh join'"),
+        ("cluster join", "'pathmesh join --help'"),
     ],
 )
 def test_the_command_is_named_and_not_run(run: Any, fake_agent: Any, guess: str, meant: str) -> None:
     result = run(*guess.split())
     assert (result.exit_code, fake_agent.requests) == (2, [])
     assert f"; did you mean {meant}" in result.stderr
+
+
+@pytest.mark.parametrize("guess", [guess for guess, command in _EQUIVALENTS.items() if command.startswith("pathmesh ")])
+def test_every_equivalent_parses_and_changes_no_host(run: Any, guess: str) -> None:
+    for suggestion in re.findall(r"'pathmesh ([^']+)'", run(*guess.split(), "a1", "b1").stderr):
+        words = suggestion.split()
+        command = parse(words)
+        is_change = any(param.name == "dry_run" for param in command.params) and command.name not in ("maintenance", "rollout")
+        assert "--now" not in words
+        assert not is_change or words[-1] in ("--dry-run", "--help")
+
+
+@pytest.mark.parametrize("line", ["dump -o d.json", "dump --output=d.json", "dump -od.json", "config export -o d.json"])
+def test_a_file_name_as_the_format_points_to_the_option_for_files(run: Any, line: str) -> None:
+    result = run(*line.split())
+    assert result.exit_code == 2
+    assert result.stderr.endswith(f"run `pathmesh {line.partition(' -')[0]} --file d.json`\n")
+
+
+@pytest.mark.parametrize("line", ["dump -o yaml", "status -o s.json"])
+def test_another_wrong_format_gets_the_list_of_formats(run: Any, line: str) -> None:
+    message = run(*line.split()).stderr
+    assert "'tsv'" in message
+    assert "--file" not in message
 
 
 def test_no_suggestion_would_remove_something_else(run: Any) -> None:
@@ -64,6 +111,11 @@ def test_no_suggestion_would_remove_something_else(run: Any) -> None:
         ("help lun rm pool --reason", "lun rm --help"),
         ("version", "--version"),
         ("lun list", "lun ls"),
+        ("luns", "lun ls"),
+        ("luns list", "lun ls"),
+        ("nodes --json", "node ls --json"),
+        ("storages", "storage ls"),
+        ("guests --help", "guest ls --help"),
         ("node list --json", "node ls --json"),
         ("lun status", "lun ls"),
         (f"lun status {LUN}", f"lun show {LUN}"),
