@@ -275,10 +275,20 @@ class HealthStream:
             return MergeResult.OLD
         if not verify(head_body(self.node, head, self.map_hash, self.size), signature):
             return MergeResult.FORGED
-        self.head, self.signature = head, signature
-        self._age_ms, self._received_ms = age_ms, now_ms
-        self.fresh = age_ms < UNKNOWN_AGE_MS
+        self._advance(head, signature, age_ms, now_ms)
         return MergeResult.BEAT
+
+    def _advance(self, head: Head, signature: bytes, age_ms: int, now_ms: int) -> None:
+        """Move to a newer head of the same epoch, which cannot be older than the one before it.
+
+        A relay that was paused does not know for how long a message has waited, and so may overstate its age by the whole pause.
+        """
+        has_earlier_head = bool(self.signature)
+        self._age_ms = min(age_ms, self.age_ms(now_ms)) if has_earlier_head else age_ms
+        self._received_ms = now_ms
+        self.fresh = self._age_ms < UNKNOWN_AGE_MS
+        self.head = head
+        self.signature = signature
 
     def merge(
         self, delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool], packed: Sequence[StoredEntry] | None = None
@@ -314,8 +324,7 @@ class HealthStream:
         if len(digests) > limit("stream_cells"):
             return MergeResult.OVERSIZED
         self.entries, self._digests, self.map_hash, self.size = {**base.entries, **changed}, digests, delta.map_hash, size
-        self.head, self.signature = delta.head, delta.signature
-        self._age_ms, self._received_ms, self.fresh = delta.age_ms, now_ms, delta.age_ms < UNKNOWN_AGE_MS
+        self._advance(delta.head, delta.signature, delta.age_ms, now_ms)
         return MergeResult.TAKEN
 
 

@@ -26,7 +26,7 @@ from scripts.simulation.run import RunPlan, simulate
 from scripts.simulation.scenario import LUN_KEY, SimulatedCluster
 from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
-from store.health.streams import HealthStream
+from store.health.streams import Head, HealthStream
 from store.replica.auth.members import MEMBER_PREFIX, member_value
 from store.replica.auth.revocation import Revocation
 from store.replica.clocks import join_clocks
@@ -159,6 +159,17 @@ def always_caught_up(patch: Patch) -> None:
 def age_is_not_carried(patch: Patch) -> None:
     """The age of a relayed heartbeat includes only its last hop."""
     patch.setattr(HealthStream, "age_ms", lambda stream, now_ms: max(0, now_ms - stream._received_ms))
+
+
+def overstated_age_believed(patch: Patch) -> None:
+    """A newer heartbeat gets the age that its relay claims, to which a paused relay has added its pause."""
+    advance = HealthStream._advance
+
+    def mutant(stream: HealthStream, head: Head, signature: bytes, age_ms: int, now_ms: int) -> None:
+        advance(stream, head, signature, age_ms, now_ms)
+        stream._age_ms = age_ms
+
+    patch.setattr(HealthStream, "_advance", mutant)
 
 
 def late_edits_forgotten(patch: Patch) -> None:
@@ -341,6 +352,7 @@ MUTANTS = {
     "zombie by time-out": Mutant(zombie_by_time_out, random_run, (5,)),
     "always caught up": Mutant(always_caught_up, rejoined, (9,)),
     "age is not carried": Mutant(age_is_not_carried, random_run, (6,)),
+    "overstated age believed": Mutant(overstated_age_believed, stopped, (6,)),
     "late edits forgotten": Mutant(late_edits_forgotten, behind_the_stable_clock, (1,)),
     "deletion not rewritten": Mutant(deletion_not_rewritten, lambda seed: behind_the_stable_clock(seed, deleted=True), (1,)),
     "digest outgrows a message": Mutant(digest_outgrows_a_message, many_edits, (7,)),

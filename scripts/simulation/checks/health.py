@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from apply.cells.node_maps import MapReader
 from gossip.events import Publish
@@ -14,6 +15,7 @@ from scripts.simulation.world.network import AgeErrors, Frame
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.world import World
 from store.health.matrix import Freshness
+from store.health.streams import Head, HealthStream
 
 HeartbeatId = tuple[bytes, int, int]
 ContentVersion = tuple[bytes, int, int]
@@ -22,6 +24,13 @@ SAMPLE_EVERY = 16
 """In a large simulation, only one in this many messages and publications is checked."""
 STEADY_MS = 20_000
 """This long after the last fault, no node may consider a running node offline."""
+
+
+class HeldHeartbeat(NamedTuple):
+    """The newest heartbeat that a machine has of a stream, and the age that it shows for it."""
+
+    head: Head
+    age_ms: int
 
 
 @dataclass(slots=True)
@@ -35,8 +44,8 @@ class ObservedHealth:
     readers: defaultdict[str, MapReader] = field(default_factory=lambda: defaultdict(MapReader))
     lag: dict[str, int] = field(default_factory=dict)
     """The maximum amount by which this machine underestimates the age of each stream, in milliseconds."""
-    before: dict[str, object] = field(default_factory=dict)
-    """The heads of the streams in an incoming frame, before the engine handled the frame."""
+    before: dict[str, HeldHeartbeat] = field(default_factory=dict)
+    """The heartbeats of the streams in an incoming frame, before the engine handled the frame."""
 
 
 class HealthChecks:
@@ -91,24 +100,43 @@ class HealthChecks:
         """Record the stream heads before the engine handles the frame."""
         if frame.ages:
             streams = machine.running.health.streams
-            self._observed[machine].before = {name: streams[name].head for name, _, _ in frame.ages if name in streams}
+            local_now = machine.now(self.world.now)
+            held = (streams[name] for name, _, _ in frame.ages if name in streams)
+            self._observed[machine].before = {stream.node: HeldHeartbeat(stream.head, stream.age_ms(local_now)) for stream in held}
 
     def after_frame(self, machine: Machine, frame: Frame) -> None:
-        """Check the ages that a frame updated. An age may only be too low by the frame's transit time plus the sender's own error."""
+        """Check the ages that a frame updated.
+
+        A newer heartbeat is never older than the one before it. An age may only be too low by the frame's transit time plus the sender's
+        own error, or by as much as that of the earlier heartbeat was.
+        """
         if not frame.ages:
             return
         streams, now, observed = machine.running.health.streams, self.world.now, self._observed[machine]
         for name, heartbeat, sender_error in frame.ages:
             stream = streams.get(name)
-            if stream is None or stream.head is observed.before.get(name) or not stream.fresh:
+            before = observed.before.get(name)
+            if stream is None or (before is not None and stream.head is before.head):
+                continue
+            inherited_error = self._check_not_older(machine, stream, before)
+            if not stream.fresh:
                 continue
             if (stream.head.actor, stream.head.epoch, stream.head.beat) != heartbeat:
                 continue
             lag = now - self._heartbeat_times[heartbeat] - stream.age_ms(machine.now(now))
-            allowed = max(0, sender_error) + now - frame.sent_ms
+            allowed = max(max(0, sender_error) + now - frame.sent_ms, inherited_error)
             if lag > allowed + 1:
                 self.fail(machine, f"the health of {name} appears {lag - allowed} ms more recent than is possible")
             observed.lag[name] = max(lag, 0)
+
+    def _check_not_older(self, machine: Machine, stream: HealthStream, before: HeldHeartbeat | None) -> int:
+        """Compare a stream's age with that of its previous heartbeat in this epoch. Return by how much that one was too low."""
+        if before is None or (before.head.actor, before.head.epoch) != (stream.head.actor, stream.head.epoch):
+            return 0
+        now = self.world.now
+        if (excess := stream.age_ms(machine.now(now)) - before.age_ms) > 0:
+            self.fail(machine, f"a newer heartbeat of {stream.node} appears {excess} ms older than the one before it")
+        return now - self._heartbeat_times.get((before.head.actor, before.head.epoch, before.head.beat), now) - before.age_ms
 
     def record_own_stream(self, machine: Machine) -> None:
         """Record any change to the machine's own stream. This is called after each event."""

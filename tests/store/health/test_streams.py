@@ -424,6 +424,22 @@ def test_an_age_adds_up_over_hops_without_any_shared_clock() -> None:
     assert second.age_ms(50) == 2_300  # a clock that stepped back makes nothing younger
 
 
+def test_a_newer_heartbeat_or_report_is_never_older_than_the_one_before_it() -> None:
+    source = own_stream()
+    source.report([cell("m1")], 0)
+    held = holder_of(source)
+    source.heartbeat(1_000)
+    assert receive_heartbeat(held, source, 20_000, 1_100) is MergeResult.BEAT
+    assert held.age_ms(1_100) == 1_100
+    source.report([cell("m1", "failed")], 2_000)
+    overstated = msgspec.structs.replace(source.stream.delta(None, 2_000), age_ms=20_000)
+    assert held.merge(overstated, 2_100, verify) is MergeResult.TAKEN
+    assert held.age_ms(2_100) == 2_100
+    first, _ = new_stream(overstated, 2_100, verify)
+    assert first is not None
+    assert first.age_ms(2_100) == 20_000
+
+
 def test_an_older_epoch_is_ignored_and_a_newer_one_starts_a_new_stream() -> None:
     old, new = own_stream(1), own_stream(2)
     old.report([cell("m1")], 0)
