@@ -25,6 +25,7 @@ from agent.cluster.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
 from agent.cluster.view.replication_lag import ReplicationLag
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.reported_storages import ReportedProxmoxLuns, ReportedProxmoxStorages, ReportedVolumeGroups
+from agent.cluster.view.san.fault_ages import FaultAgeTracker
 from agent.cluster.view.san.index import SanIndex
 from agent.cluster.view.san.link_ages import LinkAgeArrivals, recent_failures
 from agent.cluster.view.san.outages import SanOutages
@@ -88,6 +89,7 @@ class ClusterView(ReportedCells):
         self._proxmox_luns = ReportedProxmoxLuns()
         self._proxmox_luns.update(engine.health.streams)
         self.link_age_arrivals = LinkAgeArrivals()
+        self._fault_ages = FaultAgeTracker(self, clock_offsets)
         self.replication_lag = ReplicationLag(engine, self)
         self.matrix = Matrix(engine, self)
         self.json_cache = RowJsonCache(self.matrix, self, lambda: self.config, self.seq)
@@ -205,7 +207,10 @@ class ClusterView(ReportedCells):
     def san_causes(self) -> list[Cause]:
         """Return the causes of the failed and lost paths. While all maps are healthy, this builds no snapshot."""
         in_maintenance = list(self.san_outages.parts_in_maintenance().values())
-        return self.san_index.causes(lambda causes: recent_failures(self, causes), in_maintenance)
+        causes = self.san_index.causes(lambda causes: recent_failures(self, causes), in_maintenance, self._fault_ages.ages)
+        if not causes:
+            self._fault_ages.forget()
+        return causes
 
     def outages(self) -> Outages:
         """Return the causes that name a part of the SAN, with the findings that they and the parts in maintenance explain."""

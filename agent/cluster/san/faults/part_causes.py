@@ -40,6 +40,8 @@ class _Extent(NamedTuple):
         affected = f"{amount(self.luns, 'LUN')}, {amount(self.nodes, 'node')}"
         if self.truncated:
             return f"At least {self.paths_down} paths {place} are down ({affected})"
+        if self.paths_down == 1 and not self.failing:  # the others are those of silent nodes
+            return f"One path {place} is down ({affected})"
         if not self.failing:
             return f"{paths_of(self.paths_down)} {place} are down ({affected})"
         share = f"{self.paths_down} of {self.paths_down + self.paths_up}"
@@ -95,7 +97,7 @@ class PartCauses:
         parts = self._likely_parts(explanation.suspect)
         alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
         failing = parts[0].links & self._partly_down
-        links = explanation.suspect.links | failing
+        links = (explanation.suspect.links & self._faulty) | failing  # without those of silent nodes
         losses = [self._losses[index] for index in sorted({index for link in links for index in self._losses_on[link]})]
         direct = self._direct_losses(parts, links, is_down=not failing)
         affected = luns_by_node(losses, direct)

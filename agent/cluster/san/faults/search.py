@@ -1,21 +1,24 @@
 """The search for the causes of failed, lost and sick paths: the fewest parts of the SAN, or the LUNs, that explain them.
 
-The result depends only on the snapshot and on the parts in maintenance, so all nodes name the same causes.
+The result depends only on the snapshot, the parts in maintenance, and the order of the faults and the silent nodes' last reports. All
+nodes therefore name the same causes.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence, Set
+from typing import NamedTuple
 
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.checks.last_paths import with_certain_links
 from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.charges import Charges
-from agent.cluster.san.faults.cover import explain_links
+from agent.cluster.san.faults.cover import Explanation, explain_links
 from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.faults.losses import Loss, find_losses, looks_unmapped, luns_by_node, observed_groups, paths_left_of
 from agent.cluster.san.faults.overlaps import Overlaps
 from agent.cluster.san.faults.part_causes import BETWEEN_PARTS, PartCauses
 from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
+from agent.cluster.san.faults.silent_nodes import NO_AGES, FaultAges, LinkEvidence, as_last_reported, still_valid
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import PathState
@@ -31,39 +34,77 @@ _SICK_WORDING = {
 """The prefix of the ID, the condition of the paths, and the last sentence."""
 
 
-def find_causes(san: San, lun_name: Callable[[str], str] = str, in_maintenance: Sequence[Part] = ()) -> list[Cause]:
+class _LinkStates(NamedTuple):
+    """The links by the state of their paths. `partly_down` has the number of LUNs whose path is down on each link that is up."""
+
+    down: Set[Link]
+    failing: Set[Link]
+    good: Set[Link]
+    partly_down: Mapping[Link, int]
+
+    @property
+    def evidence(self) -> LinkEvidence:
+        return LinkEvidence(self.down | self.failing, self.good)
+
+
+def find_causes(
+    san: San, lun_name: Callable[[str], str] = str, in_maintenance: Sequence[Part] = (), ages: Mapping[PathState, FaultAges] = {}
+) -> list[Cause]:
     """Return the causes, the most serious first. `lun_name` returns the name to show for a WWID.
+
+    `ages` has those of the `FAILED`, `SICK` and `FLAPPING` links. Without them, the silent nodes' last reports are no evidence.
 
     A single path usually gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says
     it all. The down paths of a node in maintenance are ignored, but its working links still clear a part.
     """
-    down, observed = _down_causes(san, lun_name, in_maintenance), observed_groups(san)
+    down, observed = _down_causes(san, lun_name, in_maintenance, ages.get(PathState.FAILED, NO_AGES)), observed_groups(san)
     explained = {link for cause in down for link in cause.links | cause.failing_links}
-    sick = [_sick_cause(part, CauseKind.SICK) for part in trace_sick_paths(san, observed, PathState.SICK)]
+    slow = trace_sick_paths(san, observed, PathState.SICK, ages=ages.get(PathState.SICK, NO_AGES))
+    sick = [_sick_cause(part, CauseKind.SICK) for part in slow]
     # A node in maintenance may have restarted and forgotten the failures, so its links do not clear a flapping part.
     ignored = explained.union(link for link in san.links if san.nodes[link.node].maintenance)
-    sick += [_sick_cause(part, CauseKind.FLAPPING) for part in trace_sick_paths(san, observed, PathState.FLAPPING, ignored)]
+    flapping = trace_sick_paths(san, observed, PathState.FLAPPING, ignored, ages.get(PathState.FLAPPING, NO_AGES))
+    sick += [_sick_cause(part, CauseKind.FLAPPING) for part in flapping]
     return [*down, *sorted(sick, key=lambda cause: (-cause.paths, cause.id))]
 
 
-def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Sequence[Part]) -> list[Cause]:
-    losses = find_losses(san)
-    if not losses:
-        return []
+def _link_states(san: San, losses: Sequence[Loss]) -> _LinkStates:
     down = {link for loss in losses for link in loss.links if link in san.links and san.links[link].state is LinkState.DOWN}
-    unmapped = [loss for loss in losses if looks_unmapped(loss, down)]
     partly_down = _partly_down_links(san, losses, down)
     # One LUN's down path is usually no fault of its link. But the last path of a returning link still belongs to that outage.
     returning = {link for loss in losses if loss.group.pattern.arriving for link in loss.links}
     failing = {link for link, luns in partly_down.items() if luns > 1 or link in returning}
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
+    return _LinkStates(down, failing, good, partly_down)
+
+
+def _explain(san: San, current: LinkEvidence, in_maintenance: Sequence[Part], ages: FaultAges) -> list[Explanation]:
+    """Return the explanations of the `current` bad links. They may also have bad links of silent nodes."""
+    silent = as_last_reported(san, ages.reports)
+    last = _link_states(silent, find_losses(silent)).evidence
+    ever_good = current.good | last.good
+    parts = [_without_links_of_other_fabrics(san, part, ever_good) if part.kind is PartKind.FABRIC else part for part in san.parts]
+    valid = still_valid(parts, last, current, ages)
+    bad = current.bad | valid.bad
+    good = current.good | valid.good
+    explanations = Overlaps(san, bad, good, in_maintenance).corrected(explain_links(parts, bad, good))
+    return [explanation for explanation in explanations if not explanation.suspect.links.isdisjoint(current.bad)]
+
+
+def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Sequence[Part], ages: FaultAges) -> list[Cause]:
+    losses = find_losses(san)
+    if not losses:
+        return []
+    states = _link_states(san, losses)
+    down, failing, good, partly_down = states
+    unmapped = [loss for loss in losses if looks_unmapped(loss, down)]
     builder = PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
-    parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]
     planned = [with_certain_links(Exposures(san), part) for part in in_maintenance]
-    explanations = Overlaps(san, down | failing, good, planned).corrected(explain_links(parts, down | failing, good))
+    explanations = _explain(san, states.evidence, planned, ages)
     causes = [builder.build(explanation) for explanation in explanations]
     explanation_of = {cause.id: explanation for cause, explanation in zip(causes, explanations, strict=True)}
-    causes = [cause for cause in _without_guesses_about_one_lun(causes, losses, unplugged_ports(san)) if cause.paths > 1]
+    causes = _without_guesses_about_one_lun(causes, losses, unplugged_ports(san))
+    causes = [cause for cause in causes if cause.paths > 1 or len(explanation_of[cause.id].suspect.links) > 1]
     if len(explanations) > 1 and not all(cause.paths_left for cause in causes):
         charges = Charges(causes, planned)
         causes = [cause if cause.paths_left else builder.build(explanation_of[cause.id], charges) for cause in causes]

@@ -6,11 +6,13 @@ a sick path clears its parts. If it is merely idle, a narrower part is named, ab
 Two or more slow or erring paths give a cause of the kind `sick`, with the ID `sick:PART`. It has no event of its own.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Sequence, Set
 from typing import NamedTuple
 
 from agent.cluster.san.faults.cover import explain_links
+from agent.cluster.san.faults.losses import observed_groups
+from agent.cluster.san.faults.silent_nodes import NO_AGES, FaultAges, LinkEvidence, as_last_reported, still_valid
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part
 from agent.cluster.san.paths import Group, PathState
@@ -25,27 +27,41 @@ class SickPart(NamedTuple):
     groups: tuple[tuple[str, Group], ...]
 
 
-def trace_sick_paths(san: San, observed: Sequence[tuple[str, Group]], state: PathState, ignored: Set[Link] = frozenset()) -> list[SickPart]:
+def trace_sick_paths(
+    san: San, observed: Sequence[tuple[str, Group]], state: PathState, ignored: Set[Link] = frozenset(), ages: FaultAges = NO_AGES
+) -> list[SickPart]:
     """Return the fewest parts that explain the paths of the `observed` groups in this state.
 
     A single path is traced to no part. The `ignored` links count neither for nor against a part.
     """
-    counts: Counter[Link] = Counter()
+    groups = groups_by_link(san, observed, state)
+    current = _evidence(san, groups.keys(), ignored)
+    if not current.bad:
+        return []
+    silent = as_last_reported(san, ages.reports)
+    last_sick = groups_by_link(silent, observed_groups(silent), state).keys()
+    last = still_valid(san.parts, _evidence(silent, last_sick, ignored), current, ages)
+    traced = []
+    for explanation in explain_links(san.parts, current.bad | last.bad, current.good | last.good):
+        links = explanation.suspect.links.intersection(current.bad)
+        users = tuple(user for link in sorted(links) for user in groups[link])
+        traced.append(SickPart(explanation.suspect.parts, links, sum(len(group.luns) for _, group in users), users))
+    return [part for part in traced if part.paths > 1]
+
+
+def groups_by_link(san: San, observed: Sequence[tuple[str, Group]], state: PathState) -> dict[Link, list[tuple[str, Group]]]:
+    """Return the links with a path in this state, and the `observed` group of each such path."""
     groups: dict[Link, list[tuple[str, Group]]] = defaultdict(list)
     for node, group in observed:
         for path in group.pattern.paths:
             if path.state is not state:
                 continue
             link = Link(node, path.host_port, path.array_port)
-            if link in san.links and link not in ignored:
-                counts[link] += len(group.luns)
+            if link in san.links:
                 groups[link].append((node, group))
-    if not counts:
-        return []
-    good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in counts}
-    traced = []
-    for explanation in explain_links(san.parts, set(counts), good - ignored):
-        suspect = explanation.suspect
-        users = tuple(user for link in sorted(suspect.links) for user in groups[link])
-        traced.append(SickPart(suspect.parts, suspect.links, sum(counts[link] for link in suspect.links), users))
-    return [part for part in traced if part.paths > 1]
+    return groups
+
+
+def _evidence(san: San, sick: Set[Link], ignored: Set[Link]) -> LinkEvidence:
+    up = {link for link, status in san.links.items() if status.state is LinkState.UP}
+    return LinkEvidence(sick - ignored, up - sick - ignored)

@@ -11,12 +11,13 @@ from typing import Protocol
 
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.faults.search import find_causes
+from agent.cluster.san.faults.silent_nodes import FaultAges
 from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.nvme_sources import ages_by_ends, nvme_sources, with_sources
 from agent.cluster.san.parts import Link, Part
-from agent.cluster.san.paths import Group, LinkTimes, Pattern, SanNode
+from agent.cluster.san.paths import Group, LinkTimes, PathState, Pattern, SanNode
 from agent.cluster.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns, with_direct_ports
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.maintenance import Maintenance
@@ -194,6 +195,7 @@ class SanIndex:
         self._min_paths: tuple[ConfigView, _MinPaths] | None = None
         self._san: San | None = None
         self._causes: tuple[San, ConfigView, Sequence[Part], list[Cause]] | None = None
+        self._ages: Mapping[PathState, FaultAges] = {}
         self._with_unconfirmed: tuple[frozenset[Link], list[Cause]] | None = None
 
     def snapshot(self) -> San:
@@ -235,15 +237,24 @@ class SanIndex:
         return any(index.may_have_down_paths() and freshness[name] is Freshness.FRESH for name, index in self._nodes.items())
 
     def causes(
-        self, find_recent: Callable[[list[Cause]], frozenset[Link]] = lambda _causes: frozenset(), in_maintenance: Sequence[Part] = ()
+        self,
+        find_recent: Callable[[list[Cause]], frozenset[Link]],
+        in_maintenance: Sequence[Part],
+        find_ages: Callable[[San], Mapping[PathState, FaultAges]],
     ) -> list[Cause]:
-        """Return the current causes. The caller must not change the list. `find_recent` returns their links that have just failed."""
+        """Return the current causes. The caller must not change the list.
+
+        `find_recent` returns their links that have just failed. `find_ages` is `FaultAgeTracker.ages`.
+        """
         if not self.has_down_paths():
             self._causes = self._with_unconfirmed = None
             return []
         san, config = self.snapshot(), self._view.config
+        if (ages := find_ages(san)) != self._ages:
+            self._ages = ages
+            self._causes = None
         if self._causes is None or self._causes[0] is not san or self._causes[1] is not config or self._causes[2] != in_maintenance:
-            self._causes = (san, config, in_maintenance, find_causes(san, config.command_name, in_maintenance))
+            self._causes = (san, config, in_maintenance, find_causes(san, config.command_name, in_maintenance, ages))
             self._with_unconfirmed = None
         causes = self._causes[3]
         if not (recent := find_recent(causes)):

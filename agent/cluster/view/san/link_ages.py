@@ -29,6 +29,7 @@ class LinkAgeArrivals:
 
     def __init__(self) -> None:
         self._arrivals: dict[str, tuple[StoredEntry, float]] = {}
+        self._changed: set[str] = set()
 
     def update(self, streams: Mapping[str, HealthStream], names: Iterable[str], now: float) -> None:
         """Record the reports of these nodes."""
@@ -36,8 +37,16 @@ class LinkAgeArrivals:
             entry = streams[name].entries.get(LINK_AGES_CELL) if name in streams else None
             if entry is None:
                 self._arrivals.pop(name, None)
-            elif name not in self._arrivals or self._arrivals[name][0] is not entry:
+                self._changed.discard(name)
+            elif name not in self._arrivals:
                 self._arrivals[name] = (entry, now)
+            elif self._arrivals[name][0] is not entry:
+                self._arrivals[name] = (entry, now)
+                self._changed.add(name)
+
+    def has_seen_change(self, name: str) -> bool:
+        """Return whether the node's report has replaced another one here. The first may have been written long before it arrived."""
+        return name in self._changed
 
     def elapsed(self, name: str, entry: StoredEntry, now: float) -> float:
         """Return the seconds that have certainly passed since the node wrote this report."""

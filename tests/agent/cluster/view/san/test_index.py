@@ -27,6 +27,10 @@ ARRAY_PORT = "fc:5001438000000001"
 FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
 
 
+def causes_of(index):
+    return index.causes(lambda _causes: frozenset(), (), lambda _san: {})
+
+
 def with_state(cell: Cell, state: str, *reasons: Any) -> Cell:
     return Cell(cell.kind, cell.id, state, reasons, cell.detail, cell.measures)
 
@@ -90,7 +94,7 @@ def test_a_disk_without_a_map_is_listed_but_does_not_clear_a_dead_port() -> None
     index = SanIndex(FakeView().report("n1", FACTS, map_cell("a", ONE_DOWN), map_cell("b", ONE_DOWN), *direct))
     node = index.snapshot().nodes["n1"]
     assert node.complete and [group.luns for group in node.groups if group.pattern.attachment is LunAccess.DIRECT] == [{"d"}]
-    assert [(cause.id, cause.kind) for cause in index.causes()] == [("fc:5001438000000001", "down")]
+    assert [(cause.id, cause.kind) for cause in causes_of(index)] == [("fc:5001438000000001", "down")]
 
 
 def test_the_report_of_an_older_agent_or_of_none_is_incomplete() -> None:
@@ -166,7 +170,7 @@ def test_the_incremental_index_equals_a_fresh_one(steps: list[tuple[str, str, st
                 view.configure(1 + classes.count("active"), **{wwid: 3})
         fresh = SanIndex(view).snapshot()
         if read != "nothing":
-            assert index.causes() == find_causes(fresh)
+            assert causes_of(index) == find_causes(fresh)
         if read == "snapshot":
             assert (index.snapshot().nodes, index.snapshot().parts) == (fresh.nodes, fresh.parts)
 
@@ -190,7 +194,7 @@ def test_patterns_are_computed_per_situation_and_not_while_all_is_healthy(monkey
     for node in ("n1", "n2", "n3"):
         view.report(node, *(map_cell(f"lun{number}") for number in range(200)))
     index = SanIndex(view)
-    assert index.causes() == [] and not decoded
+    assert causes_of(index) == [] and not decoded
     view.report("n1", map_cell("lun0", ONE_DOWN))
     san = index.snapshot()
     assert len(decoded) == 4

@@ -1,0 +1,58 @@
+"""The last report of a silent node chooses between the causes of an older fault, and of no other."""
+
+import pytest
+
+from agent.cluster.san.faults.search import find_causes
+from agent.cluster.san.faults.silent_nodes import FaultAges
+from agent.cluster.san.paths import PathState
+from tests.agent.cluster.san.scenarios import TWO_PATHS, scenario
+
+SILENCE = 500
+"""The age of the last report."""
+
+
+def causes(site, state=PathState.FAILED, **seconds_before_silence):
+    """Return the causes if the links of each named node have been bad for so long before the last report of the others."""
+    san = site.san()
+    links = {link: SILENCE + seconds_before_silence[link.node] for link in san.links if link.node in seconds_before_silence}
+    reports = {name: SILENCE for name, node in san.nodes.items() if not node.fresh}
+    return find_causes(san, ages={state: FaultAges(links, reports)})
+
+
+def ids(found):
+    return sorted(cause.id for cause in found)
+
+
+@pytest.mark.parametrize("state", [PathState.FAILED, PathState.SICK, PathState.FLAPPING])
+@pytest.mark.parametrize(("first", "last", "is_cleared"), [(60, 60, True), (60, 1, True), (59, 59, False), (3600, -1, False)])
+def test_working_paths_clear_a_part_only_of_a_fault_that_their_node_would_have_noticed(state, first, last, is_cleared):
+    site = scenario(cabling=TWO_PATHS).set(state, node=("n1", "n2"), host="h1")
+    of_host_ports = ids(find_causes(site.san()))
+    without_n3 = ids(find_causes(site.silence("n3").san()))
+    assert (len(of_host_ports), len(without_n3)) == (2, 1)
+    assert ids(causes(site, state, n1=first, n2=last)) == (of_host_ports if is_cleared else without_n3)
+
+
+@pytest.mark.parametrize("state", [PathState.FAILED, PathState.SICK, PathState.FLAPPING])
+@pytest.mark.parametrize(("seconds", "is_shared"), [(1, True), (-1, False)])
+def test_bad_paths_keep_a_shared_cause_but_do_not_widen_a_later_fault(state, seconds, is_shared):
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(state, target="a0")
+    [shared] = find_causes(site.san())
+    [cause] = causes(site.silence("n2"), state, n1=seconds)
+    assert (cause.id == shared.id) == is_shared
+    assert (cause.paths, list(cause.affected)) == (20, ["n1"])
+    assert {link.node for link in cause.links | cause.sick_links} == {"n1"}
+
+
+def test_the_fault_of_only_a_silent_node_has_no_cause():
+    site = scenario().set(PathState.FAILED, node="n3", host="h1").set(PathState.FAILED, node="n1", host="h2")
+    own = [cause.id for cause in find_causes(site.san()) if "n1" in cause.affected]
+    assert ids(causes(site.silence("n3"), n1=100)) == own
+
+
+def test_the_last_known_path_of_a_shared_cause_keeps_it():
+    site = scenario(nodes=2, luns=1, cabling=TWO_PATHS).set(PathState.FAILED, target="a0")
+    [shared] = find_causes(site.san())
+    [cause] = causes(site.silence("n2"), n1=100)
+    assert (cause.id, cause.paths) == (shared.id, 1)
+    assert cause.message.startswith("One path to array port")
