@@ -1,5 +1,6 @@
 """Grouping of findings (diagnosed problems) for display: one that several LUNs or nodes share is reported once, with their names."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from store.codes.finding import Finding, Subject
@@ -7,6 +8,9 @@ from store.errors import abbreviate_list, list_nodes
 
 _MAX_LISTED = 3
 _TITLES = {Subject.LUN: "", Subject.STORAGE: "storage ", Subject.SUBSYSTEM: ""}
+_PLURAL_VERBS = {"is": "are", "has": "have", "does": "do", "could": "could", "cannot": "cannot"}
+_FURTHER_SINGULAR = re.compile(r"[,;]|\b(it|its|and (is|has|does))\b")
+"""A further clause or a pronoun, which may refer to one node too."""
 _NONE = ("",)
 """Placeholder for the ids or the nodes of a finding that has none."""
 
@@ -45,12 +49,24 @@ def _merge(findings: Sequence[Finding], name_of: Callable[[str], str], aliases: 
             [name_of(name) if first.about is Subject.LUN else name for name in ids], _MAX_LISTED
         )
         location = " on ".join(filter(str.strip, (title, list_nodes(nodes, node_count, _MAX_LISTED))))
-        message = f"{location}: {first.message}" if location else first.message
+        message = _about_several_nodes(first.message) if len(nodes) > 1 else first.message
+        message = f"{location}: {message}" if location else message
         first_arguments = arguments.get(ids[0], ()) if ids else ()
         alias = aliases.get(ids[0], "") if ids and first.about is Subject.LUN else ""
         merged = first._replace(message=message, ungrouped_message=first.message, ids=ids, nodes=nodes)
         sources = tuple(source for item in findings for source in item.sources if source.node in nodes) if first.sources else ()
         yield merged._replace(arguments=first_arguments, alias=alias, sources=sources)
+
+
+def _about_several_nodes(message: str) -> str:
+    """Reword a message whose subject is "the node". Return any other message unchanged."""
+    predicate = message.removeprefix("the node ")
+    verb, _, rest = predicate.partition(" ")
+    if predicate == message or verb not in _PLURAL_VERBS:
+        return message
+    if _FURTHER_SINGULAR.search(rest):
+        return f"each node {predicate}"
+    return f"the nodes {_PLURAL_VERBS[verb]} {rest}"
 
 
 def _groups(findings: Sequence[Finding]) -> list[_Group]:

@@ -3,13 +3,14 @@
 from itertools import product
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cluster.diagnosis.grouping import group_findings
 from scripts.reference.situations import lun_cell
 from store.codes.finding import Subject, finding
-from store.codes.maps import PATH_FAILED, SINGLE_PATH
+from store.codes.maps import PATH_FAILED, REPORTER_OFFLINE, SINGLE_PATH
 
 
 def failed(wwid, *nodes):
@@ -21,6 +22,23 @@ def test_the_groups_contain_exactly_the_affected_pairs(pairs):
     grouped = group_findings([failed(wwid, node) for wwid, node in sorted(pairs)], str)
     assert sorted(pair for each in grouped for pair in product(each.ids, each.nodes)) == sorted(pairs)
     assert len(grouped) <= min(len({wwid for wwid, _ in pairs}), len({node for _, node in pairs}))
+
+
+@pytest.mark.parametrize(
+    ("singular", "plural"),
+    [
+        ("the node is offline", "the nodes are offline"),
+        ("the node has not reported yet", "the nodes have not reported yet"),
+        ("the node is online, but lacks a change", "each node is online, but lacks a change"),
+        ("the node could not check its devices", "each node could not check its devices"),
+        ("the node's report is too large", "the node's report is too large"),
+    ],
+)
+def test_a_message_about_several_nodes_has_the_plural(singular, plural):
+    findings = [finding(REPORTER_OFFLINE, singular, nodes=[node]) for node in ("n2", "n3")]
+    (one,) = group_findings(findings[:1], str)
+    (both,) = group_findings(findings, str)
+    assert (one.message, both.message, both.ungrouped_message) == (f"n2: {singular}", f"n2, n3: {plural}", singular)
 
 
 def test_an_unrelated_fault_does_not_disappear_in_a_large_one():
