@@ -787,3 +787,10 @@ def test_every_part_is_accessible_on_a_small_screen(nodes: list[Node], panel: An
             page.locator(".part:visible button[aria-expanded]").first.click()
         accessible(page)
     assert page.evaluate("document.documentElement.lang") == ("de" if "locale" in options else "en")
+
+
+def test_the_options_of_a_lun_without_any_open_with_fields(nodes: list[Node], panel: Callable[..., Page]) -> None:
+    page = panel(nodes[0], "luns")
+    page.get_by_role("button", name=f"Options of {LUN_B}").click()
+    expect(page.locator(".lun-options .option").first).to_be_visible()
+    expect(page.locator(".lun-options details[open]")).to_have_count(1)

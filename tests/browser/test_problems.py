@@ -57,13 +57,21 @@ def test_many_problems_are_folded_and_other_panels_show_one_line(cluster: Cluste
     expect(shown.first).to_be_in_viewport()
 
 
+def test_a_title_has_a_capital_letter_unless_it_begins_with_a_name(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], "#/overview", loses=True).page
+    with_names = ["n2: the node is offline.", "a on n2: a path has failed.", "multipathd is slow."]
+    messages = ["conflicting changes to LUN vm-04.", *with_names]
+    show_problems(page, [problem(number, message=message) for number, message in enumerate(messages)])
+    expect(page.locator(".problem h2")).to_have_text(["Conflicting changes to LUN vm-04.", *with_names])
+
+
 def test_german_problems_keep_what_only_the_agent_can_say(cluster: Cluster, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
     of_cause = problem(2, cause="host:n2", paths_left=3, standard_step="down")
     show_problems(page, [problem(1, "error", code="no-paths", io_waits=True), of_cause], causes=[cause])
     error, warning = page.locator(".problem").first, page.locator(".problem").last
-    expect(error.get_by_role("heading")).to_have_text("die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
+    expect(error.get_by_role("heading")).to_have_text("Die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
     expect(error.locator("[lang=en]")).to_have_text(["Problem 1.", "Step 1."])
     expect(warning).to_contain_text("Die LUNs ohne weiteren Fehler haben noch mindestens 3 Pfade.")
     expect(warning).to_contain_text("Prüfen Sie diese Komponente")

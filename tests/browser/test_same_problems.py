@@ -23,7 +23,7 @@ def test_two_faults(cluster, visit, accessible, seed):
     expect(page.locator(".problem .problem-id")).to_have_text([problem["id"] for problem in problems])
     for index, problem in enumerate(problems):
         card = page.locator(".problem").nth(index)
-        expect(card.locator("h2")).to_have_text(problem["message"].replace("`", ""))
+        expect(card.locator("h2")).to_have_text(problem["message"].replace("`", ""), ignore_case=True)
         expect(card).to_have_attribute("data-state", {"error": "failed", "warning": "degraded", "info": "pending"}[problem["severity"]])
         assert (card.locator(".problem-accept").get_attribute("hidden") is None) == problem["acceptable"]
         assert_guests_without_disk(card, problem)
@@ -35,7 +35,7 @@ def test_two_faults(cluster, visit, accessible, seed):
     expect(page.locator(".audit-checks .problem-id")).to_have_text([problem["id"] for problem in findings])
     for problem in findings:
         entry = page.locator(".audit-checks > li", has=page.locator(".problem-id", has_text=problem["id"]))
-        expect(entry).to_contain_text(problem["message"].replace("`", ""))
+        expect(entry).to_contain_text(problem["message"].replace("`", ""), ignore_case=True)
         assert_guests_without_disk(entry, problem)
     expect(page.locator(".audit-checks").first).not_to_contain_text("may lose access")
     accessible(page)

@@ -57,6 +57,17 @@ def test_16_nodes_and_16_array_ports_are_readable_and_work_with_the_keyboard(clu
     expect(page.locator(".san-selected")).to_be_hidden()
 
 
+def test_a_node_in_maintenance_is_marked_and_its_down_paths_are_counted_apart(cluster: Cluster, visit: Any, accessible: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True).page
+    window = {"kind": "node", "id": "pve03", "title": "node pve03", "since": "2026-01-05T10:00:00Z", "expires": None, "reason": ""}
+    show_problems(page, [], maintenance=[window], watched={"paths": {"up": 4160, "down": 640}})
+    open_large_san(page, links=[link | {"paths_down": 40 * (link["state"] == "down")} for link in large_san()["links"]])
+    expect(page.locator(".san .panel-head")).to_contain_text("80 of the down paths are on pve03 (in maintenance)")
+    expect(page.locator(".san-group[data-maintenance]")).to_have_attribute("aria-label", "pve03, in maintenance")
+    expect(page.get_by_role("row", name="Array port CT1.FC2")).to_contain_text("40 of the down paths are on pve03")
+    accessible(page)
+
+
 def test_a_yes_is_withdrawn_on_a_change_and_a_late_yes_is_ignored(cluster: Cluster, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page

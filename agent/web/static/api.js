@@ -110,12 +110,18 @@ export function read(path, { accept = "application/json" } = {}) {
  *
  * `digest` is the version that the write is based on. With `dryRun`, the agent validates the request and writes nothing. `waitsMs` is how
  * long the agent may wait for other nodes, and extends the timeout.
+ *
+ * The shell shows the warnings of the response, except in a dry run. `shown` has those that the user has already seen in a preview.
+ * Return `{body, digest, unreplicated}`. `unreplicated` is true if the node has saved the change while it reaches no other node.
  */
-export function write(method, path, { body, text, digest, dryRun = false, query = {}, waitsMs } = {}) {
+export async function write(method, path, { body, text, digest, dryRun = false, query = {}, waitsMs, shown = [] } = {}) {
   const parameters = new URLSearchParams(query);
   if (dryRun) parameters.set("dry_run", "true");
   const search = parameters.size ? `?${parameters}` : "";
-  return request(method, path + search, async (response) => ({ body: await response.json(), digest: etagOf(response) }), { body, text, digest, waitsMs });
+  const parse = async (response) => ({ body: await response.json(), digest: etagOf(response), unreplicated: response.headers.has("Pathmesh-Unreplicated") });
+  const result = await request(method, path + search, parse, { body, text, digest, waitsMs });
+  if (!dryRun) dispatchEvent(new CustomEvent("pathmesh:written", { detail: { ...result, shown } }));
+  return result;
 }
 
 /** Open an event stream and return its body as a stream of bytes. `signal` aborts it. */

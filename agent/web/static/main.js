@@ -15,6 +15,7 @@ import { setTabTitle, startTabCounter } from "./tab_counter.js";
 import { commandText, messageText, messageView } from "./widgets/command.js";
 import { dialog } from "./widgets/dialog.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
+import { showWriteWarnings } from "./write_warnings.js";
 
 /** The panel that displays each API resource, by the first path segment after `/v1/`. */
 const PANEL_BY_RESOURCE = {
@@ -228,6 +229,7 @@ loaders.recovered = (error) => dismissErrors((shownError) => formatError(shownEr
 app.self.on("changed", showSelf);
 app.headlines.on("changed", showVerdict);
 addEventListener("hashchange", route);
+addEventListener("pathmesh:written", ({ detail }) => showWriteWarnings(detail));
 // Ask before the user leaves the page with unsaved input.
 let leaving = false;
 addEventListener("beforeunload", (event) => !leaving && unsavedPanels().length && event.preventDefault());

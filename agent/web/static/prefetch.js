@@ -8,14 +8,13 @@ const MAX_AGE_MS = 5000;
 
 /** The modules that each panel needs beyond those of `index.html`. Requesting them together saves a round trip for each level of imports. */
 const OVERVIEW_MODULES = [
-  "panels/overview.js", "overview/problems.js", "overview/summary.js", "multipath/guests.js", "problems/accept.js",
+  "panels/overview.js", "overview/problems.js", "overview/summary.js", "problems/accept.js",
   "widgets/accept_form.js",
 ];
 const MULTIPATH_MODULES = [
   "panels/multipath.js", "multipath/cells.js", "multipath/columns.js", "multipath/grid.js", "multipath/matrix.js",
   "multipath/node_pager.js", "multipath/part_filter.js", "multipath/query.js", "widgets/lun_search.js",
   "multipath/input/cursor.js", "multipath/input/pointer.js", "multipath/row_offsets.js", "multipath/row_view.js",
-  "multipath/guests.js",
 ];
 
 const pending = new Map();

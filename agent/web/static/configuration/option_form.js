@@ -121,6 +121,7 @@ export class OptionForm {
   #groups = new Map();
   #searchText = "";
   #order = [];
+  #isNew = true;
 
   constructor({ model, read, before, write, skip = [], search = false, level = 3 }) {
     this.#source = { model: model.filter(({ name }) => !skip.includes(name)), read, before, write, skip, level };
@@ -149,6 +150,9 @@ export class OptionForm {
     // Options that are set in the saved configuration are always visible. Typing never moves a field.
     this.#order = options.map(({ name, group, required }) => ({ group, field: this.#fields.get(name), first: Boolean(required || name in saved || unknownNames.includes(name)) }));
     this.#arrange();
+    // A form in which no option is set would otherwise open without a single field.
+    if (this.#isNew && !this.#order.some(({ first }) => first)) this.list.querySelector("details")?.setAttribute("open", "");
+    this.#isNew = false;
   }
 
   /** Focus the control of an option. */

@@ -14,7 +14,7 @@ import { dryRunView, dryRunWrites } from "./tabs/preview.js";
  *
  * `removed` lists the deleted keys, and `unlisted` the LUNs that are removed from the allow-list on all hosts.
  *
- * `send(query)` performs the write and returns the response body. Input since the capture stays pending on top of the saved version.
+ * `send(query, shown)` performs the write and returns the result of `write`. Input since the capture stays pending on top of the saved version.
  *
  * If the response is lost, `isSavedIn(theirs)` returns whether a version loaded later contains the whole write, and `settle(theirs)`
  * rebases onto that version.
@@ -33,12 +33,13 @@ function sectionsWrite(draft, reason) {
     ...request,
     removed: draft.touched.filter((key) => draft.status(key) === "removed"),
     unlisted: draft.touched.filter((key) => draft.unlists(key)),
-    async send(query) {
-      const { body, digest } = await write(request.method, request.path, { ...request.content, digest: request.digest, query });
+    async send(query, shown) {
+      const result = await write(request.method, request.path, { ...request.content, digest: request.digest, query, shown });
+      const { digest } = result;
       const latest = await read("/v1/config").catch(() => null);
       // If another write followed or the reload failed, base the draft on what was sent until the next merge or reload.
       draft.markSaved(pending, latest?.digest === digest ? parseDocument(latest.body) : draft.document(pending), digest);
-      return body;
+      return result;
     },
     isSavedIn: ({ document }) => draft.isSavedIn(pending, document),
     settle: ({ document, digest }) => draft.markSaved(pending, document, digest),
@@ -55,10 +56,10 @@ function overridesWrite(overrides, reason) {
     ...request,
     removed: text === "" ? ["overrides"] : [],
     unlisted: [],
-    async send(query) {
-      const { body, digest } = await write(request.method, request.path, { ...request.content, digest: baseDigest, query: { ...request.query, ...query } });
-      overrides.rebase(text, digest, overrides.text === typed ? text : overrides.text);
-      return body;
+    async send(query, shown) {
+      const result = await write(request.method, request.path, { ...request.content, digest: baseDigest, query: { ...request.query, ...query }, shown });
+      overrides.rebase(text, result.digest, overrides.text === typed ? text : overrides.text);
+      return result;
     },
     isSavedIn: (theirs) => theirs.text === text,
     settle: ({ textDigest }) => overrides.rebase(text, textDigest, overrides.text),

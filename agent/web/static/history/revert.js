@@ -16,6 +16,7 @@ export async function revert(app, edit) {
   const path = `/v1/history/${segment(edit)}`;
   const preview = h("div", { class: "revert-preview", tabindex: 0, role: "group", "aria-label": t("history.revert.what") });
   let digest;
+  let shown;
   const choice = new CanaryChoice(app, async (query) => (await dryRunWrites([{ method: "POST", path: `${path}/revert`, content: { body: {} }, digest }], query))[0]);
 
   async function loadPreview() {
@@ -23,6 +24,7 @@ export async function revert(app, edit) {
     digest = original.digest;
     choice.element.hidden = !original.body.keys.some(affectsHosts);
     const { body } = await write("POST", `${path}/revert`, { body: {}, digest, dryRun: true });
+    shown = body.warnings;
     const lines = unifiedLines(body.diff);
     fill(preview,
       lines.length ? diffView(lines) : h("p", { class: "muted" }, t("history.revert.no-diff")),
@@ -41,7 +43,7 @@ export async function revert(app, edit) {
     collect: () => ({ reason: reason.value }),
     confirm: async (body) => {
       try {
-        ({ body: result } = await write("POST", `${path}/revert`, { body, digest, query: choice.query }));
+        ({ body: result } = await write("POST", `${path}/revert`, { body, digest, query: choice.query, shown }));
       } catch (error) {
         if (error.status !== 412) throw error;
         await loadPreview();

@@ -36,7 +36,8 @@ export class Timeline {
     this.element = h("div", { class: "card timeline" },
       h("div", { class: "timeline-scroller", tabindex: 0, role: "group", "aria-label": t("incidents.timeline") }, this.axis, h("div", { class: "timeline-body" }, this.backdrop, this.rows)),
       h("ul", { class: "timeline-legend muted", "aria-label": t("san.legend") },
-        LEGEND.map((style) => h("li", {}, stateIcon(style), t(`incidents.style.${style}`))), h("li", {}, h("span", { class: "unobserved" }), t("incidents.style.unobserved"))));
+        LEGEND.map((style) => h("li", {}, stateIcon(style), t(`incidents.style.${style}`))),
+        h("li", {}, h("span", { class: "pause" }), t("incidents.style.pause")), h("li", {}, h("span", { class: "unobserved" }), t("incidents.style.unobserved"))));
   }
 
   /** Draw a response of `/v1/incidents`. `selected` is the ID of an incident. */
@@ -58,8 +59,11 @@ export class Timeline {
     syncChildren(this.rows, rows, ([key]) => key, () => this.#createRow(), ({ children: [label, track] }, [, own]) => {
       text(label.firstElementChild, own.at(-1).subject.name);
       text(label.lastElementChild, own.length > 1 ? t("shell.times", { n: own.length }) : "");
-      syncChildren(track, own, ({ id }) => id, ({ id }) => h("span", { class: "timeline-bar", "data-incident": id }, stateIcon("unknown")),
-        (bar, incident) => paintBar(place(bar, incident.start, incident.end), incident, incident.id === selected));
+      syncChildren(track, own, ({ id }) => id, ({ id }) => h("span", { class: "timeline-bar", "data-incident": id }, stateIcon("unknown"), h("span", { class: "timeline-failures" })),
+        (bar, incident) => {
+          paintBar(place(bar, incident.start, incident.end), incident, incident.id === selected);
+          paintFailures(bar, incident, (time) => percent(time ?? to));
+        });
     });
   }
 
@@ -79,6 +83,20 @@ function paintBar(bar, incident, isSelected) {
   for (const styled of [bar, bar.firstElementChild]) attr(styled, "data-state", incidentStyle(incident));
   attr(bar, "data-selected", isSelected);
   attr(bar, "title", escapeInvisible(`${formatTime(incident.start)} · ${durationText(incident)} · ${incident.what}`));
+}
+
+/** Fill only the times of the failures, if an incident has pauses. `percent(time)` returns a position on the axis. */
+function paintFailures(bar, { start, end, failures, down_periods: periods = [] }, percent) {
+  const left = percent(start);
+  const width = percent(end) - left;
+  attr(bar, "data-pauses", periods.length > 0 ? "known" : failures > 1 ? "unknown" : null);
+  const visible = periods.filter((period) => width > 0 && percent(period.end) > 0 && percent(period.start) < 100);
+  fill(bar.lastElementChild, visible.map((period) => {
+    const segment = h("span");
+    segment.style.setProperty("--start", `${(100 * (percent(period.start) - left)) / width}%`);
+    segment.style.setProperty("--end", `${(100 * (percent(period.end) - left)) / width}%`);
+    return segment;
+  }));
 }
 
 function ticksOf(from, to) {

@@ -181,7 +181,18 @@ class Configuration {
     this.#uncertainWrites = [];
     this.#validation = { problems: [], error: null };
     if (!this.#dirty) this.bar.reason = "";
-    this.#app.notice(t("configuration.saved"));
+    this.#showSaved({ unreplicated: this.#reachesNoPeer });
+  }
+
+  /** Whether the cluster has other nodes, and none of them is online. This stands in for a response that was lost. */
+  get #reachesNoPeer() {
+    const peers = (this.#app.nodes.value?.nodes ?? []).filter(({ node, state }) => node !== this.#app.me?.node && state !== "left" && state !== "retired");
+    return peers.length > 0 && !peers.some(({ state }) => state === "online");
+  }
+
+  #showSaved({ unreplicated, asTrial = false }) {
+    if (unreplicated) this.#app.notice(t("configuration.saved-here"));
+    else this.#app.notice(t(asTrial || this.#app.trials.value?.trials.length ? "trial.saved" : "configuration.saved"));
   }
 
   get #outdated() {
@@ -309,9 +320,10 @@ class Configuration {
     const writes = this.#writes(reason);
     this.#update();
     try {
-      if (await this.#write(writes, asTrial)) {
+      const outcome = await this.#write(writes, asTrial);
+      if (outcome) {
         if (this.bar.reason === reason) this.bar.reason = "";
-        this.#app.notice(t(asTrial || this.#app.trials.value?.trials.length ? "trial.saved" : "configuration.saved"));
+        this.#showSaved({ ...outcome, asTrial });
       }
       this.#onEdit(); // the user may have typed during the save
     } catch (error) {
@@ -323,6 +335,7 @@ class Configuration {
     }
   }
 
+  /** Return `{unreplicated}` if all writes were saved, or false if the user has not confirmed them. */
   async #write(writes, asTrial) {
     const results = await dryRunWrites(writes, { preview: true });
     const refused = results.find((result) => result instanceof Problem);
@@ -334,10 +347,14 @@ class Configuration {
       else if (!(await confirmWrites(writes, results, this.#names))) return false;
       if (query === null) return false;
     }
+    // A dry run with a warning has led to a dialog that lists it.
+    const shown = results.flatMap(({ warnings }) => warnings);
+    let unreplicated = false;
     for (const write of writes) {
       try {
-        const { trial } = await write.send(query);
-        if (trial) trialCards(this.#app).conduct(trial);
+        const result = await write.send(query, shown);
+        unreplicated ||= result.unreplicated;
+        if (result.body.trial) trialCards(this.#app).conduct(result.body.trial);
       } catch (error) {
         if (error.uncertain) this.#uncertainWrites = [{ ...write, error }];
         throw error;
@@ -345,7 +362,7 @@ class Configuration {
       this.#uncertainWrites = this.#uncertainWrites.filter(({ path }) => path !== write.path);
       this.#validation = { problems: [], error: null };
     }
-    return true;
+    return { unreplicated };
   }
 
   /** Report that the save was postponed. No dialog opens over another panel, and the user must not assume that everything was saved. */

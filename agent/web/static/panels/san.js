@@ -61,14 +61,14 @@ class SanPanel {
 
   #paint() {
     if (!this.#visible || this.#source.value === null) return;
-    const model = new SanModel(this.#source.value);
+    const model = new SanModel(this.#source.value, this.#app.headlines.maintenance);
     this.empty.hidden = model.parts.length > 0;
     this.layout.hidden = model.parts.length === 0;
     const nodes = new Set(model.links.map(({ node }) => node)).size;
     const counts = ["fabric", "controller", "array-port"].map((kind) => [kind, model.ofKind(kind).length]).filter(([, n]) => n > 0);
     const { headlines } = this.#app;
     const down = headlines.watched.paths?.down;
-    const paths = down ? [t("san.paths-down", { down, n: headlines.total("paths") })] : [];
+    const paths = down ? [t("san.paths-down", { down, n: headlines.total("paths") }), model.maintenanceNote(model.links)].filter(Boolean) : [];
     text(this.summary, [t("san.count.node", { n: nodes }), ...counts.map(([kind, n]) => t(`san.count.${kind}`, { n })), ...paths].join(" · "));
     for (const view of [this.selection, this.table, this.traffic, this.diagram]) view.update(model, this.#selected);
   }

@@ -10,6 +10,10 @@ export const SEVERITY_STATES = { error: "failed", warning: "degraded", info: "pe
 const MAX_NAMES = 4;
 /** A problem that may have begun earlier has no duration until it has been observed for this long. */
 const MIN_INEXACT_SECONDS = 10;
+/** The first word of a sentence that begins with a program, a setting or a file, whose spelling must not change. */
+const TECHNICAL_WORD = /^(multipathd?|iscsid|udev|pvresize|fstab)\b|^\S*[-_./]\w/;
+/** The first words of the agent's messages that are no names. Any other message may begin with the name of a node or a LUN. */
+const PLAIN_WORD = /^(the|this|an?|another|all|no|conflicting|changes|some|several|two) (?!(on|and) )/;
 
 /**
  * Return the title as `{words, localized, original}`. `parts` are those of the SAN, if they have been loaded.
@@ -18,7 +22,7 @@ const MIN_INEXACT_SECONDS = 10;
  */
 export function describeProblem(problem, cause, parts) {
   const title = language === "en" ? null : translate(problem, cause, parts);
-  if (title === null) return { words: problem.message, localized: false, original: "" };
+  if (title === null) return { words: PLAIN_WORD.test(problem.message) ? capitalized(problem.message) : problem.message, localized: false, original: "" };
   const isComplete = cause !== undefined && problem.severity !== "error";
   return { words: title, localized: true, original: isComplete ? "" : problem.message };
 }
@@ -31,8 +35,12 @@ function translate(problem, cause, parts) {
 
 function codeTitle({ code, names, count, nodes }) {
   const where = [abbreviate(names, count), nodes.length > 0 && t("search.on", { nodes: abbreviate(nodes) })].filter(Boolean).join(" ");
-  return where ? `${codeText(code)}: ${where}.` : `${codeText(code)}.`;
+  const description = codeText(code);
+  const title = TECHNICAL_WORD.test(description) ? description : capitalized(description);
+  return where ? `${title}: ${where}.` : `${title}.`;
 }
+
+const capitalized = (words) => words.charAt(0).toUpperCase() + words.slice(1);
 
 /** Return the next step as `{words, localized}`. Only known steps have a translation, because another one may advise against them. */
 export function nextStep({ hint, standard_step: step, reason_step: ofReason }) {

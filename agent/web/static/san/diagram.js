@@ -58,9 +58,10 @@ export class Diagram {
   #paintGroups(column, groups) {
     syncChildren(column, groups, ({ key }) => key,
       () => h("div", { class: "san-group", role: "group" }, h("div", { class: "san-group-head" }, isolated(""), h("div")), h("div", { class: "san-ports" })),
-      (element, { title, head, note = "", ports }) => {
+      (element, { title, head, note = "", ports, inMaintenance = false }) => {
         const [{ children: [name, parts] }, list] = element.children;
-        attr(element, "aria-label", escapeInvisible(title));
+        attr(element, "aria-label", escapeInvisible(inMaintenance ? `${title}, ${t("multipath.node-maintenance")}` : title));
+        attr(element, "data-maintenance", inMaintenance ? t("multipath.node-maintenance") : null);
         text(name, head ? note : title);
         attr(name, "class", head || note ? "muted" : "san-node");
         this.#paintParts(parts, head ? [{ key: head.id, part: head }] : []);
@@ -128,7 +129,7 @@ function noteOf({ state, paths_down: n }) {
 function hostGroups(model) {
   return [...Map.groupBy(model.links, ({ node }) => node)].sort(([a], [b]) => compare(a, b)).map(([node, links]) => {
     const ports = [...Map.groupBy(links, hostKey)].map(([key, own]) => ({ key, part: model.get(own[0].host_port) ?? { id: "", name: t("multipath.port-none"), state: combinedState(own) } }));
-    return { key: node, title: node, ports: ports.sort(byFabric(model)) };
+    return { key: node, title: node, inMaintenance: model.nodesInMaintenance.has(node), ports: ports.sort(byFabric(model)) };
   });
 }
 

@@ -43,7 +43,7 @@ export async function startMaintenance(part) {
         fill(objection, answerView(check), h("label", { class: "choice" }, anyway, t("san.maintenance.anyway")));
         throw new Error(t("san.maintenance.not-started"));
       }
-      await write("PUT", PATH, { body: { ...body, part: part.id } });
+      await write("PUT", PATH, { body: { ...body, part: part.id }, shown: warnings });
     },
   }));
 }

@@ -38,8 +38,10 @@ export class SanModel {
   /**
    * In the model, a port refers to its controller and its fabric by ID, and a link that is up with some paths down is degraded.
    * The paths of dead LUNs count as down, but degrade nothing. Every view shows the `state` that a part has here.
+   * `maintenance` is the list of the status.
    */
-  constructor(san) {
+  constructor(san, maintenance = []) {
+    this.nodesInMaintenance = new Set(maintenance.filter(({ kind }) => kind === "node").map(({ id }) => id));
     const ids = new Map(san.parts.map(({ id, kind, name }) => [`${kind} ${name}`, id]));
     const parts = san.parts.map((part) => ({ ...part, controller: part.controller && ids.get(`controller ${part.controller}`), fabric: part.fabric && ids.get(`fabric ${part.fabric}`) }));
     const links = san.links.map((link) => (link.state === "up" && link.paths_down > (link.dead_lun_paths ?? 0) ? { ...link, state: "degraded" } : link));
@@ -80,6 +82,14 @@ export class SanModel {
   reasonsOf(part) {
     const links = this.linksOf(part.id).filter((link) => part.state === "down" || !this.#hasDownPort(link));
     return links.flatMap(({ reasons = [] }) => reasons);
+  }
+
+  /** Return the note on the down paths of nodes in maintenance, or "". The SAN counts them, but the problems do not. */
+  maintenanceNote(links) {
+    const planned = links.filter(({ node, paths_down: down }) => down > 0 && this.nodesInMaintenance.has(node));
+    const n = planned.reduce((sum, link) => sum + link.paths_down, 0);
+    const nodes = [...new Set(planned.map(({ node }) => node))].sort(compare).join(", ");
+    return n > 0 ? t("san.maintenance-paths", { n, nodes }) : "";
   }
 
   #hasDownPort(link) {

@@ -49,7 +49,7 @@ export class Selection {
     text(this.title, partTitle(part));
     for (const styled of [this.state, this.state.firstElementChild]) attr(styled, "data-state", styleOf(part.state));
     text(this.state.lastElementChild, [sanStateLabel(part.state), part.state !== "unknown" && t("san.paths-down", { down: part.paths_down, n: part.paths }),
-      part.maintenance && t("multipath.node-maintenance")].filter(Boolean).join(" · "));
+      model.maintenanceNote(model.linksOf(part.id)), part.maintenance && t("multipath.node-maintenance")].filter(Boolean).join(" · "));
     const reasons = reasonsText(model.reasonsOf(part));
     text(this.why, [reasons && t("san.reason", { reasons }), deadLunNote(part)].filter(Boolean).join(" "));
     text(this.id, part.port);

@@ -33,7 +33,7 @@ export class PartTable {
       text(luns, formatNumber(part.luns));
       text(nodes, formatNumber(part.nodes));
       const connections = isPort(part) ? [reasonsText(model.reasonsOf(part)), ...placeOf(model, part), ...impairedLinks(model, part)] : [];
-      text(place.firstElementChild, [...connections, deadLunNote(part)].filter(Boolean).join(" · "));
+      text(place.firstElementChild, [...connections, deadLunNote(part), model.maintenanceNote(model.linksOf(part.id))].filter(Boolean).join(" · "));
     });
     this.#tabindex.updateTabStop();
   }

@@ -17,13 +17,14 @@ export function reasonField() {
 /**
  * Show a dialog that posts the result of `collect()` to `path`. Return the ID of the new task, or null if the user cancels.
  *
- * If the agent refuses, `onRefused()` is called and the dialog stays open. The other options are those of `dialog`.
+ * If the agent refuses, `onRefused()` is called and the dialog stays open. `preview` is the dialog's `PlanPreview`, if it has one. The other
+ * options are those of `dialog`.
  */
-export async function startTask({ path, onRefused = () => {}, ...options }) {
+export async function startTask({ path, preview = null, onRefused = () => {}, ...options }) {
   let id = null;
   const confirm = async (body) => {
     try {
-      ({ id } = (await write("POST", path, { body, waitsMs: INSPECTION_MS })).body.task);
+      ({ id } = (await write("POST", path, { body, waitsMs: INSPECTION_MS, shown: preview?.plan?.warnings })).body.task);
     } catch (error) {
       if (error.uncertain) throw new Error(t("tasks.uncertain", { why: error.message }));
       onRefused();
@@ -66,6 +67,7 @@ export function resizeDialog({ id, name }) {
   loadPlan();
   return startTask({
     path,
+    preview,
     title: t("tasks.resize.title", { name }),
     content: [h("p", {}, t("tasks.resize.what")), pvresize.element, preview.element, reason.element],
     action: t("tasks.resize.do"),

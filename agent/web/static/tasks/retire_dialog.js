@@ -35,6 +35,7 @@ class RetireDialog {
     this.#loadPlan();
     return startTask({
       path: PATH,
+      preview: this.#preview,
       title: t("tasks.retire.title", { name: this.#lun.name }),
       content: [
         h("p", {}, t("tasks.retire.what")), this.#preview.element,

@@ -1,9 +1,10 @@
 // Toast notices. A notice disappears after a few seconds. An error stays until it is closed or no longer applies.
 
-import { button, h, text } from "../dom.js";
+import { button, h, stateIcon, text } from "../dom.js";
 import { t } from "../strings.js";
 
 const NOTICE_MS = 8000;
+const WARNING_MS = 30_000;
 const MAX_ERRORS = 5;
 
 /** The visible notices, by message. */
@@ -16,9 +17,9 @@ export const formatError = ({ message, hint }) => [message, hint].filter(Boolean
  * Show a notice.
  *
  * With `error`, the notice stays, and repetitions only increase its counter. With `action` (`{label, onClick}`), it has a button and also
- * stays. `view` is an element to show instead of the plain message.
+ * stays. A `warning` is shown for longer. `view` is an element to show instead of the plain message.
  */
-export function notice(message, { error = null, action = null, view = h("bdi", {}, message) } = {}) {
+export function notice(message, { error = null, action = null, warning = false, view = h("bdi", {}, message) } = {}) {
   const existing = activeNotices.get(message);
   if (existing && error) {
     existing.times += 1;
@@ -28,9 +29,9 @@ export function notice(message, { error = null, action = null, view = h("bdi", {
   }
   dismiss(message);
   const count = h("span", { class: "muted", hidden: true });
-  const element = h("p", { class: error ? "notice fault" : "notice" }, view, count,
+  const element = h("p", { class: error ? "notice fault" : "notice", "data-warning": warning ? "true" : null }, warning && stateIcon("degraded"), view, count,
     action && button(action.label, action.onClick, { class: "small" }), button("×", () => dismiss(message), { class: "quiet", "aria-label": t("shell.close") }));
-  const timer = error || action ? 0 : setTimeout(() => dismiss(message), NOTICE_MS);
+  const timer = error || action ? 0 : setTimeout(() => dismiss(message), warning ? WARNING_MS : NOTICE_MS);
   activeNotices.set(message, { element, count, timer, error, times: 1 });
   document.getElementById("notices").append(element);
   const errors = [...activeNotices].filter(([, entry]) => entry.error);

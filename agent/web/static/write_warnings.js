@@ -1,0 +1,36 @@
+// The warnings that follow a write. They are those that the command prints, and `write` of api.js announces them for every write.
+
+import { guestList } from "./multipath/guests.js";
+import { abbreviate } from "./problems/text.js";
+import { t } from "./strings.js";
+import { messageView } from "./widgets/command.js";
+import { notice } from "./widgets/notices.js";
+
+const MAX_GUESTS = 4;
+
+/** Show a notice for each kind of warning in a response, except for the `shown` ones, which the user has confirmed in a preview. */
+export function showWriteWarnings({ body, unreplicated, shown }) {
+  if (unreplicated) notice(t("write.unreplicated"), { warning: true });
+  const confirmed = new Set(shown.map((warning) => asFinding(warning).message));
+  const findings = findingsOf(body).filter(({ severity, message }) => severity !== "info" && !confirmed.has(message));
+  for (const [first, ...alike] of Map.groupBy(findings, ({ code, message }) => code ?? message).values()) {
+    const message = alike.length > 0 ? t("configuration.alike", { message: first.message, n: alike.length }) : first.message;
+    notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint) });
+  }
+  if (body.unreached_nodes?.length) notice(t("write.cancel-unreached", { nodes: abbreviate(body.unreached_nodes) }), { warning: true });
+  if (body.maintenance && body.guests?.running.length) {
+    notice(t("write.guests-running", { node: body.name, guests: guestList(body.guests, MAX_GUESTS) }), { warning: true });
+  }
+}
+
+const asFinding = (warning) => (typeof warning === "string" ? { message: warning } : warning);
+
+/** Return the warnings of a change, of a task's plan, and of accepted paths. */
+function findingsOf({ warnings = [], plan, accepted }) {
+  const findings = [...warnings, ...(plan?.warnings ?? [])].map(asFinding);
+  const risks = Array.isArray(accepted) ? accepted.filter(({ warning }) => warning) : [];
+  for (const [warning, entries] of Map.groupBy(risks, (entry) => entry.warning)) {
+    findings.push({ message: `${abbreviate(entries.map(({ node }) => node))}: ${warning}` });
+  }
+  return findings;
+}
