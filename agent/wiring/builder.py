@@ -51,6 +51,7 @@ from agent.edits.writer import EditWriter
 from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.repairs.reader import READ_SECONDS, RepairReader
 from agent.features.audit.report.double_mounts import DoubleMounts
+from agent.features.audit.report.guest_states import GuestStates
 from agent.features.audit.report.status_problems import AuditProblems, san_problems
 from agent.features.incidents.archive import Archive
 from agent.features.incidents.recorder import IncidentRecorder
@@ -304,7 +305,7 @@ class NodeBuilder:
 
 def problem_sources() -> list[ProblemSource]:
     """Return the features' sources of problems for one agent. Every interface shows what they find."""
-    return [AuditProblems(), DoubleMounts(), san_problems, task_problems, ReturnedLuns(), crash_loops, needed_names]
+    return [AuditProblems(), DoubleMounts(), GuestStates(), san_problems, task_problems, ReturnedLuns(), crash_loops, needed_names]
 
 
 def _counters(engine: Engine, transport: ZeroMQTransport, events: EventLog) -> dict[str, int]:

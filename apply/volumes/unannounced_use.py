@@ -1,4 +1,4 @@
-"""The mounts and the LVM thin pools that a scan of the host finds, although no event announces them. This module does no I/O."""
+"""The mounts, LVM thin pools and changes of guests that a scan finds, although no event announces them. This module does no I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -16,6 +16,8 @@ class UnannouncedUse(NamedTuple):
     """The numbers of the devices that the kernel has open for an unknown purpose, such as a file system that sysfs does not show."""
     pools: Mapping[str, bool | None] = {}
     """By the UUID of each active thin pool, whether one of its thin volumes is open. None means that this is not known yet."""
+    domains: int = 0
+    """As in `HostUsage`."""
 
 
 def unannounced_use(usage: HostUsage, openers: Mapping[str, Sequence[Process]], counted: Collection[str]) -> UnannouncedUse:
@@ -35,7 +37,7 @@ def unannounced_use(usage: HostUsage, openers: Mapping[str, Sequence[Process]], 
             pools[pool.uuid] = True
         else:
             pools[pool.uuid] = False if all(device.number in counted for device in volumes) else None
-    return UnannouncedUse(usage.mounted, held, pools)
+    return UnannouncedUse(usage.mounted, held, pools, usage.domains)
 
 
 def _above(device: BlockDevice, devices: Mapping[str, BlockDevice]) -> Iterator[BlockDevice]:

@@ -25,6 +25,7 @@ from types import MappingProxyType
 from apply.host.kernel import disks
 from apply.multipathd.topology import namespace_wwid
 from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.domain_stamps import domains_stamp
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.namespaces import former_devices, present_devices
 from apply.volumes.inventory.reader import Inventory
@@ -63,6 +64,8 @@ class HostUsage:
     """The sources that could not be read. If there are any, no map is known to be unused."""
     namespaces: tuple[BlockDevice, ...] = ()
     """Those of the `devices` that belong to native NVMe namespaces, or did (see `apply.volumes.inventory.namespaces`)."""
+    domains: int = 0
+    """A number that changes with the state of libvirt's guests."""
 
     @property
     def all_devices(self) -> list[BlockDevice]:
@@ -104,7 +107,8 @@ def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None, before:
     active, direct = _active_volumes(inventory)
     topology = tuple((device.kernel, device.uuid) for device in mapper_devices)
     fingerprint = hash((topology, tuple((device.wwid, device.holders, explained[device.number]) for device in maps)))
-    return HostUsage(maps, listed, active, direct, explained, fingerprint, mounted, stacked, inventory.unread, tuple(namespaces))
+    domains = domains_stamp(root)
+    return HostUsage(maps, listed, active, direct, explained, fingerprint, mounted, stacked, inventory.unread, tuple(namespaces), domains)
 
 
 def _active_volumes(inventory: Inventory) -> tuple[dict[str, tuple[str, ...]], dict[str, frozenset[tuple[str, str]]]]:

@@ -80,6 +80,8 @@ class Finding(NamedTuple):
     """Of a finding that repeats warnings of the audit: their places."""
     former_queueing: str = ""
     """Of an apply's side effect on the queueing of a map: the value before the apply."""
+    guests: tuple[tuple[str, str], ...] = ()
+    """Of a finding about libvirt guests: the node and the name of each. It does not concern the other guests on its LUN."""
 
     @property
     def hint(self) -> str:

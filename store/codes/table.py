@@ -20,6 +20,7 @@ from store.codes.audit.peers import AUDIT_PEERS_CODES
 from store.codes.audit.usable import AUDIT_USABLE_CODES
 from store.codes.cluster import ALARM_CODES, MEMBERSHIP_CODES
 from store.codes.entry import SEVERITY_RANK, Code, CodeEntry, Severity
+from store.codes.guests import GUEST_CODES
 from store.codes.hints import fill_placeholders
 from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
 from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
@@ -49,6 +50,7 @@ CONDITION_GROUPS = (
     DRIFT_CODES,
     MOUNT_CODES,
     POOL_CODES,
+    GUEST_CODES,
     DAEMON_CODES,
     APPLY_CODES,
     NODE_NOTE_CODES,

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from store.codes.cluster import MEMBERSHIP_CODES
 from store.codes.entry import Code, CodeGroup
+from store.codes.guests import GUEST_CODES
 from store.codes.host import APPLY_CODES, DAEMON_CODES
 from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
 from store.codes.mounts import MOUNT_CODES, POOL_CODES
@@ -20,7 +21,7 @@ MANUAL_ROOTS = (Path(__file__).parents[3], Path("/usr/share/doc/pathmesh"))
 _GROUPS_BY_PAGE: Mapping[str, tuple[CodeGroup, ...]] = {
     "paths-down": (MAP_CODES, FLAG_CODES, DRIFT_CODES, ISCSI_SESSION_CODES),
     "lun-missing": (NO_MAP_CODES,),
-    "mounted-twice": (MOUNT_CODES, POOL_CODES),
+    "mounted-twice": (MOUNT_CODES, POOL_CODES, GUEST_CODES),
     "change-not-applied": (APPLY_CODES, DAEMON_CODES),
     "node-offline": (UNKNOWN_STATE_CODES, MEMBERSHIP_CODES, STARTUP_CODES, JOIN_CODES),
     "disaster-recovery": (IDENTITY_CODES,),
@@ -28,7 +29,7 @@ _GROUPS_BY_PAGE: Mapping[str, tuple[CodeGroup, ...]] = {
 }
 
 CODES_BY_PAGE: Mapping[str, tuple[str, ...]] = {
-    "paths-down": ("proxmox-lun-degraded", "proxmox-lun-lost", "proxmox-no-session", "vg-lun-lost", "no-usable-path"),
+    "paths-down": ("proxmox-lun-degraded", "proxmox-lun-lost", "proxmox-no-session", "vg-lun-lost", "no-usable-path", "guest-paused"),
     "lun-missing": ("wwid-not-visible", "wwid-blacklisted", "wwid-create-failed", "lun-not-seen", "device-missing", "proxmox-missing"),
     "change-not-applied": (
         "conflicts",

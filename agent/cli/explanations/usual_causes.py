@@ -43,6 +43,8 @@ USUAL_CAUSES: Mapping[str, str] = {
     "mount-outdated": "Only one of two writers has unmounted the file system. The other's cache still lacks that node's changes.",
     "thin-pool-used-twice": "A thin pool on a shared LUN is a storage of several nodes, or a failover did not fence the old node.",
     "thin-pool-active-twice": "LVM activates the pool automatically on every node that sees the LUN, or a move has left it active.",
+    "guest-running-twice": "A migration left the autostart link behind and that node has booted, or a failover did not fence the old node.",
+    "guest-paused": "An outage of a LUN lasted longer than its queueing, or the file system or thin pool below a disk is full.",
     "mounted-beside-writer": "A backup or an admin has mounted the original in place of a snapshot, or a writer has become read-only.",
     "product-differs": "The array changed the LUN's product name, for example after a move, and some paths still have the old name cached.",
     "path-sizes-differ": "Only some paths were rescanned after a resize. A rescan of a failed path succeeds without updating its size.",

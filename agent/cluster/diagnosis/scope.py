@@ -102,6 +102,21 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
     )
 
 
+def without_other_guests(evidence: Evidence, name: str) -> Evidence:
+    """Return the evidence without the findings that are about other guests than the one with this name."""
+    maps = {}
+    for wwid, row in evidence.rows[MULTIPATH_MAP].items():
+        findings = tuple(item for item in row.findings if concerns_guest(item, name))
+        maps[wwid] = row if findings == row.findings else with_rank(Row(row.kind, row.id, row.state, row.nodes, findings))
+    contributed = [item for item in evidence.contributed if concerns_guest(item, name)]
+    return replace(evidence, rows={**evidence.rows, MULTIPATH_MAP: maps}, contributed=contributed)
+
+
+def concerns_guest(item: Finding, name: str) -> bool:
+    """Return whether a finding about a LUN concerns a guest on that LUN."""
+    return not item.guests or any(name == named for _, named in item.guests)
+
+
 def scope_to_disks(evidence: Evidence, wwids: Collection[str], storages: Collection[str]) -> Evidence:
     """Return the evidence for these LUNs, namespaces and storages. A subsystem keeps only the problems of these namespaces."""
     subsystems = {}

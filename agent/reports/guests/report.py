@@ -7,10 +7,11 @@ from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list, problems_in
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
-from agent.cluster.diagnosis.scope import scope_to_disks, scope_to_nodes
+from agent.cluster.diagnosis.scope import concerns_guest, scope_to_disks, scope_to_nodes, without_other_guests
 from agent.cluster.san.parts import host_port_id
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
@@ -18,17 +19,21 @@ from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
 from agent.reports.headlines import headline_problem
 from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestPathJson, GuestSummaryJson
 from agent.responses.headlines import HeadlineProblemJson
+from apply.cells.audit.current_mounts import CurrentMountFacts
+from apply.cells.audit.facts import read_facts
 from apply.cells.direct_disks import DirectDisk
+from apply.cells.guests import GuestType
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
 from apply.syntax.storage_cfg import NVMEOF
 from store.codes.audit.usable import IO_FAILING
 from store.codes.entry import Severity
 from store.codes.finding import Finding
+from store.codes.guests import GUEST_PAUSED
 from store.codes.maps import DIRECT_PATH_DOWN
 from store.codes.table import RISKS_DATA
 from store.errors import UsageError, abbreviate_list, quote_for_message
-from store.health.cells import STORAGE
+from store.health.cells import AUDIT_FACTS, STORAGE
 from store.health.matrix import SEVERITY, CellState
 from store.shell import shell_command
 
@@ -47,6 +52,8 @@ class GuestReport:
         # The cluster's diagnosis omits a node in maintenance, but its guests still have the problems.
         in_maintenance = {guest.node for guest in self._guests if self._san.nodes[guest.node].maintenance}
         self._evidence_including = {name: node.problems.snapshot(including=name) for name in in_maintenance}
+        with_libvirt = {guest.node for guest in self._guests if guest.current and guest.guest.type == GuestType.LIBVIRT}
+        self._without_guest_states = {name for name in with_libvirt if not _reports_guest_states(view, name)}
         self._migration = MigrationCheck(self._evidence, self._san, self._hosts)
 
     async def listing(self) -> GuestListJson:
@@ -93,7 +100,8 @@ class GuestReport:
     def _summary(self, guest: RunningGuest) -> GuestSummaryJson:
         host = self._hosts[guest.node]
         states = [self._state(guest, wwid) for wwid in guest.maps] + [self._direct_state(guest, disk) for disk in guest.direct]
-        if host.doubts or not self._migration.are_healthy(host.unlisted - guest.luns, guest.node):
+        may_be_paused = guest.guest.type == GuestType.LIBVIRT and guest.node in self._without_guest_states
+        if host.doubts or may_be_paused or not self._migration.are_healthy(host.unlisted - guest.luns, guest.node):
             states.append(CellState.UNKNOWN)
         return {
             **guest.json(),
@@ -107,6 +115,8 @@ class GuestReport:
         host = self._hosts[node]
         for doubt in host.doubts:
             yield {"node": node, "message": doubt}
+        if node in self._without_guest_states:
+            yield {"node": node, "message": f"{node} does not report whether its libvirt guests are paused, or also run elsewhere"}
         if names := sorted(map(self._evidence.name_of, host.unlisted - known_luns)):
             yield {"node": node, "message": f"{node} cannot list all guests on {abbreviate_list(names, 3)}"}
 
@@ -120,8 +130,8 @@ class GuestReport:
         state = map_state(row.nodes[guest.node])
         # The state of a map follows from its paths, which can all be up while the LUN is unusable.
         relevant = (item for item in row.findings if guest.node in item.nodes or item.code in RISKS_DATA)
-        errors = {item.code for item in relevant if item.severity is Severity.ERROR}
-        if IO_FAILING in errors:
+        errors = {item.code for item in relevant if item.severity is Severity.ERROR and concerns_guest(item, guest.guest.name or "")}
+        if IO_FAILING in errors or GUEST_PAUSED in errors:
             return CellState.FAILED
         return CellState.DEGRADED if errors and state is CellState.HEALTHY else state
 
@@ -190,7 +200,8 @@ class GuestReport:
         """Return the evidence for the guest's LUNs and storages on its node."""
         types = self._view.proxmox.storages  # an `nvmeof` storage repeats the problems of the other namespaces too
         storages = [name for name in evidence.storages_on.of_luns(guest.luns, guest.node) if types.get(name) != NVMEOF]
-        return scope_to_nodes(scope_to_disks(evidence, guest.luns, sorted(storages)), [guest.node])
+        part = scope_to_nodes(scope_to_disks(evidence, guest.luns, sorted(storages)), [guest.node])
+        return without_other_guests(part, guest.guest.name or "")
 
     def _problems(self, guest: RunningGuest, part: Evidence) -> list[HeadlineProblemJson]:
         if guest.node in self._evidence_including:  # only the problems of the status have an ID
@@ -205,3 +216,9 @@ class GuestReport:
         cause_ids.update(cause.id for cause in part.outages.affecting(guest.luns, nodes))  # no cause explains an error
         causes = [cause.within(nodes, guest.luns) for cause in part.outages.all_causes if cause.id in cause_ids]
         return problem_list(part).with_reasons(with_cause_findings(findings, causes))
+
+
+def _reports_guest_states(cells: ReportedCells, node: str) -> bool:
+    """Return whether a node has the current states of all its libvirt guests. An older agent has none."""
+    facts, error = read_facts(cells.cell(node, AUDIT_FACTS, CurrentMountFacts.SUBJECT), CurrentMountFacts)
+    return facts is not None and facts.has_all_guests and not error

@@ -1,4 +1,4 @@
-"""The file systems for one host and the thin pools that a node uses now, and the other nodes' uses of the same volumes."""
+"""The file systems for one host, thin pools and libvirt guests that a node has now, and the other nodes' uses of the same volumes."""
 
 from collections.abc import Mapping, Sequence
 
@@ -21,12 +21,13 @@ class RivalMount(Detail, frozen=True, omit_defaults=True):
 
 
 class CurrentMount(Detail, frozen=True, omit_defaults=True):
-    """One mounted file system, however many mount points it has, or one active thin pool, whose `target` is its name."""
+    """One mounted file system, however many mount points it has, or one active thin pool or guest, whose `target` is its name."""
 
     volumes: Sequence[tuple[str, str]] = ()
     """Each of its LUNs, with a text that names its place on that LUN alike on all nodes. The text is empty for the whole LUN."""
     target: str = ""
     read_only: bool = False
+    """Of a guest: whether it is paused."""
     identity: str = ""
     """A hash by which the node recognizes the mount in its next reading."""
     token: str = ""
@@ -40,6 +41,9 @@ class CurrentMount(Detail, frozen=True, omit_defaults=True):
     """The nodes that had the file system mounted for writing together with this instance, each with the token of its last such mount."""
     is_open: bool = False
     """Of a pool: whether one of its thin volumes is open."""
+    guest_uuid: str = ""
+    halted_on: Sequence[str] = ()
+    """Of a guest that an I/O error has paused: the LUNs of all its disks, including those that are not among the `volumes`."""
 
 
 class CurrentMountFacts(Facts, frozen=True):
@@ -55,3 +59,13 @@ class CurrentMountFacts(Facts, frozen=True):
     pools: Sequence[CurrentMount] | UnsetType = UNSET
     """The active thin pools. Older agents report none, and would take them for file systems if they were among the `mounts`."""
     omitted_pools: int = 0
+    guests: Sequence[CurrentMount] | UnsetType = UNSET
+    """The libvirt guests, with the disks that only they may write to. Older agents report none."""
+    omitted_guests: int = 0
+    guests_unknown: str = ""
+    """The reason why `guests` may be incomplete or out of date."""
+
+    @property
+    def has_all_guests(self) -> bool:
+        """Whether `guests` is complete."""
+        return self.guests is not UNSET and not self.guests_unknown and not self.omitted_guests

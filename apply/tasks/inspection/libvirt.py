@@ -20,7 +20,7 @@ def libvirt_references(root: Path) -> list[Reference]:
             files = sorted(file for file in place.iterdir() if file.suffix == ".xml") if place.exists() else []
             for place in files:
                 guest = f"libvirt guest {place.stem}"
-                for device in _domain_devices(ElementTree.parse(place).getroot(), root):
+                for device in devices_of(ElementTree.parse(place).getroot(), root):
                     references.append(Reference(device, f"the configuration of {guest} ({device})", guest=guest))
         except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
             raise UnavailableError(f"{place}: {getattr(error, 'strerror', error)}", code=PROGRAM_FAILED) from None
@@ -36,7 +36,7 @@ def running_disks(root: Path) -> list[Reference]:
             for disk in ElementTree.parse(file).iterfind("domain/devices/disk"):
                 source = disk.find("source")  # The sources further down are backing files, which libvirt finds by itself.
                 if source is not None and disk.get("device", "disk") in ("disk", "lun"):
-                    references += [Reference(device, guest, guest=guest) for device in _domain_devices(source, root)]
+                    references += [Reference(device, guest, guest=guest) for device in devices_of(source, root)]
         except FileNotFoundError:
             continue  # The domain has just ended.
         except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
@@ -44,7 +44,8 @@ def running_disks(root: Path) -> list[Reference]:
     return references
 
 
-def _domain_devices(domain: Element, root: Path) -> Iterator[str]:
+def devices_of(domain: Element, root: Path) -> Iterator[str]:
+    """Yield the devices and the image files that a domain, or one of its elements, names."""
     for element in domain.iter():
         values = [*element.attrib.values(), (element.text or "") if element.tag == "block" else ""]
         yield from (word for value in values for word in words_of(value) if word.startswith("/dev/"))

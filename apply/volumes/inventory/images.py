@@ -45,6 +45,13 @@ def image_users(inventory: Inventory) -> dict[str, frozenset[ImageUser]]:
     return users_by_number
 
 
+def possible_disks(inventory: Inventory, pid: str) -> list[str]:
+    """Return the devices and the files that one virtual machine has open, apart from its logs. This call blocks."""
+    files = KernelFiles(inventory.root)
+    paths = inventory.processes.open_paths(pid).items()
+    return [path for descriptor, path in paths if path.startswith("/dev/") or not _is_log(files.text(f"proc/{pid}/fdinfo/{descriptor}"))]
+
+
 def _virtual_machines(inventory: Inventory, files: KernelFiles) -> Iterator[tuple[ImageUser, Mount | None]]:
     for process, paths in inventory.processes.files_of_virtual_machines():
         if process.guest is None:

@@ -79,6 +79,14 @@ class Processes:
         self._mounts_by_pid  # noqa: B018 (collects the tables)
         return self._tables_by_pid.get(str(pid), "")
 
+    def open_paths(self, pid: str) -> dict[str, str]:
+        """Return the paths that one process has open, by descriptor. No other process is visited."""
+        paths = {}
+        for link, target in self._open_files(pid):
+            if target.startswith("/"):
+                paths[link.rpartition("/")[2]] = "/" + target.removeprefix(self._files.prefix).lstrip("/")
+        return paths
+
     def mounters(self, number: str) -> list[Process]:
         """Return one process of each mount namespace in which this block device is mounted."""
         return [self._describe(pid) for pid, mounts in self._mounts_by_pid.items() if any(mount.number == number for mount in mounts)]

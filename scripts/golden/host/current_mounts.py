@@ -6,6 +6,7 @@ import msgspec
 
 from agent.features.audit.acceptances.remainders import acceptance_key, remainder_acceptance
 from agent.features.audit.model.mount_remainders import Remainder
+from apply.cells.audit.autostart_guests import AutostartFacts, AutostartGuest
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts, RivalMount
 from apply.cells.audit.facts import facts_cell
 
@@ -22,6 +23,16 @@ KERNEL_MOUNTS = CurrentMountFacts(
     omitted_pools=1,
 )
 REMAINDER = Remainder("n1", KERNEL_MOUNTS.mounts[0])
+_COPY = RivalMount("n2", "b4b4b4b4b4b4", "shop", has_confirmed=True)
+_UUID = "6f1c2a54-0d1e-4b7a-9c33-5a0e7d2b8f41"
+GUEST_STATES = CurrentMountFacts(
+    mounts=[],
+    ended=[],
+    guests=[CurrentMount([("36001", "")], "shop", True, "0f0f0f0f0f0f", "a4a4a4a4a4a4", [_COPY], guest_uuid=_UUID, halted_on=["36001"])],
+    omitted_guests=1,
+    guests_unknown="a file cannot be read",
+)
+AUTOSTART = AutostartFacts([AutostartGuest("shop", _UUID, [("36001", "")], lacks_device=True)], "a file cannot be read")
 
 
 def current_mount_files() -> Iterator[tuple[str, bytes]]:
@@ -35,3 +46,10 @@ def kernel_mount_files() -> Iterator[tuple[str, bytes]]:
     yield "mounts.cell", msgspec.msgpack.encode(facts_cell(KERNEL_MOUNTS.SUBJECT, KERNEL_MOUNTS))
     yield "mounts.json", msgspec.json.encode(KERNEL_MOUNTS)
     yield "accepted.json", msgspec.json.encode({acceptance_key(*REMAINDER): remainder_acceptance(REMAINDER, "until tonight")})
+
+
+def guest_state_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the files with a paused guest that also runs on another node, and with a guest that starts at boot."""
+    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(GUEST_STATES.SUBJECT, GUEST_STATES))
+    yield "mounts.json", msgspec.json.encode(GUEST_STATES)
+    yield "autostart.cell", msgspec.msgpack.encode(facts_cell(AUTOSTART.SUBJECT, AUTOSTART))

@@ -23,6 +23,13 @@ MOUNT_ON_SEVERAL_NODES = AUDIT_MOUNTS_CODES.warning(
     "ein Bootvorgang würde ein Dateisystem einhängen, das auch ein anderer Knoten einhängt",
     "Add `noauto` to the entry, or remove it, on each node that does not own the file system. If two nodes have it mounted, stop its users",
 )
+GUEST_ON_SEVERAL_NODES = AUDIT_MOUNTS_CODES.warning(
+    "guest-on-several-nodes",
+    "a boot would start a guest that another node runs or starts too",
+    "ein Bootvorgang würde einen Gast starten, den auch ein anderer Knoten ausführt oder startet",
+    "Turn off the guest's autostart in libvirt on each node that does not own it. If a lock manager protects the disk across hosts, "
+    "accept this warning. By default, virtlockd does not",
+)
 GUEST_DISK_UNSTABLE = AUDIT_MOUNTS_CODES.warning(
     "guest-disk-unstable",
     "a guest's disk has a name that does not last, or that is one path of a map",

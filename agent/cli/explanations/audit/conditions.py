@@ -168,6 +168,11 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "made for it or for the nodes that share its LUNs, which does not fail `--strict`. The other checks still cover every entry, but "
         "`examined` counts the listed ones. `--local` has no such limit."
     ),
+    "guest-on-several-nodes": (
+        "A libvirt guest has an autostart link on one node, and runs or has such a link on another, with the same writable disk on a LUN. "
+        "Guests and disks are compared as for `guest-running-twice`. The check is not made if a device in the definition does not exist "
+        "now, or if a node with the LUN does not report its guests. That does not fail `--strict`."
+    ),
     "guest-disk-unstable": ("The check covers guests that start at boot. /dev/dm-3 is an example of a name that does not last."),
     "vg-hidden": (
         "The check covers the groups that the host mounts, or that a boot file or a storage names. `vgs` must find all their devices. "

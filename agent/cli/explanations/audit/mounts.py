@@ -3,6 +3,7 @@
 CAUSES: dict[str, str] = {
     "mount-without-netdev": "The entry was written like one for a local disk, and was tested with `mount`, but not with a reboot.",
     "mount-source-wrong": "The entry is older than the map, the file system was recreated or renamed, or a copy of the LUN has its UUID.",
+    "guest-on-several-nodes": "A live migration leaves the definition and the autostart link of the guest on the source.",
     "mount-on-several-nodes": "A service has moved to another node and its entry has stayed, or fstab was copied to another node.",
     "guest-disk-unstable": "The name was copied from `lsblk` or `multipath -ll`, or the guest is older than the map.",
     "vg-hidden": "A filter was added to hide the disks of guests, or the devices file was enabled or copied from another host.",

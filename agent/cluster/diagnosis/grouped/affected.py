@@ -6,9 +6,10 @@ from agent.cluster.diagnosis.grouped.extent import ProblemExtent, places_of, tak
 from agent.cluster.diagnosis.grouped.harm import TAKES_DISK, GuestsByNode, HarmedGuests
 from agent.cluster.diagnosis.grouped.last_report import last_guests
 from agent.cluster.diagnosis.impact.collect import guests_json, impact_on_node
-from agent.responses.cells import ImpactJson
+from agent.responses.cells import GuestsJson, ImpactJson
 from agent.responses.problems import ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
+from apply.cells.guests import GuestType
 from store.codes.finding import Finding, Subject
 from store.codes.maps import ANA_INACCESSIBLE, DIRECT_PATH_DOWN
 from store.codes.storages import LVM_BLOCKED
@@ -22,7 +23,7 @@ _TAKES_PATH = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE}
 def problem_impact(problem: ProblemExtent) -> ProblemImpactJson:
     """Return the guests and the storages on the problem's LUNs. The guests without a disk come first."""
     affects = _affects(problem)
-    reports = {impact["node"]: impact["guests"] for impact in affects}
+    reports = _named_guests(problem) or {impact["node"]: impact["guests"] for impact in affects}
     guests = HarmedGuests()
     guests.add("no-disk", _guests_without_disk(problem))
     guests.add("fewer-paths", reports, _nodes_with_fewer_paths(problem))
@@ -40,6 +41,17 @@ def problem_impact(problem: ProblemExtent) -> ProblemImpactJson:
         "guests_with_fewer_paths": guests.count("fewer-paths"),
         "nodes_without_disk": sorted(problem.places_without_disk),
     }
+
+
+def _named_guests(problem: ProblemExtent) -> GuestsByNode:
+    """Return the guests of a problem that is only about guests. The other guests on their LUNs are not affected."""
+    if problem.outage is not None or not all(item.guests for item in problem.findings):
+        return {}
+    reports: dict[str, GuestsJson] = {}
+    for node, name in sorted({guest for item in problem.findings for guest in item.guests if guest[0] in item.nodes}):
+        report = reports.setdefault(node, {"running": [], "omitted": 0, "complete": True})
+        report["running"].append({"type": GuestType.LIBVIRT.value, "id": None, "name": name})
+    return reports
 
 
 def harmed_disks(problem: ProblemExtent, node: str) -> set[str]:

@@ -9,6 +9,7 @@ The findings about the paths of one LUN on one node stay together. They belong t
 5. the finding among them that names the fault best.
 
 A storage that only repeats the state of its LUNs joins their problem. One that LVM cannot report joins that of the map that hangs.
+A guest that an I/O error has paused joins the problem of its LUN, for as long as that LUN serves no I/O on its node.
 Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
 LUNs or nodes are then merged, as far as `group_findings` does (`merging.py`).
 
@@ -17,16 +18,18 @@ an error (`agent.cluster.san.faults.charges`). A failed port does not list a LUN
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order, on_nodes
+from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.grouped.merging import Bundle, general_groups, merged_groups, set_ids
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
+from store.codes.guests import GUEST_PAUSED
 from store.codes.maps import (
     ANA_INACCESSIBLE,
     CONTROLLER_LOST,
@@ -50,12 +53,19 @@ from store.codes.table import (
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | FOLLOWS_LUN | NAMES_PATH_FAULT | NO_ACCESS
 
+FindingsOf = Callable[[str], Sequence[Finding]]
+"""Returns the findings of a LUN or a namespace. Those of a namespace have the ID of its subsystem."""
+
 
 def attribute(
-    located: Iterable[Finding], general: Iterable[Finding], outages: Outages = NO_OUTAGES, storages_on: StoragesOn = no_storages
+    located: Iterable[Finding],
+    general: Iterable[Finding],
+    outages: Outages = NO_OUTAGES,
+    storages_on: StoragesOn = no_storages,
+    findings_of: FindingsOf = lambda _wwid: (),
 ) -> list[Group]:
     """Return the problems. The `general` findings have a complete message. The `located` ones still need their LUNs and nodes in it."""
-    rules = _Attribution(outages, storages_on)
+    rules = _Attribution(outages, storages_on, findings_of)
     groups = [*general_groups(general), *rules.groups(located)]
     set_ids(groups)
     return groups
@@ -83,7 +93,8 @@ class _AlikeNodes(NamedTuple):
 class _Attribution:
     """One run of the rules."""
 
-    def __init__(self, outages: Outages, storages_on: StoragesOn) -> None:
+    def __init__(self, outages: Outages, storages_on: StoragesOn, findings_of: FindingsOf) -> None:
+        self._findings_of = findings_of
         self._outages = outages
         self._storages_on = storages_on
         self._of_cause = {outage.id: Group(outage=outage, planned=outage.planned) for outage in outages.all_causes}
@@ -95,11 +106,14 @@ class _Attribution:
     def groups(self, findings: Iterable[Finding]) -> list[Group]:
         """Apply the rules. Hosts come before LUNs, and LUNs before storages, because each can explain the findings of the next."""
         of_hosts, by_resource, of_storages = [], defaultdict(list), []
+        paused = []
         for item in self._without_explained(findings):
             if not item.nodes:  # the other rules work node by node
                 self._bundles.append(Bundle(item))
             elif not item.ids:
                 of_hosts.append(Bundle(item))
+            elif item.code == GUEST_PAUSED:
+                paused.append(item)
             elif item.about is Subject.STORAGE:
                 of_storages.append(item)
             else:
@@ -107,6 +121,7 @@ class _Attribution:
         self._bundles += of_hosts
         for items in by_resource.values():
             self._place_resource(_without_repeats(items, of_hosts))
+        self._place_paused_guests(paused)
         if of_storages:
             luns = self._luns_by_storage()
             for item in _without_repeats(of_storages, of_hosts):
@@ -205,6 +220,30 @@ class _Attribution:
         if any(item.code in HANGS_IO for item in alike.findings):
             for node in alike.nodes:
                 self._hanging[node].update(dict.fromkeys(owners))
+
+    # -- guests -------------------------------------------------------------------------------------------------------
+
+    def _place_paused_guests(self, items: Sequence[Finding]) -> None:
+        """Add each finding to the outage of its LUN on its node. Without an outage, it is a problem of its own."""
+        owners = self._owners_of_outages() if items else {}
+        for item in items:
+            for node in item.nodes:
+                outages = (other for other in self._findings_of(item.wwid) if other.code in TAKES_DISK and node in other.nodes)
+                resources = [item.wwid, *(other.wwid for other in outages)]
+                owner = next((owners[name, node] for name in resources if (name, node) in owners), None)
+                if owner is None:
+                    self._bundles.append(Bundle(on_nodes(item, [node])))
+                else:
+                    owner.symptoms.append(on_nodes(item, [node]))
+
+    def _owners_of_outages(self) -> dict[tuple[str, str], _Owner]:
+        """Return a problem for each LUN or subsystem that serves no I/O, by its ID and the node."""
+        placed: list[tuple[Finding, _Owner]] = []
+        for bundle in self._bundles:
+            placed += [(item, bundle) for item in (bundle.lead, *bundle.symptoms)]
+        for group in self._of_cause.values():
+            placed += [(item, group) for item in group.symptoms]
+        return {(item.wwid, node): owner for item, owner in placed if item.code in TAKES_DISK for node in item.nodes}
 
     # -- storages -----------------------------------------------------------------------------------------------------
 

@@ -39,7 +39,7 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
 
 
 def _uncompared_mounts(evidence: AuditEvidence, node: str) -> Iterator[NotChecked]:
-    """Yield the reason why the status may miss a file system that this node and another one have mounted."""
+    """Yield the reason why the status may miss a file system or a guest that this node and another one have."""
     facts, error = evidence.reading(node, CurrentMountFacts)
     if facts is None or len(evidence.cells.node_names()) < 2:
         return
@@ -47,6 +47,10 @@ def _uncompared_mounts(evidence: AuditEvidence, node: str) -> Iterator[NotChecke
         yield NotChecked(node, error)
     elif facts.omitted or facts.omitted_pools:
         yield NotChecked(node, OMITS_EXCLUSIVE)
+    elif facts.guests_unknown:
+        yield NotChecked(node, facts.guests_unknown)
+    elif facts.omitted_guests:
+        yield NotChecked(node, "the node has more guests than it can report", settle="Check that no other node runs these guests")
 
 
 def problem_effects(code: Code) -> tuple[Effect, Effect]:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from agent.features.audit.checks import exclusive_mounts, returned, volumes
+from agent.features.audit.checks import exclusive_guests, exclusive_mounts, returned, volumes
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import totals
@@ -261,6 +261,7 @@ CHECKS: tuple[Check, ...] = (
         needs=(MountFacts,),
     ),
     exclusive_mounts.CHECK,
+    exclusive_guests.CHECK,
     *volumes.CHECKS,
     Check(
         codes.LUN_MISSING_AFTER_BOOT,

@@ -1,4 +1,4 @@
-"""The reader of the file systems for one host and the thin pools that this node uses now.
+"""The reader of the file systems for one host, the thin pools and the libvirt guests that this node has now.
 
 `agent.features.audit.model.rival_mounts` and `mount_remainders` have the rules. It reads after a change of the mount table, when the scan
 of the users has found a change, and when a peer's report calls for a confirmation.
@@ -16,11 +16,12 @@ from typing import cast
 import msgspec
 
 from agent.cluster.view.expiry.timers import boot_id
+from agent.features.audit.facts.current_guests import CurrentGuests
 from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
 from agent.features.audit.facts.mounts import shows_mounts
 from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.mount_remainders import co_writers_of, ended_writers, proven_co_writers, with_co_writers
-from agent.features.audit.model.rival_mounts import MountReports, Peers, after_reading
+from agent.features.audit.model.rival_mounts import Compared, MountReports, Peers, after_reading
 from agent.host.readers.source import AuditHost, Reader, Source, root_of
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.volumes.unannounced_use import UnannouncedUse
@@ -41,7 +42,9 @@ class CurrentMountReader:
         self._host = host
         self._boot_id = boot_id()
         self._reports = MountReports()
-        self._pool_reports = MountReports(of_pools=True)
+        self._pool_reports = MountReports(Compared.POOLS)
+        self._guest_reports = MountReports(Compared.GUESTS)
+        self._guests = CurrentGuests(root_of(host), self._boot_id, _new_token)
         self._mounts: Sequence[CurrentMount] = ()
         self._pools: Sequence[CurrentMount] = ()
         self._ended: Sequence[CurrentMount] = ()
@@ -60,8 +63,10 @@ class CurrentMountReader:
         # The reports are taken before the reading, because a confirmation says that the mount has outlasted them.
         peers = self._peers(self._reports)
         pool_peers = self._peers(self._pool_reports)
+        guest_peers = self._peers(self._guest_reports)
         self._use = self._host.unannounced_use()
         mounts, pools = await run_in_own_thread(self._read_kernel)
+        await self._guests.update(guest_peers, self._use.domains, requested=requested)
         before = self._mounts
         self._mounts = with_co_writers(before, after_reading(before, mounts, peers, _new_token), proven_co_writers(peers.reports))
         self._ended = ended_writers([*before, *self._ended], self._mounts, peers.reports)
@@ -75,21 +80,23 @@ class CurrentMountReader:
         """Return whether the scan of the users has changed, or the nodes' reports would change a confirmation."""
         if self._host.unannounced_use() != self._use:
             return True
-        if not self._mounts and not self._pools:
+        if not self._mounts and not self._pools and not self._guests.guests:
             return False
         peers = self._peers(self._reports)
-        if peers == self._compared:  # the pools are in the same cells
+        if peers == self._compared:  # the pools and the guests are in the same cells
             return False
         self._compared = peers
         proven = proven_co_writers(peers.reports)
         if any(co_writers_of(mount, proven) != mount.co_writers for mount in self._mounts):
+            return True
+        if _has_other_rivals(self._guests.guests, self._peers(self._guest_reports)):
             return True
         return _has_other_rivals(self._mounts, peers) or _has_other_rivals(self._pools, self._peers(self._pool_reports))
 
     def interval(self) -> float:
         """Return the seconds until the next reading that looks for a remount, or for an end that no scan shows."""
         is_watched = any(mount.read_only or _is_contested(mount) for mount in (*self._mounts, *self._pools))
-        return REMOUNT_SECONDS if is_watched else math.inf
+        return REMOUNT_SECONDS if is_watched or self._guests.is_watched else math.inf
 
     def _peers(self, reports: MountReports) -> Peers:
         return Peers(self._host.node, reports.read(self._host.cells), self._host.fresh_nodes())
@@ -104,12 +111,22 @@ class CurrentMountReader:
 
     def _facts(self) -> CurrentMountFacts:
         """Return as much as fits into the cell."""
-        items = [*self._pools, *self._mounts, *self._ended]
+        items = [*self._pools, *self._mounts, *self._ended, *self._guests.guests]
         fitting = {item.token for item in fit_into_cell(items, _urgency, share=0.9, is_local=self._host.is_local)}
         mounts = [mount for mount in self._mounts if mount.token in fitting]
         pools = [pool for pool in self._pools if pool.token in fitting]
         ended = [mount for mount in self._ended if mount.token in fitting]
-        return CurrentMountFacts(mounts, len(self._mounts) - len(mounts), ended, pools, len(self._pools) - len(pools))
+        guests = [guest for guest in self._guests.guests if guest.token in fitting]
+        return CurrentMountFacts(
+            mounts=mounts,
+            omitted=len(self._mounts) - len(mounts),
+            ended=ended,
+            pools=pools,
+            omitted_pools=len(self._pools) - len(pools),
+            guests=guests,
+            omitted_guests=len(self._guests.guests) - len(guests),
+            guests_unknown=self._guests.unknown,
+        )
 
     async def _load(self) -> None:
         self._stored = (await self._host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
@@ -118,9 +135,10 @@ class CurrentMountReader:
         self._mounts = facts.mounts
         self._ended = facts.ended
         self._pools = () if facts.pools is msgspec.UNSET else facts.pools
+        self._guests.guests = facts.guests or ()
 
     def _keep(self) -> None:
-        facts = CurrentMountFacts(self._mounts, ended=self._ended, pools=self._pools)
+        facts = CurrentMountFacts(self._mounts, ended=self._ended, pools=self._pools, guests=self._guests.guests)
         if facts != self._kept:
             is_written = self._host.runtime_files.write(RUNTIME_FILE, msgspec.json.encode(facts))
             self._kept = facts if is_written else None
@@ -128,7 +146,9 @@ class CurrentMountReader:
     async def _store(self) -> None:
         mounts = [mount for mount in self._mounts if _is_contested(mount) or (mount.is_hidden and mount.read_only)]
         pools = [pool for pool in self._pools if pool.rivals]
-        record = msgspec.json.encode(CurrentMountFacts(mounts, ended=self._ended, pools=pools)) if mounts or pools or self._ended else b""
+        guests = [guest for guest in self._guests.guests if _is_contested(guest) or guest.halted_on]
+        facts = CurrentMountFacts(mounts, ended=self._ended, pools=pools, guests=guests)
+        record = msgspec.json.encode(facts) if mounts or pools or guests or self._ended else b""
         if record == self._stored:
             return
         await self._host.records.change(RECORD_KIND, {RECORD_ID: record} if record else {}, () if record else [RECORD_ID])
@@ -161,7 +181,10 @@ def _is_contested(mount: CurrentMount) -> bool:
 
 
 def _urgency(mount: CurrentMount) -> int:
-    return 2 * _is_contested(mount) + (not mount.read_only)
+    """Return the highest number for an item with a problem. A guest without one must not displace a mount."""
+    if _is_contested(mount) or mount.halted_on:
+        return 3 + (not mount.read_only)
+    return 0 if mount.guest_uuid else 1 + (not mount.read_only)
 
 
 def _own(reader: Reader) -> CurrentMountReader:

@@ -80,20 +80,20 @@ class _MountScan:
         members = self.inventory.members(device)
         self._seen.update(members)
         uuid = file_system_uuid(self._backings, kernel)
-        volumes = sorted({volume for member in members for volume in _volumes(self._backings, member, uuid)})
+        volumes = sorted({volume for member in members for volume in volumes_of(self._backings, member, uuid)})
         if not volumes:
             return
         entry = self.inventory.mount_instance(kernel, kind)
-        instance = _hash(self._boot_id, entry or volumes)
+        instance = short_hash(self._boot_id, entry or volumes)
         earlier = self._earlier.get(instance)
         if listed is not None:
             target = sanitize(listed.where)
             read_only = _is_read_only(listed)
-            identity = _hash(self._boot_id, listed.number, entry or listed.where, read_only)
+            identity = short_hash(self._boot_id, listed.number, entry or listed.where, read_only)
         else:
             target = earlier.target if earlier else _UNKNOWN_TARGET
             read_only = self._is_hidden_read_only(members, earlier)
-            identity = _hash(self._boot_id, device.number, entry, read_only)
+            identity = short_hash(self._boot_id, device.number, entry, read_only)
         is_hidden = listed is None
         if earlier is not None and earlier.read_only == read_only and (entry or is_hidden):
             identity = earlier.identity
@@ -120,9 +120,9 @@ def active_pools(
     pools = []
     for kernel in (device.kernel for device in cached.mapper_devices() if device.is_thin_pool):
         device = inventory.device(kernel)  # a confirmation must not rest on the cache
-        if not device.is_thin_pool or not (volumes := sorted(_volumes(backings, kernel, device.uuid))):
+        if not device.is_thin_pool or not (volumes := sorted(volumes_of(backings, kernel, device.uuid))):
             continue
-        identity = _hash(boot_id, device.uuid, inode(root / "sys", kernel))
+        identity = short_hash(boot_id, device.uuid, inode(root / "sys", kernel))
         is_open = open_pools.get(device.uuid)
         if is_open is None:
             is_open = identity in were_open
@@ -146,7 +146,8 @@ def _is_read_only(mount: Mount) -> bool:
     return "ro" in mount.options.split(",")
 
 
-def _hash(*parts: object) -> str:
+def short_hash(*parts: object) -> str:
+    """Return a short name for these values."""
     return hashlib.sha256(repr(parts).encode()).hexdigest()[:12]
 
 
@@ -155,18 +156,18 @@ def _require_complete(inventory: Inventory) -> None:
         raise UsageError(describe_unread(inventory.unread)[0])
 
 
-def _volumes(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]:
+def volumes_of(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]:
     """Return the shared LUNs below a device, each with the device's place on it. `uuid` is that of its content."""
     inventory = backings.inventory
     if loop := _LOOP.fullmatch(kernel):
         suffix = f"/part{loop['partition']}" if loop["partition"] else ""
         return {(lun, place + suffix) for lun, place in _loop_volumes(backings, loop["device"], uuid)}
     if (disk := whole_disk(kernel)) != kernel:
-        return {(lun, f"{place}/part{kernel.removeprefix(disk).lstrip('p')}") for lun, place in _volumes(backings, disk, uuid)}
+        return {(lun, f"{place}/part{kernel.removeprefix(disk).lstrip('p')}") for lun, place in volumes_of(backings, disk, uuid)}
     device, below = inventory.device(kernel), inventory.below(kernel)
     if device.is_map or not below:
         return _whole_lun(backings, kernel, uuid)
-    lower = {volume for name in below for volume in _volumes(backings, name, uuid)}
+    lower = {volume for name in below for volume in volumes_of(backings, name, uuid)}
     if device.uuid.startswith("LVM-"):  # its UUID is enough, and the devices below it change with a snapshot or a move
         return {(lun, sanitize(device.uuid)) for lun, _ in lower}
     if partition := _MAPPED_PARTITION.match(device.uuid):
@@ -177,18 +178,18 @@ def _volumes(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]
 
 
 def _loop_volumes(backings: Backings, loop: str, uuid: str) -> set[tuple[str, str]]:
-    """Return the `_volumes` of a loop device. At the start of a partition that udev knows, they are those of that partition."""
+    """Return the `volumes_of` of a loop device. At the start of a partition that udev knows, they are those of that partition."""
     inventory = backings.inventory
     if (origin := inventory.loop_origin(loop)) is None:
         return set()
     kernel, offset = origin
     if not offset:
-        return _volumes(backings, kernel, uuid)
+        return volumes_of(backings, kernel, uuid)
     for device in (*inventory.with_partitions(kernel)[1:], *inventory.holders(inventory.device(kernel))):
         start = udev_properties(device.number, inventory.root).get("ID_PART_ENTRY_OFFSET", "")
         if start.isdecimal() and int(start) * SECTOR_BYTES == offset:
-            return _volumes(backings, device.kernel, uuid)
-    return {(lun, f"{place}/offset{offset}") for lun, place in _volumes(backings, kernel, uuid)}
+            return volumes_of(backings, device.kernel, uuid)
+    return {(lun, f"{place}/offset{offset}") for lun, place in volumes_of(backings, kernel, uuid)}
 
 
 def _whole_lun(backings: Backings, kernel: str, uuid: str) -> set[tuple[str, str]]:

@@ -1,6 +1,7 @@
 """The table of all sources of the audit's facts."""
 
 from agent.features.audit.facts import (
+    autostart_guests,
     boot,
     boot_disks,
     current_mounts,
@@ -26,6 +27,7 @@ SOURCES: tuple[Source, ...] = (
     *boot.SOURCES,
     *mounts.SOURCES,
     *current_mounts.SOURCES,
+    *autostart_guests.SOURCES,
     *hidden_groups.SOURCES,
     *needed.SOURCES,
     *boot_disks.SOURCES,

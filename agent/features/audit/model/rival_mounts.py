@@ -16,10 +16,14 @@ A confirmation shows that the own mount ended after the other began. Two of them
 problem. A mount is named by a token that the next mount of the volume does not get, so no confirmation outlives its mount.
 
 An active thin pool is compared like a writable mount. Its token does not change when its volumes are opened or closed.
+
+A libvirt guest is compared only with guests that have its name or its UUID, and a paused one like a read-only mount. Its token lasts as
+long as its process, so pausing both copies does not end the problem.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from enum import Enum, auto
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -31,15 +35,33 @@ from apply.cells.audit.facts import read_facts
 from store.health.cells import AUDIT_FACTS, CellView
 
 
+class Compared(Enum):
+    """The lists in a node's facts. Each is compared on its own."""
+
+    MOUNTS = auto()
+    POOLS = auto()
+    GUESTS = auto()
+
+    def select(self, facts: CurrentMountFacts) -> CurrentMountFacts | None:
+        """Return facts that have this list as their mounts, or None if the node's version lacks the list."""
+        if self is Compared.POOLS:
+            return None if facts.pools is UNSET else CurrentMountFacts(facts.pools, facts.omitted_pools)
+        if self is Compared.GUESTS:
+            return None if facts.guests is UNSET else CurrentMountFacts(facts.guests, facts.omitted_guests)
+        return facts
+
+
 class MountReport:
     """The last mounts that are known of one node. `facts` is None if it has reported none, and `error` says why they may be outdated."""
 
-    def __init__(self, facts: CurrentMountFacts | None, error: str = "") -> None:
+    def __init__(self, facts: CurrentMountFacts | None, error: str, compared: Compared) -> None:
+        self._compared = compared
         self.facts = facts
         self.error = error
         self.by_token = {mount.token: mount for mount in facts.mounts} if facts is not None else {}
         self.with_rivals = [mount for mount in self.by_token.values() if mount.rivals]
         self.overwritten = {token for token, mount in self.by_token.items() if mount.co_writers}
+        self.halted = [guest for guest in self.by_token.values() if guest.halted_on]
         self.ended = facts.ended if facts is not None else ()
         self._by_volume: dict[tuple[str, str], list[CurrentMount]] = defaultdict(list)
         for mount in self.by_token.values():
@@ -53,17 +75,25 @@ class MountReport:
     def conflicts_with(self, own: CurrentMount) -> Iterator[CurrentMount]:
         """Yield the mounts that harm another node's mount, or are harmed by it."""
         for volume in own.volumes:
-            yield from (mount for mount in self._by_volume.get(volume, ()) if not (mount.read_only and own.read_only))
+            for other in self._by_volume.get(volume, ()):
+                is_other_guest = self._compared is Compared.GUESTS and not _is_same_guest(own, other)
+                if not is_other_guest and not (other.read_only and own.read_only):
+                    yield other
+
+
+def _is_same_guest(own: CurrentMount, other: CurrentMount) -> bool:
+    """Return whether two guests are copies. A migration can change the name, and a second definition can have another UUID."""
+    return own.target == other.target or (bool(own.guest_uuid) and own.guest_uuid == other.guest_uuid)
 
 
 class MountReports:
     """A cache of the nodes' decoded reports. A node that stops reporting its mounts keeps its last ones.
 
-    With `of_pools`, the reports have the thin pools in place of the mounts.
+    The reports have the `compared` list in place of the mounts.
     """
 
-    def __init__(self, *, of_pools: bool = False) -> None:
-        self._of_pools = of_pools
+    def __init__(self, compared: Compared = Compared.MOUNTS) -> None:
+        self._compared = compared
         self._cells: dict[str, CellView | None] = {}
         self._reports: dict[str, MountReport] = {}
 
@@ -75,9 +105,9 @@ class MountReports:
             last = self._reports.get(node)
             if last is None or cell is not self._cells[node]:
                 facts, error = read_facts(cell, CurrentMountFacts)
-                if self._of_pools and facts is not None:
-                    facts = None if facts.pools is UNSET else CurrentMountFacts(facts.pools, facts.omitted_pools)
-                last = MountReport(last.facts if facts is None and last is not None else facts, error)
+                if facts is not None:
+                    facts = self._compared.select(facts)
+                last = MountReport(last.facts if facts is None and last is not None else facts, error, self._compared)
             reports[node] = last
         self._cells, self._reports = current, reports
         return reports

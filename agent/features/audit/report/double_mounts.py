@@ -9,7 +9,7 @@ from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.audit.acceptances.remainders import acceptance_key, is_accepted
 from agent.features.audit.model.mount_remainders import Remainder, remainders
-from agent.features.audit.model.rival_mounts import DoubleMount, Mounter, MountReports, double_mounts
+from agent.features.audit.model.rival_mounts import Compared, DoubleMount, Mounter, MountReports, double_mounts
 from store.codes.finding import Finding, Source, Subject, finding
 from store.codes.mounts import MOUNT_OUTDATED, MOUNTED_BESIDE_WRITER, MOUNTED_TWICE, POOL_ACTIVE_TWICE, POOL_USED_TWICE
 from store.codes.table import FORBIDS_REASSURANCE
@@ -23,7 +23,7 @@ class DoubleMounts:
 
     def __init__(self) -> None:
         self._mounts = MountReports()
-        self._pools = MountReports(of_pools=True)
+        self._pools = MountReports(Compared.POOLS)
 
     def __call__(self, scope: Scope) -> Contribution:
         view = scope.view

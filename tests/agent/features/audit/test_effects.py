@@ -28,14 +28,14 @@ CHECKS = {
         service-not-enabled session-not-persistent record-without-session initiator-name-changed map-not-persistent
         proxmox-autoactivation mount-without-netdev mount-source-wrong guest-disk-unstable vg-hidden volume-not-activated
         disk-claimed-at-boot initramfs-not-ready interface-not-started layer-not-persistent""",
-    ("yes no", "yes yes"): "name-without-map mount-on-several-nodes lun-missing-after-boot mount-missing-after-boot",
+    ("yes no", "yes yes"): "name-without-map mount-on-several-nodes guest-on-several-nodes lun-missing-after-boot mount-missing-after-boot",
     ("yes cannot-tell", "yes yes"): """
         needed-lun-missing map-name-ambiguous foreign-disk-claimed guest-vg-active running-on-copy data-on-other-lun file-system-copied
         file-system-errors""",
     ("yes yes", "yes yes"): "path-groups-differ outage-tolerance array-settings",
 }
 PROBLEMS = {
-    "no cannot-tell": "merged-luns wrong-disk lun-shrunk mounted-twice mount-outdated thin-pool-used-twice",
+    "no cannot-tell": "merged-luns wrong-disk lun-shrunk mounted-twice mount-outdated thin-pool-used-twice guest-running-twice",
     "no yes": "path-used-directly pv-on-path lv-on-path",
     "cannot-tell cannot-tell": """
         transition-hangs

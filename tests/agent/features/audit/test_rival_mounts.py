@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances.remainders import acceptance_key, has_mount_ended, is_accepted, remainder_acceptance
 from agent.features.audit.model.mount_remainders import ended_writers, proven_co_writers, remainders, with_co_writers
-from agent.features.audit.model.rival_mounts import MountReports, Peers, after_reading, double_mounts
+from agent.features.audit.model.rival_mounts import Compared, MountReports, Peers, after_reading, double_mounts
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import facts_cell
 
@@ -242,7 +242,7 @@ def test_an_acceptance_covers_neither_a_later_writer_nor_a_later_mount(proven):
 
 def test_the_report_of_an_older_agent_ends_no_pool(world):
     def lacks_pool():
-        return MountReports(of_pools=True).read(GivenCells(world.reports))["n1"].lacks("token")
+        return MountReports(Compared.POOLS).read(GivenCells(world.reports))["n1"].lacks("token")
 
     assert not lacks_pool()
     world.deliver("n1", pools=[], omitted_pools=1)

@@ -1,0 +1,113 @@
+"""The names, states and disks in the files of libvirt's QEMU domains. All calls block.
+
+The files can contain passwords, so neither a result nor an error quotes anything else. libvirtd is never asked, because it can hang.
+
+libvirt replaces a running domain's state file after each change. Its pair of state and reason, and its job, give the `RunState`:
+
+    state and reason                                  migration job    result
+    running, for any reason                           any              RUNNING
+    paused: user, ioerror                             none             PAUSED
+    paused: user, ioerror                             in or out        OTHER
+    paused: starting up, migration, post-copy, ...    any              OTHER
+    shutdown, crashed, pmsuspended                    any              OTHER
+
+The source of a migration pauses before the destination runs, also with post-copy. A guest that was paused before its migration keeps its
+reason at the source, and gets the reason `user` at the destination. Only the job distinguishes that from two copies.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import Enum, auto
+from pathlib import Path
+from typing import NamedTuple
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
+
+from apply.tasks.inspection.libvirt import devices_of
+from apply.volumes.inventory.processes import LIBVIRT_STATE
+from store.errors import UsageError
+from store.limits import limit
+from store.text_decoding import replace_unprintable
+
+_DEFINITIONS = "etc/libvirt/qemu"
+_NOT_EXCLUSIVE = ("readonly", "shareable", "transient")
+"""The elements of a disk that several guests may have. The writes to a transient disk go to a temporary overlay."""
+
+
+class RunState(Enum):
+    """What a domain's process may do to its disks."""
+
+    RUNNING = auto()
+    PAUSED = auto()
+    """It writes again as soon as an admin resumes it."""
+    OTHER = auto()
+
+
+class Domain(NamedTuple):
+    """One domain. Only one with a state file has the fields after `disks`."""
+
+    name: str
+    uuid: str
+    disks: Sequence[str]
+    """The paths of the devices and image files that only this guest may write to."""
+    pid: str = ""
+    number: str = ""
+    """The ID that libvirt has given to this start of the domain."""
+    state: RunState = RunState.OTHER
+    has_io_error: bool = False
+    """Whether an I/O error has paused it."""
+
+
+def guest_name(file: Path) -> str:
+    """Return the name of the domain of a file, as the lists of guests have it."""
+    return replace_unprintable(file.stem[: limit("guest_name_chars")])
+
+
+def state_files(root: Path) -> list[Path]:
+    """Return the state files of the started domains. Raises OSError."""
+    return [file for file in _entries(root / LIBVIRT_STATE) if file.suffix == ".xml"]
+
+
+def autostart_files(root: Path) -> list[Path]:
+    """Return the definitions of the domains that the next boot starts, including those of `virsh autostart --once`. Raises OSError."""
+    names = {link.name.removesuffix(".once") for link in _entries(root / _DEFINITIONS / "autostart")}
+    return [root / _DEFINITIONS / name for name in sorted(names) if name.endswith(".xml")]
+
+
+def read_domain(file: Path, root: Path) -> Domain | None:
+    """Return the domain in a state file or a definition, or None if the file does not exist. Raises UsageError."""
+    try:
+        top = ElementTree.parse(file).getroot()
+        definition = top.find("domain") if top.tag == "domstatus" else top
+        if definition is None:
+            raise ValueError
+        domain = Domain(guest_name(file), definition.findtext("uuid", "").strip()[:36], list(_exclusive_disks(definition, root)))
+    except FileNotFoundError:
+        return None
+    except (OSError, ElementTree.ParseError, ValueError, LookupError):
+        raise UsageError(f"libvirt's file of the guest {guest_name(file)} cannot be read") from None
+    has_io_error = top.get("state") == "paused" and top.get("reason") == "ioerror"
+    return domain._replace(pid=top.get("pid", ""), number=definition.get("id", ""), state=_run_state(top), has_io_error=has_io_error)
+
+
+def _entries(directory: Path) -> list[Path]:
+    try:
+        return sorted(directory.iterdir())
+    except FileNotFoundError:
+        return []
+
+
+def _run_state(status: Element) -> RunState:
+    if status.get("state") == "running":
+        return RunState.RUNNING
+    is_paused = status.get("state") == "paused" and status.get("reason") in ("user", "ioerror")
+    is_migrating = any(job.get("async", "").startswith("migration") for job in status.iterfind("job"))
+    return RunState.PAUSED if is_paused and not is_migrating else RunState.OTHER
+
+
+def _exclusive_disks(definition: Element, root: Path) -> Iterator[str]:
+    for disk in definition.iterfind("devices/disk"):
+        source = disk.find("source")  # The sources further down are backing files, which are only read.
+        is_removable = disk.get("device", "disk") not in ("disk", "lun")
+        is_exclusive = all(disk.find(name) is None for name in _NOT_EXCLUSIVE)
+        if source is not None and is_exclusive and not is_removable:
+            yield from devices_of(source, root)

@@ -1,0 +1,172 @@
+"""Paused and doubled libvirt guests in a cluster of complete agents. Time is virtual."""
+
+import json
+from pathlib import Path
+from unittest.mock import patch
+
+import msgspec
+import pytest
+
+from agent.features.audit.facts.current_mounts import CurrentMountReader
+from tests.agent.cluster.san.setups.nodes import VirtualNodes
+from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.libvirt_files import definition, disk, status
+
+pytestmark = pytest.mark.slow
+DISKS = disk("/dev/mapper/san-shop--root")
+
+
+def root_of(node):
+    return node.luns.parent / "multipathd.sock.host"
+
+
+def write(node, name, text):
+    file = root_of(node) / name
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+
+
+def describe(node, shop="", phase="mapped"):
+    """Describe a LUN with two guests. `shop` is the state of one of them, and the other runs on n1."""
+    lines = ["[[lun]]", f'wwid = "{WWID}"', "size_bytes = 67108864", 'vendor = "ACME"', 'product = "X"', 'volume_group = "san"']
+    for number, (name, runs) in enumerate({"neighbour": node.name == "n1", "shop": bool(shop)}.items(), 1):
+        lines += ["[[lun.guest]]", f"id = {number}", 'type = "libvirt"', f'name = "{name}"', f"running = {str(runs).lower()}"]
+    for port in (1, 2):
+        lines += ["[[lun.path]]", f'dev = "sd{"ab"[port - 1]}"', f'target_wwpn = "0x2{port}7000c0ff3a0000"', f'phase = "{phase}"']
+        lines.append(f'host_wwpn = "0x2100000e1e000{node.name[1]}0{port}"')
+    node.luns.write_text("\n".join(lines) + "\n")
+    if not node.is_running:
+        return
+    node.ask_host("show daemon")  # the simulator updates its files before each reply
+    (root_of(node) / "run/libvirt/qemu/shop.xml").unlink(missing_ok=True)
+    if shop:
+        [pid] = [file.parent.name for file in root_of(node).glob("proc/*/cgroup") if "shop" in file.read_text()]
+        write(node, "run/libvirt/qemu/shop.xml", status("shop", DISKS, pid, shop))
+
+
+@pytest.fixture
+def cluster(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("kvm")
+    script = directory / "alert"
+    script.write_text(f"#!/bin/sh\ncat >> '{directory}/alerts'\n")
+    script.chmod(0o755)
+    cluster = VirtualNodes(directory, 2, {"multipath": {"mode": "monitor"}, "alerts": {"program": script}})
+    for node in cluster.nodes:
+        describe(node)
+        (node.etc / "wwids").write_text(f"/{WWID}/\n")
+    with cluster.running():
+        cluster.wait(15)
+        describe(cluster.nodes[0], "running/booted")
+        cluster.wait(40)
+        yield cluster
+
+
+def problems(cluster):
+    return [item for item in cluster.get("/v1/status")["problems"] if item["severity"] != "info"]
+
+
+def wait_for_codes(cluster, *codes):
+    cluster.wait_for(f"the codes {codes}", lambda: tuple(item["code"] for item in problems(cluster)) == codes, 90, 3)
+    return problems(cluster)
+
+
+def guest_states(cluster):
+    guests = json.loads(cluster.run("guest", "ls", "-o", "json").stdout)["guests"]
+    return {(guest["name"], guest["node"]): guest["state"] for guest in guests}
+
+
+def alerts(cluster):
+    return [json.loads(line) for line in (cluster.directory / "alerts").read_text().splitlines()]
+
+
+def test_a_paused_guest_is_part_of_the_outage_and_then_an_error_until_it_runs(cluster):
+    n1, _ = cluster.nodes
+    describe(n1, "paused/ioerror", "failed")
+    cluster.wait(50)
+    [outage] = problems(cluster)
+    assert outage["code"] != "guest-paused"
+    assert "VM shop is paused" in n1.run("status", outage["id"], check=False).stdout
+
+    describe(n1, "paused/ioerror")
+    [problem] = wait_for_codes(cluster, "guest-paused")
+    assert (problem["severity"], problem["acceptable"], problem["guests_without_disk"]) == ("error", False, 0)
+    assert [guest["name"] for guest in problem["guests"]] == ["shop"]
+    assert guest_states(cluster) == {("neighbour", "n1"): "healthy", ("shop", "n1"): "failed"}
+    assert not json.loads(n1.run("guest", "show", "neighbour", "-o", "json").stdout)["problems"]
+
+    n1.run("node", "maintenance", "n1", "on", "--reason", "x")
+    n1.stop()
+    n1.start_agent()
+    cluster.wait(90)
+    assert [item["id"] for item in problems(cluster)] == [problem["id"]]
+    assert "resolved" not in [alert["kind"] for alert in alerts(cluster)]
+    describe(n1, "running/unpaused")
+    wait_for_codes(cluster)
+
+
+def test_a_pause_without_an_outage_blames_no_lun_in_an_incident(cluster):
+    describe(cluster.nodes[0], "paused/ioerror")
+    wait_for_codes(cluster, "guest-paused")
+    cluster.wait(20)
+    assert json.loads(cluster.run("incidents", "-o", "json").stdout)["incidents"] == []
+
+
+def test_a_doubled_guest_is_an_error_and_its_paused_copy_is_never_to_be_resumed(cluster):
+    n1, n2 = cluster.nodes
+    describe(n2, "paused/ioerror")
+    [problem] = wait_for_codes(cluster, "guest-running-twice")
+    assert "VM shop runs on n1, n2 (paused)" in problem["message"]
+    assert "resum" not in problem["hint"].lower()
+    cluster.wait(20)
+    assert guest_states(cluster) == {("neighbour", "n1"): "healthy", ("shop", "n1"): "degraded", ("shop", "n2"): "degraded"}
+    n2.stop()
+    n2.start_agent()
+    for _ in range(10):
+        cluster.wait(3)
+        assert problem["id"] in [item["id"] for item in problems(cluster)]
+
+    describe(n1)
+    [remainder] = wait_for_codes(cluster, "guest-paused")
+    assert "resum" not in remainder["hint"].lower()
+    describe(n2)
+    cluster.wait_for("the last alert", lambda: alerts(cluster)[-1]["kind"] == "resolved", 300, 10)
+    assert any("check the guest's data" in str(alert["follow_up"]) for alert in alerts(cluster))
+
+
+def test_after_a_migration_the_audit_refuses_the_reboot_of_the_source_until_an_admin_accepts(cluster):
+    n1, n2 = cluster.nodes
+    write(n1, "etc/libvirt/qemu/shop.xml", definition("shop", DISKS))
+    (root_of(n1) / "etc/libvirt/qemu/autostart").mkdir()
+    (root_of(n1) / "etc/libvirt/qemu/autostart/shop.xml").symlink_to(Path("../shop.xml"))
+    phases = [("running/booted", "paused/migration"), ("paused/post-copy", "running/post-copy"), ("", "running/migrated")]
+    for source, destination in phases:
+        describe(n1, source)
+        describe(n2, destination)
+        for _ in range(10):
+            cluster.wait(3)
+            assert not problems(cluster)
+
+    def audit():
+        report = json.loads(n1.run("audit", "-o", "json", check=False).stdout)
+        [check] = [check for check in report["checks"] if check["code"] == "guest-on-several-nodes"]
+        return report["answers"]["reboot"]["by_node"]["n1"], check["warnings"]
+
+    answer, [warning] = audit()
+    assert (answer, warning["evidence"]) == ("no", "the boot starts VM shop, which runs on n2")
+    n1.run("accept", warning["id"], "--reason", "sanlock")
+    assert audit()[1][0]["accepted"]
+
+
+def test_the_guest_of_an_older_agent_is_unknown_and_no_error(cluster):
+    _, n2 = cluster.nodes
+    facts_of = CurrentMountReader._facts
+
+    def older_facts(reader):
+        facts = facts_of(reader)
+        return msgspec.structs.replace(facts, guests=msgspec.UNSET) if reader._host.node == "n2" else facts
+
+    with patch.object(CurrentMountReader, "_facts", older_facts):
+        describe(n2, "paused/ioerror")
+        cluster.wait(60)
+        assert not problems(cluster)
+        assert guest_states(cluster)["shop", "n2"] == "unknown"
