@@ -13,6 +13,13 @@ class IncidentSubjectJson(TypedDict):
     name: str
 
 
+class DownPeriodJson(TypedDict):
+    """An observed period in which the subject had failed."""
+
+    start: str
+    end: str
+
+
 class IncidentJson(TypedDict):
     """A cause, or a problem that no cause explains, from its start to its end. `end` is null while it lasts.
 
@@ -21,6 +28,7 @@ class IncidentJson(TypedDict):
     With the filter `guest`, `lun` or `node`, the severity, the times, `failures` and `fewest_paths` are those of the selection.
     `estimated` means that the record lacks the detail for that, so that the figures are those of the whole incident, with any gaps.
     `uncertain_match` means that it passed a filter only because its list of LUNs or guests is incomplete.
+    `down_periods` has the times of repeated failures, unless they are unknown or too many.
     """
 
     id: str
@@ -32,6 +40,7 @@ class IncidentJson(TypedDict):
     end: str | None
     seconds: int
     down_seconds: int
+    down_periods: NotRequired[list[DownPeriodJson]]
     stopped_seconds: NotRequired[int | None]
     failures: int
     planned: bool

@@ -21,6 +21,8 @@ from agent.responses.incidents import (
 from store.limits import limit
 
 _LISTED_GUESTS = 8
+_LISTED_PERIODS = 32
+"""The timeline of the page cannot tell more periods of one incident apart."""
 
 
 def subject_of(incident: Incident) -> IncidentSubjectJson:
@@ -77,7 +79,7 @@ class Lines:
         listed: list[GuestJson] = [
             {"type": guest.type, "id": int(guest.id) if guest.id else None, "name": guest.name or None} for guest in guests[:max_guests]
         ]
-        return {
+        line: IncidentJson = {
             "id": incident.id,
             "what": _what(incident, subject["name"], figures.failures),
             "code": incident.headline.code,
@@ -98,6 +100,10 @@ class Lines:
             "fewest_paths": figures.fewest_paths,
             "guests": {"running": listed, "omitted": len(guests) - len(listed), "complete": incident.guests_complete},
         }
+        has_pauses = figures.failures > 1 and len(figures.down) > 1
+        if has_pauses and incident.spans_complete and len(figures.down) <= _LISTED_PERIODS:
+            line["down_periods"] = [{"start": format_timestamp(start), "end": format_timestamp(end)} for start, end in figures.down]
+        return line
 
 
 def detail_json(incident: Incident, node: str) -> IncidentDetailJson:

@@ -2,6 +2,7 @@
 
 import dataclasses
 import re
+from datetime import datetime
 
 import pytest
 
@@ -25,6 +26,9 @@ def test_the_time_between_failures_is_not_down_time(night):
     for _ in range(2):
         night.fail("vm-02", seconds=10)
         night.restore(seconds=50)
+    (incident,) = night.incidents()
+    edges = [datetime.fromisoformat(period[edge]).timestamp() for period in incident["down_periods"] for edge in ("start", "end")]
+    assert [edge - edges[0] for edge in edges] == [0, about(10), about(60), about(70)]
     totals = night.totals()
     for name in ("LUN vm-02", "102"):
         assert figures([totals[name]], "failures", "seconds", "down_seconds", "stopped_seconds") == [(2, about(70), about(20), about(20))]
