@@ -23,7 +23,7 @@ agent.
 
 - A duration is a number of seconds, or has the units `w`, `d`, `h`, `m` and `s`: `90`, `2m`, `1h30m`.
 - `--wait` and `--wait=2m` work wherever `--wait` exists. Where the help shows `--wait[=D]`, the `=` is required.
-- `list` and `remove` work wherever `ls` and `rm` do. A plural, such as `pathmesh luns`, is short for `pathmesh lun ls`.
+- `list` and `remove` work wherever `ls` and `rm` do. A plural is short for its list: `luns` runs `lun ls`.
 - `status`, `matrix` and the lists of LUNs, nodes, guests, storages, tasks and parts accept `--node` and `--lun`. An unknown name is an
   error. Exports, dumps, `audit` and `san ok-to-stop` have no such filters.
 

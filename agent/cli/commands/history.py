@@ -16,7 +16,8 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, write_options
-from store.errors import ConflictError, UsageError
+from store.errors import ConflictError, PathmeshError, UsageError
+from store.shell import shell_command
 
 if TYPE_CHECKING:
     from agent.responses.history import ChangeJson, EditJson, HistoryPageJson, OptionChangeJson, RolloutJson
@@ -65,11 +66,11 @@ def history(console: Console, key: str | None, limit: int) -> None:
 
 
 @click.command("revert", cls=Command)
-@click.argument("edit", metavar="CHANGE")
+@click.argument("edit", metavar="CHANGE", required=False)
 @write_options
 @trial_options
 @click.pass_obj
-def revert(console: Console, edit: str, write: WriteOptions) -> None:
+def revert(console: Console, edit: str | None, write: WriteOptions) -> None:
     """Undo a change.
 
     CHANGE is a change ID, as shown by `pathmesh config history`. The command makes a new change that restores the previous value of each
@@ -85,10 +86,24 @@ def revert(console: Console, edit: str, write: WriteOptions) -> None:
       pathmesh config revert 9f3a21c0:17 --dry-run
       pathmesh config revert 9f3a21c0:17 --reason "the array was not ready"
     """
+    if edit is None:
+        raise CliUsageError(f"missing argument 'CHANGE'. {_latest_change_hint(console)}")
     client = console.client()
     path = f"{HISTORY_ROUTE}/{percent_encode(edit)}"
     digest = resolve_digest(write, lambda: client.request("GET", path).digest())
     finish_change(console, preview_and_write(console, write, lambda write: write.send(client, "POST", f"{path}/revert", digest)))
+
+
+def _latest_change_hint(console: Console) -> str:
+    """Name the latest change, and the command that previews its revert. It may be another admin's, so it is never the default."""
+    try:
+        latest: RolloutJson = console.get(ROLLOUT_ROUTE)
+    except PathmeshError:
+        return "Run `pathmesh config history` to list the changes"
+    change = format_edit(latest["edit"])
+    author = f", by {format_edit_author(latest)} at {latest['wall']}" if latest.get("author") else ""
+    preview = shell_command("pathmesh", "config", "revert", change, "--dry-run")
+    return f"The latest change is {change}{author}{format_reason(latest)}. To preview its revert, run `{preview}`"
 
 
 @click.command("rollout", cls=Command)

@@ -35,7 +35,7 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("rollout", "'pathmesh config rollout'"),
         ("rollout --abort", "'pathmesh config rollout --abort --dry-run'"),
         ("history a b", "'pathmesh config history --help'"),
-        ("undo", "'pathmesh config revert --"),
+        ("undo", "'pathmesh config revert --dry-run'"),
         ("remove x", "'pathmesh lun rm --help', 'pathmesh storage rm --help'"),
         ("get", "'pathmesh guest show --help', 'pathmesh incidents show --help'"),
         ("restart", "'systemctl restart pathmesh'"),

@@ -160,6 +160,20 @@ def revertable(fake_agent: Any) -> Any:
     return fake_agent
 
 
+def test_a_revert_without_a_change_names_the_latest_one_and_reverts_nothing(run: Run, revertable: Any) -> None:
+    revertable.answers["/v1/rollout"] = {"edit": EDIT, "author": "n2", "wall": "2026-07-03T12:45:00Z", "reason": "ticket 4711"}
+    result = run("config", "revert")
+    assert (result.exit_code, revertable.writes()) == (2, [])
+    assert '"ticket 4711"' in result.stderr
+    assert "`pathmesh config revert 9f3a21c0:17 --dry-run`" in result.stderr
+
+
+def test_a_revert_without_a_change_is_a_usage_error_without_an_agent_too(run: Run) -> None:
+    result = run("config", "revert", "--socket", "/absent")
+    assert result.exit_code == 2
+    assert "`pathmesh config history`" in result.stderr
+
+
 def test_a_revert_writes_with_the_digest_that_it_read(run: Run, revertable: Any) -> None:
     result = run("config", "revert", EDIT, "--reason", "not ready")
     assert result.exit_code == 0 and result.stderr == f"changed defaults (change 9f3a21c0:18, version {'d' * 12})\n"
