@@ -7,9 +7,11 @@ directory, so that several trees on one machine do not replace each other's disk
 
 import hashlib
 import shutil
+import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from importlib.metadata import distribution
 from pathlib import Path
 
@@ -20,6 +22,7 @@ from scripts.hostlab.booting import array
 from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.machine import memory_directory
 from scripts.hostlab.packages import Archive
+from scripts.revisions import extract_revision
 
 ADDED_PACKAGES = ("cryptsetup-bin", "dbus", "ifupdown", "systemd-cryptsetup | systemd (<< 256)", "systemd-sysv")
 """The dpkg relations that a booting guest adds. In Debian 12, the package systemd contains the support for crypttab."""
@@ -120,7 +123,20 @@ def build_package(of: str, out: Path) -> Path:
 def installed(of: str) -> image.Image:
     """Return the kernel and the disk with this source tree's package. Builds them if the code has changed. Raises LabError."""
     name = cache.entry_path(f"installed-{of}", _root_entry(of).name, SIZE_MIB, source_digest()).name
-    return image.Image(cache.build_entry(TREE / "build/lab" / name, lambda directory: _make_disk(of, image.Image(directory))))
+    return image.Image(cache.build_entry(TREE / "build/lab" / name, partial(_make_disk, of, build_package)))
+
+
+def installed_revision(of: str, revision: str) -> image.Image:
+    """Return the kernel and the disk with the package of an earlier revision. Raises LabError, or OSError for an unknown revision."""
+    name = cache.entry_path(f"earlier-{of}", _root_entry(of).name, SIZE_MIB, revision).name
+    return image.Image(cache.build_entry(TREE / "build/lab" / name, partial(_make_disk, of, partial(_build_earlier_package, revision))))
+
+
+def _build_earlier_package(revision: str, of: str, out: Path) -> Path:
+    """Build a revision's package with its own scripts, so that it also has its own unit and maintainer scripts."""
+    extract_revision(revision, out / "source", compiled=False)
+    program = "import sys, pathlib, scripts.hostlab.booting.disk as disk; print(disk.build_package(sys.argv[1], pathlib.Path(sys.argv[2])))"
+    return Path(run(sys.executable, "-c", program, of, out, cwd=out / "source").splitlines()[-1])
 
 
 def source_digest() -> str:
@@ -133,7 +149,8 @@ def source_digest() -> str:
     return digest.hexdigest()
 
 
-def _make_disk(of: str, target: image.Image) -> None:
+def _make_disk(of: str, build_package: Callable[[str, Path], Path], directory: Path) -> None:
+    target = image.Image(directory)
     shutil.copy2(image.image(of).kernel, target.kernel)
     # In memory, the copy takes a second, and none of its files is ever written to a disk.
     with tempfile.TemporaryDirectory(prefix="pathmesh-disk-", dir=memory_directory(target.directory, SIZE_MIB // 4)) as work:

@@ -62,11 +62,14 @@ class BootingLab(Lab):
     def _why_not(self) -> str:
         return disk.why_not(self._release)
 
+    def _image(self) -> image.Image:
+        return disk.installed(self._release)
+
     def _prepare(self) -> None:
         if self._owns_share:
             copy_guest_scripts(self.share)
         # The lab keeps its own link to the disk. The next change of the code deletes the original, and a reboot still needs it.
-        shutil.copytree(disk.installed(self._release).directory, image_in(self.directory).directory, copy_function=_link_or_copy)
+        shutil.copytree(self._image().directory, image_in(self.directory).directory, copy_function=_link_or_copy)
         self.array.start()
 
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
