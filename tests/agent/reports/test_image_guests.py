@@ -40,6 +40,7 @@ def test_guests_on_one_cluster_file_system_are_named_and_are_no_rivals():
             ]
             assert [gap["node"] for gap in listing["gaps"]] == ["n1", "n2"]
             assert [problem for problem in n1.get("/v1/status")["problems"] if problem["severity"] != "info"] == []
+            assert n1.get("/v1/audit")["examined"]["guests"] == 2
             assert "the guest has an image file on it" in n1.run("guest", "show", "shop1", check=False).stdout
 
             describe(n2, "shop2", "failed")

@@ -120,4 +120,4 @@ def _count_sessions(evidence: AuditEvidence, node: str) -> int:
 def _guests(evidence: AuditEvidence, node: str) -> set[Guest]:
     lists = [cell.inventory.guests for cell in evidence.cells.maps(node).cells.values()]
     lists += [disk.guests or None for disk in evidence.cells.direct_disks(node).disks]
-    return {guest for guests in lists if guests is not None for guest in guests.running or ()}
+    return {guest for guests in lists if guests is not None for guest in guests.listed}

@@ -101,12 +101,23 @@ def test_the_first_alert_after_the_end_and_the_last_one_have_the_steps(world):
     assert steps == [[], [NAMED], [], [NAMED], [], []]
 
 
-def test_a_problem_that_follows_the_last_alert_immediately_does_not_repeat_it(world):
+@pytest.mark.parametrize("broken", [set(), {"n1"}])
+def test_a_problem_that_follows_the_last_alert_immediately_does_not_repeat_it(world, broken):
     world.run(200, fails(), step=5)
     while world.last["kind"] != "resolved":
         world.run(1)
+    world.broken = broken
     world.run(200, lun("b"), step=5)
     assert last_steps(world) == []
+
+
+def test_a_node_that_sees_the_end_after_the_last_alert_does_not_repeat_it(world):
+    world.run(200, fails(), step=5)
+    world.nodes["n2"] = (ProblemTracker(30), world.nodes["n2"][1])  # it distrusts the reports for a grace period
+    assert last_steps(world)
+    world.broken = {"n1"}
+    world.run(200, lun("b"), step=5)
+    assert last_steps(world) == [] and world.last["node"] == "n2"
 
 
 def test_a_reported_outage_is_not_repeated_after_days(world):
