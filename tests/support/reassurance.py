@@ -15,7 +15,8 @@ class Harm(NamedTuple):
 
     node: str
     wwid: str
-    guest: int | None = None
+    guest: int | str | None = None
+    """The ID, or the name of a libvirt guest."""
 
 
 class Shown(NamedTuple):
@@ -65,7 +66,7 @@ def _verdicts(harm: Harm, shown: Shown) -> Iterator[tuple[str, bool]]:
     yield "the node's service", _is_calm(services[f"node:{harm.node}"])
     yield "the cluster's metric", not _is_critical(shown.metrics, "cluster")
     if harm.guest is not None:
-        yield "the problem's guests", all(guest["id"] != harm.guest for problem in errors for guest in problem["guests"])
+        yield "the problem's guests", all(_called(guest) != harm.guest for problem in errors for guest in problem["guests"])
     if harm.node == shown.node:
         yield from _verdicts_on_own_node(harm, resource, shown)
 
@@ -76,9 +77,13 @@ def _verdicts_on_own_node(harm: Harm, resource: str, shown: Shown) -> Iterator[t
     yield "the node's metric", not _is_critical(shown.metrics, "node")
     yield "the LUN's metric", not _is_critical(shown.metrics, "lun" if resource == harm.wwid else "subsystem", resource)
     if harm.guest is not None:
-        guest = _with_id(shown.guests, harm.guest)
+        [guest] = [guest for guest in shown.guests if _called(guest) == harm.guest]
         yield "the guest's state", guest["state"] in _SOUND
         yield "the guest's problems", all(problem["severity"] != "error" for problem in guest["problems"])
+
+
+def _called(guest: Json) -> int | str:
+    return guest["id"] or guest["name"]
 
 
 def _with_id(entries: Iterable[Json], wanted: object) -> Json:

@@ -61,12 +61,14 @@ from tests.agent.problems_of import alerts_of, problems_of
 from tests.agent.sequences.tasks import SimulatedTasks
 from tests.agent.sequences.truth import (
     ARRIVING,
+    DOMAINS,
     FILE_SYSTEM_ERRORS,
     GUESTS,
     IO_FAILING,
     LUNS,
     NODES,
     PATHS,
+    PAUSING_NODE,
     WRITERS,
     HostLun,
     PathState,
@@ -140,16 +142,29 @@ class SimulatedHost:
             FailedFileSystem(f"/dev/mapper/{wwid}", [f"/srv/{wwid[-1]}"], [wwid]) for wwid in LUNS if FILE_SYSTEM_ERRORS in faults[wwid]
         ]
         result = [facts_cell(UsableFacts.SUBJECT, UsableFacts({WRITES: failing} if failing else {}, stopped)), *direct_disk_cells([], 0)]
-        result.append(facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(list(self._double_mounts()))))
+        result.append(facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(list(self._double_mounts()), guests=list(self._domains()))))
         for cell in cells:
             has_map = cell.kind == MULTIPATH_MAP and self._truth.luns[self._name, cell.id].map_size
-            result.append(with_uses(cell, ["open"], Guests([guests[cell.id]], complete=True)) if has_map else cell)
+            if not has_map:
+                result.append(cell)
+                continue
+            domains = [Guest("libvirt", name=DOMAINS[cell.id])] if self._truth.guest_fault(self._name, cell.id) else []
+            result.append(with_uses(cell, ["open"], Guests([*domains, guests[cell.id]], complete=True)))
         return result
 
     def _double_mounts(self) -> Iterator[CurrentMount]:
         for wwid in sorted(self._truth.mounted_twice) if self._name in WRITERS else ():
             rivals = [RivalMount(node, node + wwid, "/srv", has_confirmed=True) for node in WRITERS if node != self._name]
             yield CurrentMount([(wwid, "")], "/srv", token=self._name + wwid, rivals=rivals)
+
+    def _domains(self) -> Iterator[CurrentMount]:
+        for wwid, name in DOMAINS.items():
+            if not self._truth.guest_fault(self._name, wwid):
+                continue
+            others = [node for node in WRITERS if node != self._name and wwid in self._truth.running_twice]
+            rivals = [RivalMount(node, node + name, name, has_confirmed=True) for node in others]
+            halted_on = [wwid] if self._name == PAUSING_NODE and wwid in self._truth.paused else []
+            yield CurrentMount([(wwid, "")], name, bool(halted_on), token=self._name + name, rivals=rivals, halted_on=halted_on)
 
     def run(self, command: str) -> str:
         reply = execute_command(self._daemon, command, root=True)

@@ -158,8 +158,8 @@ class Answers(NamedTuple):
     trial: list[Finding]
 
 
-async def _get(operation: Callable[..., Any], agent: Any, **parameters: str) -> Json:
-    request = Request({"type": "http", "headers": [], "query_string": b"", "path_params": parameters})
+async def _get(operation: Callable[..., Any], agent: Any, query: str = "", **parameters: str) -> Json:
+    request = Request({"type": "http", "headers": [], "query_string": query.encode(), "path_params": parameters})
     return json.loads(bytes((await operation(agent, request)).body))
 
 
@@ -232,7 +232,7 @@ async def ask(agent: Any, now: float) -> Answers:
         problems=[await _get(get_problem, agent, id=problem["id"]) for problem in status["problems"]],
         lun_show={lun["wwid"]: await _get(get_lun, agent, wwid=lun["wwid"]) for lun in status["luns"]},
         lun_ls=await _lun_ls(agent, status),
-        guests=[await _get(get_guest, agent, guest=str(guest["id"])) for guest in own_guests],
+        guests=[await _get(get_guest, agent, guest=str(guest["id"] or guest["name"]), query=f"node={name}") for guest in own_guests],
         ok_to_stop=(await ok_to_stop_json(agent, StopRequest([array_port(STOPPED_PATH)], settle=0)))["answer"],
         headlines=await _get(get_headlines, agent),
         audit=await audit(agent),

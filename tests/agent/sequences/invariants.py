@@ -5,7 +5,21 @@ from collections.abc import Mapping, Sequence
 
 from agent.features.alerts.message import AlertMessage
 from tests.agent.sequences.interfaces import STOPPED_PATH, UNKNOWN, Answers, Entry, cell_level, entries, worst
-from tests.agent.sequences.truth import AUDIT_FAULTS, GUESTS, LUNS, NEVER_HIDDEN, RISKS_DATA, WAITING_RETIREMENT, Level, PathState, Truth
+from tests.agent.sequences.truth import (
+    AUDIT_FAULTS,
+    GUEST_FAULTS,
+    GUEST_PAUSED,
+    GUESTS,
+    LUNS,
+    NEVER_HIDDEN,
+    PAUSING_NODE,
+    RISKS_DATA,
+    WAITING_RETIREMENT,
+    Level,
+    PathState,
+    Truth,
+    place_of,
+)
 
 _OUTAGE = frozenset({"all-paths-failed", "no-paths", "io-hangs", "not-visible"})
 _RESTORES_PATHS = re.compile("rescan|add path|is online|mapped|Restore")
@@ -50,9 +64,10 @@ def every_yes_relies_on_working_paths(truth: Truth, answers: Answers) -> None:
             assert lun.working - {STOPPED_PATH}, f"wrong yes: ok-to-stop, but {place} has no other working path"
     for guest in answers.guests:
         for target in guest["targets"]:
-            wwid = GUESTS[guest["id"]][1]
+            wwid = place_of(guest)[1]
             lun = truth.luns[target["node"], wwid]
             assert target["answer"] != "yes" or wwid not in truth.mounted_twice, "wrong yes: a migration during a double mount"
+            assert target["answer"] != "yes" or wwid not in truth.running_twice, "wrong yes: a migration while a guest runs twice"
             assert target["answer"] != "yes" or lun.expected <= lun.working, f"wrong yes: a migration to {target['node']}, which has {lun}"
 
 
@@ -66,13 +81,29 @@ def tasks_and_facts_are_listed(truth: Truth, answers: Answers) -> None:
                 assert not _RESTORES_PATHS.search(item["hint"]), f"a hint contradicts the retirement: {item}"
 
 
+def guests_are_listed_and_no_copy_is_to_be_resumed(truth: Truth, answers: Answers) -> None:
+    """A paused guest is a problem of its own only while its LUN has a path."""
+    shown = {each[:3] for each in answers.status if each.code in GUEST_FAULTS and each.node not in truth.stopped}
+    expected = {(*place, truth.guest_fault(*place)) for place in truth.harmed_domains()}
+    assert shown == expected, f"the list differs from the truth: it has {shown}, not {expected}"
+    for problem in answers.problems:
+        if problem["code"] == GUEST_PAUSED:
+            outages = {
+                each for each in answers.status if each.code in _OUTAGE and each.node == PAUSING_NODE and each.wwid in problem["ids"]
+            }
+            assert not outages, f"a paused guest is apart from its outage: {problem}"
+        for item in (problem, *problem["symptoms"]):
+            is_about_copies = item["ids"] and truth.running_twice.issuperset(item["ids"])
+            assert not is_about_copies or "resum" not in item["hint"].lower(), f"a step resumes a copy: {item}"
+
+
 def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
     for place in truth.counted():
         shown = worst(answers.status, *place)
         assert shown <= truth.at_most(*place, now), f"false alarm: {place} has {answers.status}"
-    harmed = {GUESTS[guest] for guest in truth.harmed_guests(now)}
+    harmed = {GUESTS[guest] for guest in truth.harmed_guests(now)}.union(truth.harmed_domains())
     for entry in (entry for entry in answers.status if entry.node in truth.maintenance):
-        is_harm = entry[:2] in harmed or entry.wwid in truth.retiring | truth.mounted_twice
+        is_harm = entry[:2] in harmed or entry.wwid in truth.retiring | truth.mounted_twice | truth.running_twice
         assert is_harm and entry.code in NEVER_HIDDEN, f"false alarm in maintenance: {entry}"
 
 

@@ -30,6 +30,7 @@ from tests.agent.sequences.truth import (
     ARRIVING,
     AUDIT_FAULTS,
     BLOCKED_SECONDS,
+    DOMAINS,
     FIRST_SIZE_GIB,
     FLAP_SECONDS,
     GROWTH_SECONDS,
@@ -38,6 +39,7 @@ from tests.agent.sequences.truth import (
     NEXT_STEP_BACK,
     NODES,
     PATHS,
+    PAUSING_NODE,
     SERIALS,
     WRITERS,
     HostLun,
@@ -192,6 +194,20 @@ class Sequences(RuleBasedStateMachine):
             self.truth.mounted_twice ^= {wwid}
         self._after_step()
 
+    @precondition(lambda self: not self.truth.stopped and not self.truth.retiring)
+    @rule(wwid=a_lun)
+    def guest_pauses_or_stops(self, wwid: str) -> None:
+        if self.truth.luns[PAUSING_NODE, wwid].map_size:
+            self.truth.paused ^= {wwid}
+        self._after_step()
+
+    @precondition(lambda self: not self.truth.stopped and not self.truth.retiring)
+    @rule(wwid=a_lun)
+    def second_copy_starts_or_stops(self, wwid: str) -> None:
+        if all(self.truth.luns[node, wwid].map_size for node in NODES):
+            self.truth.running_twice ^= {wwid}
+        self._after_step()
+
     # -- tasks --------------------------------------------------------------------------------------------------------
 
     @precondition(lambda self: not self.truth.retiring)
@@ -236,6 +252,8 @@ class Sequences(RuleBasedStateMachine):
             self.truth.luns[node, wwid].restart_agent(self.clock.now + 1)
         if reboot:
             self.truth.mounted_twice = set() if node in WRITERS else self.truth.mounted_twice
+            self.truth.running_twice = set() if node in WRITERS else self.truth.running_twice
+            self.truth.paused = set() if node == PAUSING_NODE else self.truth.paused
             self.cluster.hosts[node].boot()
         self.truth.stopped.remove(node)
         self._run(self.cluster.start(node))
@@ -365,6 +383,7 @@ class Sequences(RuleBasedStateMachine):
         invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
         invariants.every_yes_relies_on_working_paths(truth, answers)
         invariants.tasks_and_facts_are_listed(truth, answers)
+        invariants.guests_are_listed_and_no_copy_is_to_be_resumed(truth, answers)
         problem_rules.the_problems_follow_the_rules(truth, answers)
         one_list.every_interface_shows_the_list(truth, answers)
         if harms := self._harms():
@@ -372,7 +391,8 @@ class Sequences(RuleBasedStateMachine):
         return answers
 
     def _harms(self) -> list[Harm]:
-        return [Harm(*GUESTS[guest], guest) for guest in self.truth.harmed_guests(self.clock.now)]
+        harms = [Harm(*GUESTS[guest], guest) for guest in self.truth.harmed_guests(self.clock.now)]
+        return harms + [Harm(node, wwid, DOMAINS[wwid]) for node, wwid in self.truth.harmed_domains()]
 
     async def _compare_ids(self) -> None:
         problem_rules.ids_are_equal_on_all_nodes({name: await agent.problems.current() for name, agent in self.cluster.agents.items()})

@@ -11,7 +11,17 @@ from store.codes.finding import Finding
 from store.codes.published import advice_from_text
 from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
-from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, NEVER_HIDDEN, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
+from tests.agent.sequences.truth import (
+    AUDIT_FAULTS,
+    GUEST_FAULTS,
+    GUEST_PAUSED,
+    LUNS,
+    NEVER_HIDDEN,
+    RISKS_DATA,
+    WAITING_RETIREMENT,
+    Level,
+    Truth,
+)
 
 _ACCEPTED_IDS = re.compile(r"(?<=`pathmesh accept )(?:[0-9a-f]{8} )+")
 _HARMLESS_IN_TRIALS = {WAITING_RETIREMENT, "alert-failed", "map-at-risk", "more-than-peers", "single-point-of-failure", "sizes-differ"}
@@ -115,6 +125,8 @@ def _guests(truth: Truth, answers: Answers) -> None:
     _holds("guest ls", len(answers.guests) >= sum(truth.luns[answers.name, wwid].usable > 0 for wwid in LUNS), answers.guests)
     for guest in answers.guests:
         expected = {entry for entry in _seen_from(answers.name, listed, guest["luns"]) if entry.wwid in guest["luns"]}
+        if guest["id"] is not None:  # the libvirt guest's problems do not concern its neighbour
+            expected = {entry for entry in expected if entry.code not in GUEST_FAULTS}
         shown = entries(guest["findings"])
         # A risk that this node has too is shown only for this node.
         _same("guest show", {each for each in shown if each.node == answers.name}, {each for each in expected if each.node == answers.name})
@@ -191,7 +203,7 @@ def _alerts(_: Truth, answers: Answers) -> None:
 
 def _incidents(truth: Truth, answers: Answers) -> None:
     """An incident has one code for a whole failure, so each entry needs only a fault at its place, and each error an open incident."""
-    recorded = {entry for entry in answers.listed.entries if entry.wwid and entry.code != WAITING_RETIREMENT}
+    recorded = {entry for entry in answers.listed.entries if entry.wwid and entry.code not in (WAITING_RETIREMENT, GUEST_PAUSED)}
     # Incidents record what a node reports now. Without down paths, a single failure domain describes the cabling.
     current = {entry for entry in recorded if entry.node in truth.counted_nodes() and entry[:2] not in answers.recovering}
     for entry in (entry for entry in current if entry.code not in ("single-failure-domain", "single-point-of-failure")):

@@ -10,7 +10,7 @@ from agent.features.alerts.message import AlertMessage
 from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.one_list import same_hints
-from tests.agent.sequences.truth import GUESTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, PathState, Truth
+from tests.agent.sequences.truth import LUNS, RISKS_DATA, WAITING_RETIREMENT, PathState, Truth, place_of
 
 _PLACEHOLDER = "`pathmesh accept ID"
 _ID_IN_CHECK = re.compile(r"\[([0-9a-f]{8})\]")
@@ -60,13 +60,13 @@ def _lists_only_its_own_harm(truth: Truth, problem: Json, symptoms: set[Entry]) 
             if node in truth.stopped or (is_unwell and not is_dead_alone):
                 harmed.add((node, wwid))
     silent_nodes = set(problem["nodes"] if problem["code"].startswith("reporter-") else ())
-    guests = {GUESTS[guest["id"]] for guest in problem["guests"] if guest["harm"] != "unknown"}
-    former_guests = {GUESTS[guest["id"]] for guest in problem["guests"]} - guests
+    guests = {place_of(guest) for guest in problem["guests"] if guest["harm"] != "unknown"}
+    former_guests = {place_of(guest) for guest in problem["guests"]} - guests
     assert {node for node, _ in former_guests} <= silent_nodes, f"a problem has the harm of another: a guest of another node in {problem}"
     assert guests <= harmed, f"a problem has the harm of another: the guests on {guests - harmed} in {problem}"
     assert set(problem["ids"]) <= {wwid for _, wwid in harmed}, f"a problem has the harm of another: a LUN in {problem}"
     without_disk = {(each.node, each.wwid) for each in symptoms if each.code in _NO_ACCESS and truth.luns[each.node, each.wwid].map_size}
-    marked = {GUESTS[guest["id"]] for guest in problem["guests"] if guest["harm"] == "no-disk"}
+    marked = {place_of(guest) for guest in problem["guests"] if guest["harm"] == "no-disk"}
     assert without_disk <= marked, f"a problem omits a guest: those on {without_disk - marked} in {problem}"
     with_errors = {(each.node, each.wwid) for each in symptoms if worst({each}) == SEVERITIES["error"]}
     assert marked <= with_errors, f"a problem has the harm of another: the guests on {marked - with_errors} have their disk in {problem}"

@@ -169,6 +169,21 @@ def double_mount_then_maintenance_of_both_nodes(steps: Sequences) -> None:
     steps.maintenance_begins_or_ends("n2")
 
 
+def a_guest_stays_paused_after_its_outage(steps: Sequences) -> None:
+    steps.paths_fail(["n2"], LUN, PATHS)
+    steps.guest_pauses_or_stops(LUN)
+    steps.seconds_pass()
+    steps.paths_return(["n2"], LUN, PATHS)
+    steps.maintenance_begins_or_ends("n2")
+
+
+def a_paused_guest_is_started_on_another_node(steps: Sequences) -> None:
+    steps.guest_pauses_or_stops(LUN)
+    steps.second_copy_starts_or_stops(LUN)
+    steps.agent_restarts("n2", reboot=False)
+    steps.agent_stops("n1")
+
+
 # The following sequences only show that a mutation is found.
 
 
@@ -230,4 +245,6 @@ SCENARIOS: list[Scenario] = [
     paths_vanish_beside_failed_ones,
     guests_lose_their_disks_in_maintenance,
     double_mount_then_maintenance_of_both_nodes,
+    a_guest_stays_paused_after_its_outage,
+    a_paused_guest_is_started_on_another_node,
 ]

@@ -18,14 +18,26 @@ GROWTH_SECONDS = 60
 AFTER_UDEV_SECONDS, MAX_ARRIVING_SECONDS = 30, 600
 GUESTS = {100 * (n + 1) + number: (node, wwid) for n, node in enumerate(NODES) for number, wwid in enumerate(LUNS)}
 """The node and the LUN of each guest, by its ID. It runs whenever the LUN has a map."""
+DOMAINS = {wwid: f"kvm{number}" for number, wwid in enumerate(LUNS)}
+"""The name of a libvirt guest beside those. It exists only while it is paused on `PAUSING_NODE`, or runs on both `WRITERS`."""
+PAUSING_NODE = "n2"
+GUEST_PAUSED, GUEST_RUNNING_TWICE = GUEST_FAULTS = ("guest-paused", "guest-running-twice")
 IO_FAILING, FILE_SYSTEM_ERRORS = AUDIT_FAULTS = ("io-failing", "file-system-errors")
 """The errors that the audit finds on a LUN whose paths may all be up."""
-RISKS_DATA = ("lun-shrunk", "merged-luns", "mounted-twice")
-NEVER_HIDDEN = ("all-paths-failed", "no-paths", "io-hangs", IO_FAILING, "mounted-twice")
+RISKS_DATA = ("lun-shrunk", "merged-luns", "mounted-twice", GUEST_RUNNING_TWICE)
+NEVER_HIDDEN = ("all-paths-failed", "no-paths", "io-hangs", IO_FAILING, "mounted-twice", *GUEST_FAULTS)
 """The codes of these sequences that a node's maintenance does not hide."""
 WRITERS = ("n1", "n2")
 """The nodes of a double mount."""
 WAITING_RETIREMENT = "retire-users-remain"
+
+
+def place_of(guest: dict) -> tuple[str, str]:
+    """Return the node and the LUN of a guest in an answer."""
+    if guest["id"] is not None:
+        return GUESTS[guest["id"]]
+    [wwid] = [wwid for wwid, name in DOMAINS.items() if name == guest["name"]]
+    return guest["node"], wwid
 
 
 class Level(IntEnum):
@@ -187,6 +199,19 @@ class Truth:
     retiring: set[str] = field(default_factory=set)
     """The LUNs for which `lun retire --dead` waits. They are no longer configured, so no node is expected to have them."""
     mounted_twice: set[str] = field(default_factory=set)
+    paused: set[str] = field(default_factory=set)
+    running_twice: set[str] = field(default_factory=set)
+    """The LUNs whose libvirt guest an I/O error has paused, and those whose libvirt guest has two copies."""
+
+    def guest_fault(self, node: str, wwid: str) -> str:
+        """Return the code of a node's libvirt guest, or an empty string if it has none. A copy is never reported as only paused."""
+        if wwid in self.running_twice and node in WRITERS:
+            return GUEST_RUNNING_TWICE
+        return GUEST_PAUSED if wwid in self.paused and node == PAUSING_NODE else ""
+
+    def harmed_domains(self) -> list[tuple[str, str]]:
+        """Return the node and the LUN of each libvirt guest on a reporting node."""
+        return [(node, wwid) for node, wwid in self.luns if self.guest_fault(node, wwid) and node not in self.stopped]
 
     def harmed_guests(self, now: float) -> list[int]:
         """Return the running guests on reporting nodes that have no disk, or whose disk has two writers."""
@@ -229,6 +254,8 @@ class Truth:
     def at_least(self, node: str, wwid: str, now: float) -> Level:
         """Return the best level that an interface may show for a LUN on a node."""
         lun = self.luns[node, wwid]
+        if (node, wwid) in self.harmed_domains():
+            return Level.CRITICAL
         return Level.CRITICAL if lun.faults - lun.accepted_faults and node not in self.stopped else self.map_at_least(node, wwid, now)
 
     def map_at_least(self, node: str, wwid: str, now: float) -> Level:
@@ -251,6 +278,8 @@ class Truth:
         if not lun.usable or self.two_disks(wwid) or any(each.seen_at_risk for each in everywhere):
             return Level.CRITICAL
         if lun.faults - lun.accepted_faults or (wwid in self.mounted_twice and node in WRITERS):
+            return Level.CRITICAL
+        if self.guest_fault(node, wwid):
             return Level.CRITICAL
         if lun.accepted_size and lun.accepted_size < lun.known_size:  # the node has not rescanned a LUN that is known to have shrunk
             return Level.CRITICAL

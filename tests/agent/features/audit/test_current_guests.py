@@ -7,6 +7,7 @@ from unittest.mock import patch
 import msgspec
 import pytest
 
+from agent.cluster.diagnosis.grouped.attribution import attribute
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.checks.exclusive_guests import CHECK
 from agent.features.audit.facts.autostart_guests import AutostartReader
@@ -19,6 +20,9 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.volumes.inventory.domain_stamps import domains_stamp
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.current_mounts import AUTOSTART, GUEST_STATES
+from store.codes.finding import Subject, finding
+from store.codes.guests import GUEST_PAUSED
+from store.codes.maps import NAMESPACE_LOST
 from store.health.cells import Cell
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.evidence import evidence_of
@@ -282,3 +286,10 @@ def test_the_golden_files_are_readable():
     for name, kind, facts in (("mounts.cell", CurrentMountFacts, GUEST_STATES), ("autostart.cell", AutostartFacts, AUTOSTART)):
         assert read_facts(msgspec.msgpack.decode((folder / name).read_bytes(), type=Cell), kind).facts == facts
     assert decode_mounts((folder / "mounts.json").read_bytes()) == GUEST_STATES
+
+
+@pytest.mark.parametrize(("dead", "problems"), [(WWID, 1), (OTHER, 2)])
+def test_a_paused_guest_joins_the_problem_of_a_subsystem_only_if_its_own_namespace_is_dead(dead, problems):
+    lost = finding(NAMESPACE_LOST, about=Subject.SUBSYSTEM, ids=["nqn.array"], nodes=["n1"])
+    paused = finding(GUEST_PAUSED, about=Subject.LUN, ids=[WWID], nodes=["n1"])
+    assert len(attribute([lost, paused], [], findings_of=lambda wwid: [lost] if wwid == dead else [])) == problems
