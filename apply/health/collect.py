@@ -32,6 +32,7 @@ from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties
 from apply.health.ports import PortCollector
 from apply.health.prioritizer_probe import PrioritizerProbe
+from apply.health.saved_history import SavedHistory
 from apply.health.sick.monitor import PathIo
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
@@ -135,6 +136,16 @@ class HealthCollector:
         """
         async with self._lock:
             return await self._poll(self._context())
+
+    def path_history(self, boot: str) -> SavedHistory:
+        """Return the history of the paths for the next run in this boot. No poll may be in progress."""
+        history = replace(self._maps.history(), subsystems=self._subsystems.histories())
+        return history if history == SavedHistory() else replace(history, boot=boot)
+
+    def resume(self, saved: SavedHistory) -> None:
+        """Continue with the history of an earlier run in this boot. Call this before the first poll."""
+        self._maps.resume(saved)
+        self._subsystems.resume(saved.subsystems)
 
     def expire_port_facts(self) -> None:
         """Make the next poll read the ports, their routes and their ALUA states again."""

@@ -11,6 +11,7 @@ from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
 from apply.health.maps.inputs import PollInputs
 from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
+from apply.health.saved_history import SavedHistory, histories_to_save, resumed_holds, verdicts_to_save
 from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
@@ -62,6 +63,17 @@ class MapObserver:
     def remember(self, derived: DerivedCells) -> None:
         """Make a poll's result the starting point of the next poll. Call this after its baselines are saved."""
         self._memory = derived.memory
+
+    def history(self) -> SavedHistory:
+        """Return the maps' part of the history to store."""
+        sick = verdicts_to_save(self._sick_paths.records) if self._sick_paths is not None else {}
+        return SavedHistory(maps=histories_to_save(self._memory.holds), sick=sick)
+
+    def resume(self, saved: SavedHistory) -> None:
+        """Continue with the history of an earlier run. Call this before the first poll."""
+        self._memory = PollState(holds=resumed_holds(saved.maps))
+        if self._sick_paths is not None:
+            self._sick_paths.resume(saved.sick)
 
     def seconds_until_block_is_problem(self, now: float) -> float:
         """Return the time until the next deadline of a blocked path, or infinity."""

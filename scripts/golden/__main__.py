@@ -79,6 +79,7 @@ from scripts.golden.host.link_ages import (
     acceptance_files,
     link_age_files,
     link_order_files,
+    path_history_files,
     restart_files,
     return_time_files,
     stop_request_files,
@@ -189,6 +190,7 @@ def main(arguments: Sequence[str]) -> None:
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
             create_files(directory, {"stop_requests-1": stop_request_files, "link_order-1": link_order_files})
+            create_files(directory, {"path_history-1": path_history_files})
             create_files(
                 directory,
                 {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},

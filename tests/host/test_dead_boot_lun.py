@@ -143,7 +143,7 @@ def check_outage(host, peer, situation):
 
 
 def check_all_situations(host, peer, apply_state):
-    """Use a new agent for each outage. An earlier outage would have loaded its code, and the third would count as flapping."""
+    """Use a new agent for each outage. An earlier outage would have loaded its code."""
     for situation in SITUATIONS:
         host.start_agent()
         wait_for("the host is settled", lambda: (host.apply() or {}).get("state") == apply_state, 90, 1)
@@ -168,6 +168,7 @@ def test_the_loss_of_the_boot_lun_is_reported_and_survived(booting):
         peer.run("defaults", "set", "learn-window=0", "no-path-retry=queue")
         host.run("join", "-", "--monitor", "--address", "10.91.0.1", stdin=peer.run("token", "create").out, seconds=180)
         start_receiver(host, peer)
+        replace_in_settings(host, 'mode = "monitor"', 'mode = "monitor"\nflap_failures = 100')  # the same paths fail in every situation
         check_all_situations(host, peer, "monitor")
         replace_in_settings(host, 'mode = "monitor"', 'mode = "manage"')
         peer.run("lun", "add", ROOT_LUN)

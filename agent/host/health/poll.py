@@ -35,12 +35,14 @@ from agent.host.health.publisher import HealthPublisher
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
+from agent.host.storage.saved_value import SavedValue
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.link_ages import Purpose
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.health.ports import PortCollector
+from apply.health.saved_history import SavedHistory
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.cached_identity import CachedIdentities
 from apply.host.io_counters import IoCounters
@@ -131,6 +133,7 @@ class PollLoop:
         self._grace = GracePeriods(view, storages, uptime)
         self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS, boot_id())
         self._saved_link_order = saved_link_order(records)
+        self._saved_history = SavedValue(records, "path-history", "paths", SavedHistory())
         self._has_no_devices = has_no_devices
         self._probes = DaemonProbes(client, self.collector)
         self._last_requests: Mapping[str, int] = {}
@@ -211,11 +214,14 @@ class PollLoop:
 
     async def _poll_forever(self) -> None:
         self.link_ages.resume(await self._saved_link_order.load(LinkOrder))
+        boot = boot_id()
+        self.collector.resume((await self._saved_history.load(SavedHistory)).in_boot(boot))
         while True:
             self._state.poll.clear()
             before = self._probes.daemon_state()
             await self._poll()
             await self._saved_link_order.save(self.link_ages.order())
+            await self._saved_history.save(self.collector.path_history(boot))
             self._questions.wake()
             if self._probes.daemon_state() != before or self._has_recovered():
                 self._state.apply.set()

@@ -14,6 +14,7 @@ from apply.health.nvme.detaches import Detaches
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import BASELINE_PREFIX
 from apply.health.routine_work import Growth, next_growth
+from apply.health.saved_history import SharedHistory, histories_to_save, resumed_holds
 from apply.host.kernel.nvme_records import NvmeScan
 from store.codes.maps import DETACHING, NAMESPACE_LOST
 from store.document import keys_not_in
@@ -35,6 +36,14 @@ class SubsystemObserver:
         self._watches: Mapping[str, Mapping[str, Watch]] = {}
         self._sizes: Mapping[str, int] = {}
         self._growths: Mapping[str, Growth] = {}
+
+    def histories(self) -> tuple[SharedHistory, ...]:
+        """Return the histories to store."""
+        return histories_to_save(self._holddown)
+
+    def resume(self, saved: tuple[SharedHistory, ...]) -> None:
+        """Continue with the histories of an earlier run. Call this before the first poll."""
+        self._holddown = resumed_holds(saved)
 
     async def cells(self, view: PollInputs, before: Mapping[str, Baseline], store: StoreBaselines, *, learning: bool) -> list[Cell]:
         """Return the cells. The controllers are learned like the paths of a LUN."""

@@ -104,6 +104,15 @@ class SickPathMonitor:
         if (sick := _reported(self._records)) != self.sick:
             self.sick = sick
 
+    @property
+    def records(self) -> Mapping[str, Mapping[str, PathRecord]]:
+        """The records that are not clean, by WWID and path identity."""
+        return self._records
+
+    def resume(self, records: Mapping[str, Mapping[str, PathRecord]]) -> None:
+        """Continue with the records of an earlier run. The first `update` drops those that have expired, and reports the rest."""
+        self._records = {wwid: dict(paths) for wwid, paths in records.items()}
+
     def pause(self) -> None:
         """Discard the samples, because the paths cannot be observed and may change unnoticed. Reported paths stay reported."""
         self._last, self._window, self._error_counts, self._screened = None, None, {}, {}

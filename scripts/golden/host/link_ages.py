@@ -11,6 +11,9 @@ from agent.cluster.view.san.watch import encode_restarts
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
 from agent.host.health.link_order import LinkOrder
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
+from apply.health.path_history import PathHistory
+from apply.health.saved_history import SavedHistory, SharedHistory
+from apply.health.sick.detector import Errors, Latency, PathRecord
 from store.health.cells import Cell
 
 AGES = LinkAges([LinkAge("fc:2100000e1e000101", "fc:524a937000bb0211", 12.5)], 3600.0, 42, {"n2": 7}, 5000.0)
@@ -44,6 +47,20 @@ def link_order_files() -> Iterator[tuple[str, bytes]]:
     """Yield the record of a node with a down link, and its cell after a restart of the agent."""
     yield "links.json", msgspec.json.encode(LINK_ORDER)
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), EARLIER_AGES.to_plain()))
+
+
+_PAST = PathHistory(failures={"fc:2>b": (80.0, 90.0, 100.0)}, flapping_until={"fc:2>b": 700.0}, marginal_until={"fc:1>a": 650.0})
+PATH_HISTORY = SavedHistory(
+    "boot-1",
+    maps=(SharedHistory(("3600a", "3600b"), _PAST),),
+    subsystems=(SharedHistory(("nqn.2014-08.org.example:array",), _PAST),),
+    sick={"3600a": {"fc:1>a": PathRecord(Latency(True, 0.0, 120.0), Errors(True, (), 60.0))}},
+)
+
+
+def path_history_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record of a node with flapping, formerly marginal, slow and erring paths."""
+    yield "paths.json", msgspec.json.encode(PATH_HISTORY)
 
 
 def restart_files() -> Iterator[tuple[str, bytes]]:

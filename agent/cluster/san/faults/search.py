@@ -61,7 +61,7 @@ def find_causes(
     explained = {link for cause in down for link in cause.links | cause.failing_links}
     slow = trace_sick_paths(san, observed, PathState.SICK, ages=ages.get(PathState.SICK, NO_AGES))
     sick = [_sick_cause(part, CauseKind.SICK) for part in slow]
-    # A node in maintenance may have restarted and forgotten the failures, so its links do not clear a flapping part.
+    # A node in maintenance may have rebooted and forgotten the failures, so its links do not clear a flapping part.
     ignored = explained.union(link for link in san.links if san.nodes[link.node].maintenance)
     flapping = trace_sick_paths(san, observed, PathState.FLAPPING, ignored, ages.get(PathState.FLAPPING, NO_AGES))
     sick += [_sick_cause(part, CauseKind.FLAPPING) for part in flapping]
