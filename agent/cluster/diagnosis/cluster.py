@@ -87,6 +87,8 @@ class Evidence:
     """The namespaces that the `contributed` findings are about, by the NQN of their subsystem."""
     last_findings: Sequence[Finding] = ()
     """The findings of features in the last reports of nodes that no longer report. They are shown, but do not count."""
+    last_leads: Sequence[Finding] = ()
+    """The findings that would name problems if those last reports were current. They only keep the IDs of other nodes' problems."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
     file_owners: FileOwners = field(default_factory=dict)

@@ -9,7 +9,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple
 
@@ -27,6 +27,7 @@ from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.diagnosis.rows.outside_problems import named_namespaces, outside_problems
 from agent.cluster.problems.awaited_groups import AwaitedGroups
 from agent.cluster.problems.history import ProblemHistory, Sighting
+from agent.cluster.problems.last_leads import LastLeads
 from agent.cluster.problems.log_lines import LoggedProblem, ProblemLog
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
@@ -118,6 +119,7 @@ class Problems:
         self._hosts = hosts
         self._awaited_groups = AwaitedGroups()
         self._stranded_guests = StrandedGuests(view)
+        self._last_leads = LastLeads(view, partial(_notes, view))
 
     def storages_in_setup(self, rows: Rows) -> set[str]:
         """Return the storages whose volume group is about to be created or found. Alerts and incidents leave them out."""
@@ -256,7 +258,7 @@ class Problems:
 
     def _evidence(self, found: RowProblems) -> Evidence:
         view = self.view
-        return Evidence(
+        evidence = Evidence(
             rows=found.rows,
             reporters=found.reporters,
             node_count=len(view.node_names()),
@@ -279,6 +281,7 @@ class Problems:
             learning_nodes=_learning_nodes(view),
             undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},
         )
+        return replace(evidence, last_leads=self._last_leads.find(evidence))
 
 
 def stale_view_reason(whole: Evidence) -> str:

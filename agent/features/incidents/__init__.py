@@ -9,8 +9,8 @@ These rules decide what counts as one incident, in addition to the table of stat
   part, or returns within 30 seconds after it.
 - The ports of a controller without labels share an incident only if a controller is proposed for them.
 - A LUN that was already dead is left out of a part's incident. A LUN that loses all paths shares an incident only with other such LUNs.
-- The time of an unreachable node is unobserved, and no outage. If its paths would decide between a host's side and the array's side, the
-  incident names both. If the node returns during the failure, its paths decide for the whole time.
+- The time of an unreachable node is unobserved, and no outage. If its paths would decide between a host's side and the array's side, and
+  its last report is too old for that, the incident names both. If the node returns during the failure, its paths decide for the whole time.
 
 Names and guests are those at the time of the incident. A guest that moves is noticed within 30 seconds. Slow paths are no down time, and
 overlapping incidents count once in a total. A guest's down time can exceed the incident's, because its paths fail and return separately.

@@ -63,10 +63,11 @@ def attribute(
     outages: Outages = NO_OUTAGES,
     storages_on: StoragesOn = no_storages,
     findings_of: FindingsOf = lambda _wwid: (),
+    last_leads: Iterable[Finding] = (),
 ) -> list[Group]:
     """Return the problems. The `general` findings have a complete message. The `located` ones still need their LUNs and nodes in it."""
     rules = _Attribution(outages, storages_on, findings_of)
-    groups = [*general_groups(general), *rules.groups(located)]
+    groups = [*general_groups(general), *rules.groups(located, last_leads)]
     set_ids(groups)
     return groups
 
@@ -103,7 +104,7 @@ class _Attribution:
         self._hanging: dict[str, dict[_Owner, None]] = defaultdict(dict)
         """By node, the problems in which I/O hangs."""
 
-    def groups(self, findings: Iterable[Finding]) -> list[Group]:
+    def groups(self, findings: Iterable[Finding], last_leads: Iterable[Finding]) -> list[Group]:
         """Apply the rules. Hosts come before LUNs, and LUNs before storages, because each can explain the findings of the next."""
         of_hosts, by_resource, of_storages = [], defaultdict(list), []
         paused = []
@@ -128,7 +129,7 @@ class _Attribution:
                 self._place_storage(item, luns)
         troubled = {name for ids in by_resource for name in ids}
         causes = [group for group in self._of_cause.values() if _is_listed(group, troubled)]
-        return [*causes, *merged_groups(self._bundles)]
+        return [*causes, *merged_groups(self._bundles, last_leads)]
 
     # -- rule 1 -------------------------------------------------------------------------------------------------------
 

@@ -24,6 +24,8 @@ class Group:
     """Whether the maintenance of a part explains the problem."""
     general: bool = False
     """Whether the messages of the leads are complete, so that they need no names of LUNs and nodes."""
+    last_leads: Sequence[Finding] = ()
+    """The equal findings in the last reports of silent nodes. Only the ID depends on them."""
 
     @property
     def findings(self) -> list[Finding]:

@@ -22,19 +22,33 @@ class Bundle:
     planned: bool = False
 
 
-def merged_groups(bundles: Iterable[Bundle]) -> Iterator[Group]:
-    """Yield one group for the bundles with equal leads, or several if `group_findings` keeps their LUNs and nodes apart."""
+def merged_groups(bundles: Iterable[Bundle], last_leads: Iterable[Finding]) -> Iterator[Group]:
+    """Yield one group for the bundles with equal leads, or several if `group_findings` keeps their LUNs and nodes apart.
+
+    The `last_leads` of silent nodes take part in that, so that a silence changes neither the groups nor their IDs.
+    """
+    of_silent_nodes = _by_likeness(map(Bundle, last_leads))
+    for likeness, same in _by_likeness(bundles).items():
+        last = of_silent_nodes.get(likeness, [])
+        extents = group_findings((bundle.lead._replace(cause="") for bundle in (*same, *last)), str)
+        if len(extents) == 1:
+            symptoms = [item for bundle in same for item in bundle.symptoms]
+            leads = [bundle.lead for bundle in same]
+            yield Group(leads=leads, symptoms=symptoms, planned=same[0].planned, last_leads=[bundle.lead for bundle in last])
+            continue
+        for extent in extents:
+            group = _part_of(same, extent)
+            group.last_leads = _part_of(last, extent).leads if last else ()
+            if group.leads:
+                yield group
+
+
+def _by_likeness(bundles: Iterable[Bundle]) -> dict[tuple[object, ...], list[Bundle]]:
     alike: dict[tuple[object, ...], list[Bundle]] = defaultdict(list)
     for bundle in bundles:
         lead = bundle.lead
         alike[lead.code, lead.severity, lead.message, lead.advice, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
-    for same in alike.values():
-        extents = group_findings((bundle.lead._replace(cause="") for bundle in same), str)
-        if len(extents) == 1:
-            symptoms = [item for bundle in same for item in bundle.symptoms]
-            yield Group(leads=[bundle.lead for bundle in same], symptoms=symptoms, planned=same[0].planned)
-        else:
-            yield from (_part_of(same, extent) for extent in extents)
+    return alike
 
 
 def _part_of(bundles: Sequence[Bundle], extent: Finding) -> Group:
@@ -84,4 +98,5 @@ def set_ids(groups: Sequence[Group]) -> None:
 def _subject(group: Group) -> tuple[str, ...]:
     if group.outage is not None:
         return (group.outage.id,)
-    return min((lead.code, lead.key, lead.option, min(lead.ids, default=""), min(lead.nodes, default="")) for lead in group.leads)
+    leads = (*group.leads, *group.last_leads)
+    return min((lead.code, lead.key, lead.option, min(lead.ids, default=""), min(lead.nodes, default="")) for lead in leads)

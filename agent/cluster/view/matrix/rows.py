@@ -7,7 +7,7 @@ finds the affected rows, and `_refresh` rebuilds them.
 import asyncio
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
 from typing import Protocol
 
@@ -148,7 +148,15 @@ class Matrix:
         """Return these rows, or all, by kind. They are diagnosed as if `node` were not in maintenance."""
         self._mark_dirty()
         excluded = self._excluded - {node}
-        return self._build_rows(sorted(self._tracker.keys()) if keys is None else keys, excluded, self._new_map_builder(excluded))
+        standing = self._standing(excluded)
+        return self._build_rows(sorted(self._tracker.keys()) if keys is None else keys, standing, self._new_map_builder(standing))
+
+    def rows_as_last_reported(self, silent: Iterable[str], keys: list[RowKey]) -> Mapping[str, Mapping[str, Row]]:
+        """Return these rows by kind. They are diagnosed as if the last reports of the `silent` nodes were current."""
+        self._mark_dirty()
+        freshness = self._freshness | dict.fromkeys(self._freshness.keys() & silent, Freshness.FRESH)
+        standing = RowInputs({}, freshness, self._tracker.unsettled, self._excluded, self._unpolled)
+        return self._build_rows(keys, standing, self._new_map_builder(standing))
 
     def changes_since(self, version: int) -> RowChanges | None:
         """Return the rows that changed since `version`, or None if that is no longer known."""
@@ -246,8 +254,9 @@ class Matrix:
         if not self._dirty:
             return
         dirty = sorted(islice(self._dirty, max_rows))
-        builder = self._map_builder or self._new_map_builder(self._excluded)
-        rows = self._build_rows(dirty, self._excluded, builder)
+        standing = self._standing(self._excluded)
+        builder = self._map_builder or self._new_map_builder(standing)
+        rows = self._build_rows(dirty, standing, builder)
         for kind, name in dirty:
             self._store_row((kind, name), rows[kind].get(name))
         self._dirty.difference_update(dirty)
@@ -257,7 +266,7 @@ class Matrix:
             self._ordered = [(kind, name) for kind in ROW_KINDS for name in self._rows[kind]]
             self._needs_sort = False
 
-    def _build_rows(self, keys: list[RowKey], excluded: frozenset[str], map_builder: MapRowBuilder) -> dict[str, dict[str, Row]]:
+    def _build_rows(self, keys: list[RowKey], standing: RowInputs, map_builder: MapRowBuilder) -> dict[str, dict[str, Row]]:
         """Diagnose the rows with these keys, and return those that exist by kind and id."""
         by_kind = {}
         for kind in ROW_KINDS:
@@ -266,13 +275,16 @@ class Matrix:
                 rows = map_builder.rows(ids)
             elif ids:
                 cells = {node: self._raw_cells(node, kind, ids) for node in self._freshness}
-                inputs = RowInputs(cells, self._freshness, self._tracker.unsettled, excluded, self._unpolled)
+                inputs = replace(standing, cells=cells)
                 rows = diagnosed_rows(kind, inputs, self._tracker.expectations.get(kind, {}), ids=ids)
             by_kind[kind] = {row.id: row for row in rows}
         return by_kind
 
-    def _new_map_builder(self, excluded: frozenset[str]) -> MapRowBuilder:
-        standing = RowInputs({}, self._freshness, self._tracker.unsettled, excluded, self._unpolled)
+    def _standing(self, excluded: frozenset[str]) -> RowInputs:
+        """Return the inputs that all rows share, without cells."""
+        return RowInputs({}, self._freshness, self._tracker.unsettled, excluded, self._unpolled)
+
+    def _new_map_builder(self, standing: RowInputs) -> MapRowBuilder:
         return MapRowBuilder(standing, {node: self._view.maps(node) for node in self._freshness}, self._tracker.expectations[MULTIPATH_MAP])
 
     @property

@@ -1,0 +1,33 @@
+"""A problem of several nodes keeps its ID when one of them falls silent."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.cluster.diagnosis.grouped.attribution import attribute
+from store.codes.finding import Subject, finding
+from store.codes.maps import PATH_FAILED
+
+NODES = ("n1", "n2", "n3")
+
+
+def failed(node, lun, message=""):
+    return finding(PATH_FAILED, message, about=Subject.LUN, ids=[lun], nodes=[node])
+
+
+def ids_by_place(findings, last_leads=()):
+    groups = attribute(findings, (), last_leads=last_leads)
+    assert all(group.leads for group in groups)
+    return {(lead.nodes, lead.ids): group.id for group in groups for lead in group.leads}
+
+
+@given(st.sets(st.tuples(st.sampled_from(NODES), st.sampled_from("abc"))), st.sampled_from(NODES))
+def test_the_other_nodes_keep_their_ids_and_the_silent_node_is_not_shown(places, silent):
+    findings = [failed(*place) for place in sorted(places)]
+    current = [item for item in findings if item.nodes != (silent,)]
+    last = [item for item in findings if item.nodes == (silent,)]
+    assert ids_by_place(current, last) == {place: name for place, name in ids_by_place(findings).items() if place[0] != (silent,)}
+
+
+def test_a_different_problem_of_the_silent_node_changes_no_id():
+    current = [failed("n2", "a", "one path has failed")]
+    assert ids_by_place(current, [failed("n1", "a", "two paths have failed")]) == ids_by_place(current)
