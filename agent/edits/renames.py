@@ -148,7 +148,7 @@ def local_name_warnings(renames: Renames) -> Iterator[Finding]:
         key = WWID_PREFIX + change.wwid
         if failing:
             nodes = abbreviate_list(failing, _MAX_NODES_LISTED)
-            message = f"LUN {change.wwid}: without an alias, `user_friendly_names yes` names the map, so the apply will fail on {nodes}"
+            message = f"LUN {change.wwid}: without an alias, user_friendly_names names the map, so the apply will fail on {nodes}"
             hint = "Give the LUN an alias, or remove that line from the host's file"
             yield finding_at("friendly-name", key, message, "alias", hint, Severity.WARNING)
         if renamed:
