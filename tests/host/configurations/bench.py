@@ -59,7 +59,9 @@ _MAPS = """
 echo '@@ names'; grep -H . /sys/block/dm-*/dm/name /sys/block/dm-*/dm/uuid 2>/dev/null || true
 echo '@@ status'; dmsetup status | tee /run/status
 """
-_PATHS = "echo '@@ paths'; multipathd show paths raw format '%d|%w|%c|%p|%T'"
+_DAEMON = """echo '@@ maps'; multipathd show maps raw format '%w|%F|%Q'
+echo '@@ paths'; multipathd show paths raw format '%d|%w|%c|%p|%T'
+"""
 # A read from a map without an active path may wait for ever. With only a few reads, the audit could not tell failed ones from the
 # commands of the tools that a disk refuses.
 _HOST = f"""udevadm settle{_MAPS}
@@ -70,8 +72,7 @@ for map in $(sed -nE '/:[0-9]+ A /s/: .*//p' /run/status); do
 done
 echo '@@ links'; ls -l /dev/mapper
 echo '@@ config'; multipathd show config
-echo '@@ maps'; multipathd show maps raw format '%w|%F|%Q'
-{_PATHS}
+{_DAEMON}
 echo '@@ requests'; grep -H . /sys/block/[ds][md]*/queue/max_sectors_kb
 echo '@@ kernel'; dmesg
 echo '@@ files'; grep -rn '' /etc/multipath/conf.d /etc/multipath/wwids || true
@@ -204,7 +205,7 @@ class Bench:
             path, text = "/v1/overrides", wanted.overrides.text
         else:
             path, text = "/v1/config", config_text(wanted.defaults, wanted.luns)
-        before = self._outputs(_MAPS + _PATHS)
+        before = self._outputs(_MAPS + _DAEMON)
         answer = self._node.ask("PUT", path, text, if_match=self._node.get(path)["digest"])
         if answer.status != 200:
             return Write(name, answer.json, before)

@@ -53,6 +53,8 @@ class Case:
     before: dict[str, KernelMap]
     host: Host
     dry_run: DryRun
+    queueing: list[dict[str, str]]
+    """That of each map by WWID, before each write so far and after this one."""
 
     def line(self, path, number):
         """Return the keyword and the value in a line of a generated file."""

@@ -1,6 +1,7 @@
 """The evidence that each refusal, error and problem needs. A code without a rule here counts as false."""
 
 import re
+from itertools import pairwise
 
 from tests.host.configurations.case import disk_of, luns_in, matches, path_of
 from tests.host.configurations.maps import map_differences
@@ -156,6 +157,17 @@ def _has_no_working_path(case, wwid, _):
     return case.is_dead(wwid)
 
 
+def _queueing_has_changed(case, wwid, finding):
+    """A new device section moves the entry that it extends behind the others, so that the entry's other values take precedence too."""
+    message = finding["message"]
+    for old, new in pairwise(maps[wwid] for maps in case.queueing if wwid in maps):
+        if f"from `{old}` to `{new}`" in message:
+            return True
+        if (old == "off") != (new == "off") and ("now queues" if old == "off" else "no longer queues") in message:
+            return True
+    return False
+
+
 _RULES = {
     "overrides-pinned": _is_fixed,
     "overrides-access": _is_fixed,
@@ -176,6 +188,7 @@ _RULES = {
     "render-unsupported-option": _is_unsupported,
     "restart-required": _awaits_restart,
     "map-differs": _for_each_lun(lambda case, wwid, _: map_differences(case, wwid)),
+    "map-harmed": _for_each_lun(_queueing_has_changed),
     "missing": _for_each_lun(lambda case, wwid, _: wwid not in case.host.maps),
     "all-paths-failed": _for_each_lun(_has_no_working_path),
     "paths-settling": _for_each_lun(lambda case, wwid, _: case.host.is_unchecked(wwid)),

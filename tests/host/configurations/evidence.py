@@ -135,6 +135,11 @@ def daemon_paths(outputs):
     return paths
 
 
+def daemon_queueing(outputs):
+    """Return multipathd's words for the queueing of each map, by WWID."""
+    return {wwid: queueing for wwid, _, queueing in _rows(outputs["maps"])}
+
+
 class Host:
     """The state of the guest after a write."""
 
@@ -144,11 +149,8 @@ class Host:
         self.config = PrintedConfig(outputs["config"])
         self.kernel_log = outputs["kernel"]
         self.request_kb = {device: int(size) for device, size in re.findall(r"block/([\w-]+)/\S+:(\d+)", outputs["requests"])}
-        self.failback = {}
-        self.queueing = {}
-        for wwid, failback, queueing in _rows(outputs["maps"]):
-            self.failback[wwid] = failback.removeprefix("deferred:")
-            self.queueing[wwid] = queueing
+        self.failback = {wwid: failback.removeprefix("deferred:") for wwid, failback, _ in _rows(outputs["maps"])}
+        self.queueing = daemon_queueing(outputs)
         self.paths = daemon_paths(outputs)
 
     def is_unchecked(self, wwid):

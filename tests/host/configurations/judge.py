@@ -6,7 +6,7 @@ from tests.host.configurations.audit import check_audit
 from tests.host.configurations.bench import APPLIED, REFUSED, after_write, nothing_stored
 from tests.host.configurations.case import Case, Mistake
 from tests.host.configurations.causes import is_true
-from tests.host.configurations.evidence import DryRun, Host, kernel_maps
+from tests.host.configurations.evidence import DryRun, Host, daemon_queueing, kernel_maps
 from tests.host.configurations.maps import check_maps
 
 
@@ -19,14 +19,18 @@ class Verdict(NamedTuple):
 def judge(configuration, record):
     """Return the verdict on the record of a configuration."""
     mistakes = []
+    queueing = []
     stored = nothing_stored(configuration)
     for write in record.writes:
         wanted = after_write(stored, write.name, configuration)
         if write.state != REFUSED:
             stored = wanted
+        queueing.append(daemon_queueing(write.before))
         if write.host is None:
             continue
-        case = Case(wanted, write, record.devices, kernel_maps(write.before), Host(write.host), DryRun(write.dry_run, record.devices))
+        host = Host(write.host)
+        dry_run = DryRun(write.dry_run, record.devices)
+        case = Case(wanted, write, record.devices, kernel_maps(write.before), host, dry_run, [*queueing, host.queueing])
         if write.state == APPLIED:
             mistakes += check_maps(case, record.problems)
         else:
