@@ -71,6 +71,7 @@ LIMITS: dict[str, Limit] = {
     "label_chars": Limit(64, "characters", "the name of a port, a controller or a fabric", "the label is rejected"),
     "drift_luns": Limit(100, "LUNs", "LUNs with drift that the status lists", "`pathmesh lun show` shows the drift of any other LUN"),
     "paths_per_lun": Limit(32, "paths", "paths listed for one LUN on one node", "the list is truncated, but all paths are counted"),
+    "offline_sessions": Limit(32, "sessions", "a node's iSCSI sessions that have neither a login nor a disk", "the rest are only counted"),
     "disk_values": Limit(
         8,
         "values",

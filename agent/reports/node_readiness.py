@@ -49,6 +49,8 @@ async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
         return [_obstacle("not-reporting", f"{name} is offline, or has no current report")]
     evidence = scope_to_node(whole, name)
     obstacles = [*_problems(view, evidence, name), *_unsettled(evidence, name), *_last_paths(view, whole, name)]
+    if view.node_facts(name).awaits_disks:
+        obstacles.append(_obstacle("unsettled", f"an iSCSI session of {name} has no disk yet"))
     if not _has_applied(view, name):
         obstacles.append(_obstacle("not-applied", f"{name} has not applied the current configuration"))
     return obstacles

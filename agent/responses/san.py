@@ -89,8 +89,16 @@ class ConfirmationJson(TypedDict):
     reason: str
 
 
+class OfflineSessionJson(TypedDict):
+    """An iSCSI session that is not logged in and has no disk."""
+
+    node: str
+    target: str
+    portal: str
+
+
 class SanJson(TypedDict):
-    """The parts of the SAN and their links."""
+    """The parts of the SAN and their links. `omitted_sessions` counts the `offline_sessions` that exceed a node's limit."""
 
     parts: list[SanPartJson]
     links: list[SanLinkJson]
@@ -98,6 +106,8 @@ class SanJson(TypedDict):
     proposals: list[ProposalJson]
     confirmations: NotRequired[list[ConfirmationJson]]
     path_labels: NotRequired[dict[str, str]]
+    offline_sessions: NotRequired[list[OfflineSessionJson]]
+    omitted_sessions: NotRequired[int]
 
 
 class AuditAcceptanceJson(TypedDict):

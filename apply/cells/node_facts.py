@@ -33,6 +33,13 @@ class MoreLuns(Detail, frozen=True):
     visible: Sequence[VisibleLun] = []
 
 
+class OfflineSession(Detail, frozen=True):
+    """An iSCSI session that is not logged in and has no disk, so that no path shows it."""
+
+    target: str = ""
+    portal: str = ""
+
+
 class NodeFacts(Detail, frozen=True):
     """The facts about one node. `daemon` is a state of `apply.multipathd.facts.DaemonFacts`. `notes` are codes or sentences."""
 
@@ -70,6 +77,13 @@ class NodeFacts(Detail, frozen=True):
     """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0, and in older versions."""
     crashes: int | UnsetType = UNSET
     """How often the agent has crashed in its current crash loop. UNSET outside such a loop, and in older versions."""
+    booting: bool | UnsetType = UNSET
+    """True in the first two minutes after the host's boot. Older versions do not report it."""
+    awaits_disks: bool | UnsetType = UNSET
+    """True while a logged-in iSCSI session has no disk, and that is no problem yet."""
+    offline_sessions: Sequence[OfflineSession] | UnsetType = UNSET
+    omitted_sessions: int | UnsetType = UNSET
+    """The number of further `offline_sessions`, which exceed the limit."""
 
     @property
     def omits_maps(self) -> bool:

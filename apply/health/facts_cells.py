@@ -2,11 +2,14 @@
 
 from collections.abc import Callable, Sequence
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
+from apply.cells.node_facts import NodeFacts, OfflineSession
 from apply.health.baseline_store import BaselineStore
 from apply.health.kernel_reader import KernelReader
 from apply.health.maps.inputs import PollInputs
+from apply.health.routine_work import DisklessSessions
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells
 from apply.host.path_facts import IscsiSession
 from apply.multipathd.facts import DaemonFacts, facts_cell
@@ -15,6 +18,7 @@ from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.errors import abbreviate_list
 from store.health.cells import Cell
+from store.limits import limit
 
 
 class FactsCells:
@@ -32,10 +36,11 @@ class FactsCells:
         notes = self._notes(view, daemon)
         omitted += _unidentified_maps(view, daemon)
         visible = self._kernel.visible_luns
-        inputs = (daemon, notes, visible, omitted)
+        sessions = self._kernel.diskless_sessions
+        inputs = (daemon, notes, visible, omitted, sessions.has_recent, sessions.offline)
         if daemon.state != "running" or inputs != self._cached_inputs:
             cell = facts_cell(daemon, tuple(notes), visible[:LUNS_PER_CELL], view.wall, omitted)
-            self._cached_cells = [cell, *overflow_cells(visible, view.wall)]
+            self._cached_cells = [_with_sessions(cell, sessions), *overflow_cells(visible, view.wall)]
             self._cached_inputs = inputs
         return [replace(cell, observed_at=view.wall) for cell in self._cached_cells]
 
@@ -45,8 +50,8 @@ class FactsCells:
             notes.extend(self._host_notes())
         if view.topology is not None and view.topology.issues:
             notes.append(f"unexpected reply from multipathd: {sanitize(view.topology.issues[0])}")
-        if self._kernel.diskless_sessions:
-            notes.append(_diskless_note(self._kernel.diskless_sessions))
+        if self._kernel.diskless_sessions.lasting:
+            notes.append(_diskless_note(self._kernel.diskless_sessions.lasting))
         if self._baselines.lost:
             notes.append(_lost_note(self._baselines.lost))
         unlisted = len(self._kernel.visible_luns) - MAX_VISIBLE_LUNS
@@ -60,6 +65,21 @@ def _unidentified_maps(view: PollInputs, daemon: DaemonFacts) -> int:
     if view.topology is None or daemon.state == "garbage":
         return 0  # the daemon's state already shows that the maps are unknown
     return max(view.topology.without_wwid, 0 if view.topology.complete else 1)
+
+
+def _with_sessions(cell: Cell, sessions: DisklessSessions) -> Cell:
+    """Return the facts with those sessions without a disk that are no problem."""
+    if not (sessions.has_recent or sessions.offline):
+        return cell
+    offline = list(dict.fromkeys(OfflineSession(sanitize(session.target), session.portal) for session in sessions.offline))
+    listed = offline[: limit("offline_sessions")]
+    facts = replace(
+        cell.read(NodeFacts),
+        awaits_disks=sessions.has_recent or UNSET,
+        offline_sessions=listed or UNSET,
+        omitted_sessions=len(offline) - len(listed) or UNSET,
+    )
+    return replace(cell, detail=facts.to_plain())
 
 
 def _diskless_note(sessions: Sequence[IscsiSession]) -> str:

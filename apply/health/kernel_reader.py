@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from apply.cells.node_facts import VisibleLun
 from apply.health.arrivals import ArrivalFacts, OutsidePaths
 from apply.health.maps.inputs import PollInputs
+from apply.health.routine_work import DisklessSessions
 from apply.health.transitions import TransitionWatcher
 from apply.health.unconfigured_luns import visible_luns
 from apply.host.io_counters import IoCounters
@@ -35,10 +36,7 @@ class KernelReader:
     def __init__(self, devices: DeviceFacts, io_counters: IoCounters | None) -> None:
         self.devices = devices
         self.visible_luns: list[VisibleLun] = []
-        self.diskless_sessions: tuple[IscsiSession, ...] = ()
-        """The sessions that had no disk in two consecutive polls."""
-        self._diskless_once: frozenset[IscsiSession] = frozenset()
-        """The sessions that had no disk in the last poll. A session that has just logged in may still be scanning."""
+        self.diskless_sessions = DisklessSessions()
         self._outside = OutsidePaths()
         self._access_states = AccessStates(lambda dev: self.devices.access_state(dev))
         self._transitions = TransitionWatcher(io_counters)
@@ -69,10 +67,8 @@ class KernelReader:
         """Return the inputs with the attached disks and the iSCSI sessions. Update `visible_luns` and `diskless_sessions`."""
         self.visible_luns = visible_luns(view.lun_paths, view.model.configured_wwids, view.facts, view.retired)
         sessions = self.devices.sessions()
-        diskless = frozenset(session for session in sessions if not session.disks)
-        self.diskless_sessions = tuple(sorted(diskless & self._diskless_once))
-        self._diskless_once = diskless
-        endpoints = tuple(sorted((session.target, session.portal) for session in sessions))
+        self.diskless_sessions.update(sessions, view.now)
+        endpoints = tuple(sorted((session.target, session.portal) for session in sessions if session.logged_in))
         disks = self.devices.attached_disks(lambda name, wwid: wwid in view.lun_paths and name in view.lun_paths[wwid].hcil)
         outside = self._outside.update(disks, view.topology, self.devices, view.now)
         return replace(

@@ -11,9 +11,11 @@ Only a step whose beginning this run of the agent has seen gets that time, so a 
 reported as they are, so no guard waits. This module reads no clock, and all times are monotonic seconds.
 """
 
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 
 from msgspec import Struct
+
+from apply.host.path_facts import IscsiSession
 
 ROUTINE_SECONDS = 60.0
 """On a busy host, one operation of os-brick takes up to half of this time."""
@@ -50,3 +52,25 @@ class NewMaps(Struct, frozen=True):
             ends_at[wwid] = now + ROUTINE_SECONDS
         # A map that a starting multipathd has yet to list must not return as a new one.
         return NewMaps(frozenset(present if is_complete else present | self.listed), ends_at)
+
+
+class DisklessSessions:
+    """The iSCSI sessions that had no disk in the last poll, sorted."""
+
+    def __init__(self) -> None:
+        self.lasting: Sequence[IscsiSession] = ()
+        """The logged-in sessions that are a problem."""
+        self.has_recent = False
+        """Whether a logged-in session may still be scanning, or about to log out."""
+        self.offline: Sequence[IscsiSession] = ()
+        self._ends_at: Mapping[IscsiSession, float] | None = None
+
+    def update(self, sessions: Sequence[IscsiSession], now: float) -> None:
+        """Record a poll."""
+        diskless = sorted({session for session in sessions if not session.disks})
+        before = self._ends_at or {}
+        new_end = now if self._ends_at is None else now + ROUTINE_SECONDS
+        self._ends_at = {session: before.get(session, new_end) for session in diskless if session.logged_in}
+        self.lasting = [session for session, end in self._ends_at.items() if now >= end]
+        self.has_recent = len(self.lasting) < len(self._ends_at)
+        self.offline = [session for session in diskless if not session.logged_in]

@@ -53,12 +53,13 @@ class IscsiPortal:
 
 
 class IscsiSession(NamedTuple):
-    """A session that is logged in. `disks` is true if the session has at least one disk."""
+    """A session in any state. `disks` is true if the session has at least one disk."""
 
     target: str
     portal: str
     interface: str
     disks: bool
+    logged_in: bool = True
 
 
 @dataclass(frozen=True)

@@ -98,8 +98,8 @@ class Sysfs:
         return {name: wwid for name in names if (wwid := disks.wwid(self.root, name))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
-        """Return the iSCSI sessions that are logged in."""
-        return tuple(iscsi.logged_in_sessions(self.root))
+        """Return the iSCSI sessions in any state."""
+        return tuple(iscsi.all_sessions(self.root))
 
     def interrupted_disks(self) -> dict[str, bool]:
         """Return the devices whose endpoint cannot carry I/O now, each with whether the kernel has already failed it.

@@ -17,7 +17,7 @@ from agent.cluster.view.matrix.cell_json import cell_json, map_json
 from agent.host.storage.iscsi_logins import IscsiLogins
 from agent.reports.status import apply_json
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
-from apply.cells.node_facts import NodeFacts, VisibleLun
+from apply.cells.node_facts import NodeFacts, OfflineSession, VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.expected_portals import IscsiTarget
 from apply.config.model import Lun, Model, PathmeshDefaults, Storage
@@ -28,7 +28,7 @@ from apply.health.nvme.cells import observe_nvme
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.facts import DaemonFacts, facts_cell
-from apply.multipathd.topology import DaemonPath, LunPaths, Map, PathGroup, Topology
+from apply.multipathd.topology import DaemonPath, LunPaths, Map, PathGroup, Topology, parse_paths
 from apply.volumes.vg_health import LvmState, group_cell
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, mark_unknown, pack
@@ -90,6 +90,10 @@ def map_samples() -> Iterator[tuple[str, Cell]]:
     yield "map-hangs", cell_after_polls(sample_view(sample_map(fc_path(1, **FAILED), queueing="on"), now=5.0), baseline=learned)
     unconfigured = sample_map(fc_path(1), DaemonPath(), wwid=OTHER, vend="##", prod="a\tb")
     yield "map-unexpected", cell_after_polls(sample_view(unconfigured, usage=MapUsage({OTHER: False})))
+    grown = sample_view(both, now=5.0, sizes={LUN: 2**37}, lun_paths=parse_paths(f"{LUN}|0:0:0:1|sda|128G|a|S1|V,P\n"))
+    yield "map-grown", cell_after_polls(sample_view(both, lun_paths=parse_paths(f"{LUN}|0:0:0:1|sda|64G|a|S1|V,P\n")), grown)
+    attached = sample_view(sample_map(fc_path(1), wwid=OTHER), now=5.0, expected={})
+    yield "map-new", cell_after_polls(sample_view(expected={}), attached)
     yield "map-missing", cell_after_polls(sample_view(now=900.0))
     yield "map-pending", cell_after_polls(sample_view(allowed_since={LUN: WALL}), baseline=learned)
     yield "map-daemon-down", cell_after_polls(sample_view(both), replace(sample_view(now=5.0), topology=None, failure="daemon-down"))
@@ -160,6 +164,9 @@ def node_samples() -> Iterator[tuple[str, Cell]]:
     yield "facts-clock-corrected", msgspec.structs.replace(cell, detail=facts.to_plain())
     facts = msgspec.structs.replace(cell.read(NodeFacts), crashes=4)
     yield "facts-crashes", msgspec.structs.replace(cell, detail=facts.to_plain())
+    offline = [OfflineSession(IQN, "10.0.1.10:3260")]
+    facts = msgspec.structs.replace(cell.read(NodeFacts), booting=True, awaits_disks=True, offline_sessions=offline, omitted_sessions=1)
+    yield "facts-sessions", msgspec.structs.replace(cell, detail=facts.to_plain())
     yield "reach", connectivity_cell(Connectivity(frozenset({"n3", "n2"}), frozenset()), WALL)
 
 

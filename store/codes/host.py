@@ -409,6 +409,12 @@ NO_ALERTS = NODE_NOTE_CODES.info(
     "der Knoten hat kein Benachrichtigungsziel, das sich testen ließe",
     "Set `alerts.mail_to`, `alerts.notify`, `alerts.webhook` or `alerts.program` in the node's settings, and restart its agent",
 )
+SESSION_OFFLINE = NODE_NOTE_CODES.info(
+    "session-offline",
+    "an iSCSI session is not logged in and has no disk",
+    "eine iSCSI-Sitzung ist nicht angemeldet und hat keine Platte",
+    "If the host should use this portal, check the network and the array's port. Otherwise the session is left over, and does no harm",
+)
 FEW_ALERT_SENDERS = NODE_NOTE_CODES.info(
     "few-alert-senders",
     "no node, or only one, has an alert destination",

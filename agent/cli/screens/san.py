@@ -34,6 +34,7 @@ def san_screen(console: Console, body: "SanJson") -> Iterator[str]:
     for kind, header in _TABLES.items():
         if parts := [part for part in body["parts"] if part["kind"] == kind]:
             blocks.append(_table(console, header, sorted(parts, key=_name), width))
+    blocks.append(list(_offline_sessions(console, body)))
     blocks.append(list(_controller_advice(console, body)))
     if confirmations := [[entry["id"], entry["message"]] for entry in body.get("confirmations", ())]:
         blocks.append(console.table_lines(("CONFIRMATION", "FACT"), confirmations))
@@ -74,6 +75,16 @@ def _cell(part: "SanPartJson", title: str) -> TableCell:
             port = part["port"] or ""
             return "" if port.endswith(f":{part['name']}") else port
     return str(part.get(title.lower()))
+
+
+def _offline_sessions(console: Console, body: "SanJson") -> Iterator[str]:
+    rows = [[session["node"], session["portal"], session["target"]] for session in body.get("offline_sessions", ())]
+    if not rows:
+        return
+    yield "iSCSI sessions that are not logged in and have no disk:"
+    yield from console.table_lines(("NODE", "PORTAL", "TARGET"), rows)
+    if omitted := body.get("omitted_sessions"):
+        yield f"and {omitted} more"
 
 
 def _controller_advice(console: Console, body: "SanJson") -> Iterator[str]:

@@ -23,7 +23,7 @@ from gossip.wire.sockets import check_file_limit
 from store.codes.cluster import NOT_CONNECTED, REACH
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.host import CLOCK_SKEW, DISK_SLOW, FEW_ALERT_SENDERS
+from store.codes.host import CLOCK_SKEW, DISK_SLOW, FEW_ALERT_SENDERS, SESSION_OFFLINE
 from store.codes.maps import FLAPPING
 from store.codes.node_lifecycle import FILE_LIMIT
 from store.codes.published import advice_from_text
@@ -106,6 +106,7 @@ def recommendations(node: Node, of_files: Iterable[Finding]) -> list[Finding]:
     advice = [
         *of_files,
         *_check_disk_speed(node),
+        *_offline_sessions(node),
         *_check_alert_senders(node),
         *join_listener_advice(node),
     ]
@@ -124,6 +125,14 @@ def _check_disk_speed(node: Node) -> Iterator[Finding]:
     if seconds is not None:
         slowest = f"the slowest write of the last {RECENT_SECONDS / 60:g} minutes took {seconds:.1f} s"
         yield finding(DISK_SLOW, f"the disk of {node.settings.node.state_dir} is slow: {slowest}")
+
+
+def _offline_sessions(node: Node) -> Iterator[Finding]:
+    facts = node.view.node_facts(node.identity.name)
+    for session in facts.offline_sessions or ():
+        yield finding(SESSION_OFFLINE, f"the iSCSI session to {session.target} at {session.portal} is not logged in and has no disk")
+    if facts.omitted_sessions:
+        yield finding(SESSION_OFFLINE, f"further iSCSI sessions are not logged in and have no disk: {facts.omitted_sessions}")
 
 
 def _check_alert_senders(node: Node) -> Iterator[Finding]:

@@ -221,15 +221,24 @@ def initiator_names(root: Path = Path("/")) -> tuple[str, ...]:
 
 def logged_in_sessions(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Yield an entry for each connection of each logged-in session, read from the sysfs mounted at `sysfs`."""
+    return (session for session in all_sessions(sysfs) if session.logged_in)
+
+
+def all_sessions(sysfs: Path) -> Iterator[IscsiSession]:
+    """Yield an entry for each connection of each session. One without a valid portal is being created or removed, and is left out."""
     for session, connection in _connections(sysfs):
-        if not session_works(session_state(sysfs, session)):
-            continue
-        target, interface = target_name(sysfs, session).lower(), interface_name(sysfs, session).lower()
         address, port = _requested_portal(connection)
         try:
-            yield IscsiSession(target, format_portal(address, int(port)), interface, any(_disks(sysfs, session)))
+            portal = format_portal(address, int(port))
         except ValueError:
             continue
+        yield IscsiSession(
+            target=target_name(sysfs, session).lower(),
+            portal=portal,
+            interface=interface_name(sysfs, session).lower(),
+            disks=any(_disks(sysfs, session)),
+            logged_in=session_works(session_state(sysfs, session)) is True,
+        )
 
 
 def _connections(sysfs: Path, prefix: str = "") -> Iterator[tuple[str, str]]:

@@ -19,7 +19,7 @@ from apply.cells.audit.paths import CounterGrowth, PathFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.guests import Guest, Guests
 from apply.cells.multipath_map import UnknownMap, with_uses
-from apply.cells.node_facts import NodeFacts, VisibleLun
+from apply.cells.node_facts import NodeFacts, OfflineSession, VisibleLun
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, TaskProgress
@@ -101,7 +101,16 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
     namespace = ListedNamespace(1, "eui.01", 2**30, "healthy", {"tcp:a>b": "optimized"})
     subsystem = SubsystemDetail(path_list=[ListedController("tcp:a>b", "active", 1, "live")], namespaces=[namespace])
     details = [
-        (NODE_FACTS, "node", "healthy", NodeFacts(daemon="running", visible=[VisibleLun(C, paths=2, retired=True)])),
+        (
+            NODE_FACTS,
+            "node",
+            "healthy",
+            NodeFacts(
+                daemon="running",
+                visible=[VisibleLun(C, paths=2, retired=True)],
+                offline_sessions=[OfflineSession("iqn.a", "10.0.0.1:3260")],
+            ),
+        ),
         (MULTIPATH_APPLY, "config", "failed", ApplyDetail("failed", errors=[ReportedError("not-installed")])),
         (MULTIPATH_MAP, "360001", "unknown", UnknownMap(last={"state": "healthy", "reasons": []})),
         (NVME_SUBSYSTEM, NQN, "healthy", subsystem),

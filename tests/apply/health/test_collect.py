@@ -423,30 +423,45 @@ async def test_a_connection_of_native_nvme_that_does_not_come_back_is_forgotten_
     assert (await node.baselines())[nqn].identities == (one.id,)
 
 
-async def test_a_session_without_a_disk_is_a_note_once_it_lasts() -> None:
-    class Sessions(NoFacts):
-        found: tuple[IscsiSession, ...] = (
-            IscsiSession("iqn.a", "10.0.0.1:3260", "default", True),
-            IscsiSession("iqn.a", "10.0.1.1:3260", "default", False),
-        )
+WITH_DISK = IscsiSession("iqn.a", "10.0.0.1:3260", "default", True)
+DISKLESS = IscsiSession("iqn.a", "10.0.1.1:3260", "default", False)
 
-        def sessions(self) -> tuple[IscsiSession, ...]:
-            return self.found
 
+async def facts_with(node: Node, *sessions: IscsiSession) -> Any:
+    """Return the node's facts at the next poll, ten seconds later."""
+    node.devices.sessions = lambda: sessions
+    return (await node.poll())["node"].detail
+
+
+async def test_a_session_without_a_disk_is_a_note_after_a_minute() -> None:
     node = Node()
-    node.devices = devices = Sessions()
-    node.restart()
-    assert (await node.poll())["node"].detail["notes"] == []
-    [note] = (await node.poll())["node"].detail["notes"]
-    assert note.startswith("session-without-path: ") and "iqn.a at 10.0.1.1:3260" in note and "10.0.0.1" not in note
-    devices.found = devices.found[:1]
-    assert (await node.poll())["node"].detail["notes"] == []
+    await facts_with(node, WITH_DISK)
+    for _ in range(2):  # the minute begins again after a logout
+        for _ in range(6):
+            facts = await facts_with(node, WITH_DISK, DISKLESS)
+            assert (facts["notes"], facts["awaits_disks"]) == ([], True)
+        facts = await facts_with(node, WITH_DISK, DISKLESS)
+        [note] = facts["notes"]
+        assert note.startswith("session-without-path: ") and "iqn.a at 10.0.1.1:3260" in note and "10.0.0.1" not in note
+        assert "awaits_disks" not in facts
+        assert (await facts_with(node, WITH_DISK))["notes"] == []
+
+
+async def test_a_session_that_has_no_disk_when_the_agent_starts_is_a_note_at_once() -> None:
+    assert len((await facts_with(Node(), DISKLESS))["notes"]) == 1
+
+
+async def test_sessions_without_a_login_and_a_disk_are_listed_up_to_a_limit() -> None:
+    offline = [DISKLESS._replace(target=f"iqn.{number:02}", logged_in=False) for number in range(34)]
+    facts = await facts_with(Node(), WITH_DISK._replace(logged_in=False), *offline)
+    assert (facts["notes"], len(facts["offline_sessions"]), facts["omitted_sessions"]) == ([], 32, 2)
+    assert facts["offline_sessions"][0] == {"target": "iqn.00", "portal": "10.0.1.1:3260"}
 
 
 async def test_the_missing_path_of_a_session_is_flagged() -> None:
     class Sessions(NoFacts):
         def sessions(self) -> tuple[IscsiSession, ...]:
-            return (IscsiSession("iqn.a", "10.0.0.1:3260", "default", True),)
+            return (WITH_DISK, IscsiSession("iqn.a", "10.0.0.2:3260", "default", True, logged_in=False))
 
     node = Node()
     node.devices = Sessions()

@@ -6,15 +6,16 @@ from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
 from agent.cluster.diagnosis.reasons.documents import add_reasons
 from agent.cluster.san.listing import san_json
+from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
-from agent.responses.san import ConfirmationJson, PartLunsJson, SanJson
+from agent.responses.san import ConfirmationJson, OfflineSessionJson, PartLunsJson, SanJson
 from store.errors import UsageError
 
 
 async def san_document(node: Node) -> SanJson:
-    """Return the parts, links, causes, proposals and confirmations."""
+    """Return the parts, links, causes, proposals, confirmations and offline sessions."""
     san = await node.view.prepare_san()
     windows = node.view.san_maintenance()
     maintenance = {part.id: windows[key].json() for key, part in node.view.san_outages.parts_in_maintenance().items() if key in windows}
@@ -26,7 +27,20 @@ async def san_document(node: Node) -> SanJson:
     causes = node.view.san_causes()
     document = san_json(san, causes, maintenance)
     add_reasons(document, causes, current_reasons(node.view, node.view.fresh_nodes()))
+    _add_offline_sessions(document, node.view)
     return document | {"confirmations": confirmations, "path_labels": labels}
+
+
+def _add_offline_sessions(document: SanJson, view: ClusterView) -> None:
+    sessions: list[OfflineSessionJson] = []
+    omitted = 0
+    for name in sorted(view.fresh_nodes()):
+        facts = view.node_facts(name)
+        sessions += [{"node": name, "target": session.target, "portal": session.portal} for session in facts.offline_sessions or ()]
+        omitted += facts.omitted_sessions or 0
+    if sessions:
+        document["offline_sessions"] = sessions
+        document["omitted_sessions"] = omitted
 
 
 async def get_san(node: Node, _: Request) -> JsonResponse[SanJson]:

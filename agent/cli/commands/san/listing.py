@@ -37,12 +37,14 @@ def list_parts(console: Console, node: str | None, lun: str | None) -> None:
     selection = select(console, node, lun)
     if selection.is_active:
         body["parts"] = [part for part in body["parts"] if _is_selected(console, selection, part)]
+        if "offline_sessions" in body:  # such a session has no LUN
+            body["offline_sessions"] = [item for item in body["offline_sessions"] if item["node"] == selection.node and not lun]
         console.info("The filter selects only the parts. Their states and counts, and the causes, cover all nodes and LUNs.")
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
         console.table(TSV_FIELDS, [["" if value is None else str(value) for value in map(part.get, TSV_FIELDS)] for part in body["parts"]])
-    elif body["parts"]:
+    elif body["parts"] or body.get("offline_sessions"):
         console.lines(san_screen(console, body))
     elif selection.is_active:
         console.info("no part matches the filter")

@@ -33,6 +33,10 @@ DETAILS: Mapping[str, str] = {
         "A new, unconfigured map has 60 seconds to get its other paths, except after a boot or in a maintenance. This also applies to "
         "`single-point-of-failure`, but not to `san ok-to-stop`."
     ),
+    "session-without-path": (
+        "A session without any disk is reported after 60 seconds, because every attachment and detachment passes through that state. One "
+        "that the agent finds at its start is reported immediately."
+    ),
     "paths-settling": "A new device does not count as working until it is in its map, so an outage lasts until then.",
     "path-left-out": "A new device is reported if it is still outside its map 30 seconds after udev has handled it, or after ten minutes.",
     "path-transitioning": (

@@ -123,3 +123,22 @@ def test_a_volume_that_lacks_paths_is_a_problem_after_a_minute_but_an_obstacle_a
     assert any("new LUNs" in gap for gap in hosts.cluster.get("/v1/san/audit")["not_checked"])
     hosts.wait(65)
     assert hosts.problems() and len(hosts.alerts()) == 1
+
+
+def test_a_session_without_a_disk_alerts_only_if_it_stays_and_is_logged_in(hosts):
+    hosts.session("n2", "LOGGED_IN")
+    hosts.wait(1)
+    hosts.wait(45)
+    readiness = hosts.cluster.get("/v1/members/n2/readiness")
+    assert not hosts.problems() and [item["code"] for item in readiness["waiting_for"]] == ["unsettled"]
+
+    hosts.session("n2", "FREE")
+    hosts.wait(80)
+    assert not hosts.problems() and not hosts.alerts()
+    for screen in (hosts.cluster.run("san", "ls"), hosts.cluster.run("san", "ls", "--node", "n2"), hosts.cluster.run("doctor", on="n2")):
+        assert f"{TARGET}-b" in screen.stdout and "10.20.1.200:3260" in screen.stdout
+    assert f"{TARGET}-b" not in hosts.cluster.run("san", "ls", "--node", "n1").stdout + hosts.cluster.run("doctor").stdout
+
+    hosts.session("n2", "LOGGED_IN")
+    hosts.wait(80)
+    assert hosts.problems() == {"session-without-path"} and len(hosts.alerts()) == 1
