@@ -164,6 +164,7 @@ class Alerts:
             maintenance=self._view.maintenance(),
             undecided=scan.undecided,
             maintenance_epochs=scan.maintenance_epochs,
+            booting=[name for name in {problem.node for problem in scan.problems if problem.node} if self._view.node_facts(name).booting],
         )
         codes = {finding.code for finding in self._problems.own().persistent if finding.severity is not Severity.INFO}
         self._agent_findings = AgentFindings(sorted(codes))

@@ -14,14 +14,38 @@ from agent.responses.cells import GuestsJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.host import AGENT_CRASHING
-from store.codes.maps import FLAPPING, IO_HANGS, REPORTER_OFFLINE, REPORTER_STALE
-from store.codes.storages import LVM_BLOCKED
-from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO
+from store.codes.maps import (
+    CONTROLLER_LOST,
+    FLAPPING,
+    IO_HANGS,
+    NO_OPTIMIZED,
+    PATH_LEFT_OUT,
+    PATH_LOST,
+    REPORTER_OFFLINE,
+    REPORTER_STALE,
+    SESSION_WITHOUT_PATH,
+    SINGLE_FAILURE_DOMAIN,
+    SINGLE_POINT_OF_FAILURE,
+)
+from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED, SESSION_MISSING
+from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO, TOO_FEW_PATHS
 from store.health.matrix import CellState
 from store.limits import limit
 
 _HANGS_OR_FAILS = STOPS_IO - LACKS_DEVICE
 """The codes with which I/O can change between waiting and failing. Without a device it always fails."""
+_FROM_LATE_PATH = TOO_FEW_PATHS | {
+    CONTROLLER_LOST,
+    NO_OPTIMIZED,
+    PATH_LEFT_OUT,
+    PATH_LOST,
+    PROXMOX_LUN_DEGRADED,
+    SESSION_MISSING,
+    SESSION_WITHOUT_PATH,
+    SINGLE_FAILURE_DOMAIN,
+    SINGLE_POINT_OF_FAILURE,
+}
+"""The warnings that a path causes if it comes up late after a boot."""
 UNREACHABLE_KEY = "silent"
 _OVERFLOW_KEY = " more"
 _UNLISTED = "unlisted"
@@ -157,6 +181,8 @@ class ProblemTracker:
         self._since: dict[str, float] = {}
         self._silence_seen: dict[str, float] = {}
         """When each node's silence was last listed as a problem, by key."""
+        self._late_paths: set[str] = set()
+        """The keys of the warnings about missing paths that began while their node was booting. They wait for the grace period."""
         self._epoch_since: dict[tuple[str, int | None], float] = {}
         self._unhidden: set[str] = set()
         """The keys that were seen during the current maintenance of their node."""
@@ -172,25 +198,29 @@ class ProblemTracker:
         maintenance: Collection[str] = (),
         undecided: Collection[str] = (),
         maintenance_epochs: Mapping[str, int] = {},
+        booting: Collection[str] = (),
     ) -> ProblemSnapshot:
         """Record the current problems and return a snapshot.
 
         `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
         of the cluster. The `undecided` nodes may have a problem that is not confirmed yet. `maintenance_epochs` are those of the
-        nodes in maintenance whose state is known.
+        nodes in maintenance whose state is known. The hosts of the `booting` nodes are in their first two minutes.
         """
         by_key: dict[str, list[AlertProblem]] = {}
         for problem in problems:
             by_key.setdefault(problem.key, []).append(problem)
         self._track_silence(by_key, epochs, now)
+        self._track_late_paths(by_key, booting)
         self._since = {key: self._since.get(key, now) for key in (*by_key, *self._silence_seen)}
         self._epoch_since = {epoch: self._epoch_since.get(epoch, now) for epoch in epochs.items()}
         settling = {node for (node, _), since in self._epoch_since.items() if now - since < self._grace}
         if settling:
             settling.add("")  # cluster-wide findings about the configuration depend on the nodes' reports
 
+        immediate = {key for key, group in by_key.items() if _skips_grace(group[0], settling)} - self._late_paths
+
         def lasted(seconds: float) -> frozenset[str]:
-            return frozenset(key for key, group in by_key.items() if now - self._since[key] >= seconds or _skips_grace(group[0], settling))
+            return frozenset(key for key in by_key if now - self._since[key] >= seconds or key in immediate)
 
         hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
         uncertain = frozenset(settling).union(undecided, (node for node, epoch in epochs.items() if epoch is None))
@@ -209,6 +239,14 @@ class ProblemTracker:
             observed,
         )
 
+    def _track_late_paths(self, by_key: Mapping[str, Sequence[AlertProblem]], booting: Collection[str]) -> None:
+        """Update `_late_paths`. Call this before the new keys are recorded."""
+        new_keys = {key for key, group in by_key.items() if key not in self._since and group[0].node in booting}
+        keys = new_keys | self._late_paths.intersection(by_key)
+        # A failure is alerted immediately, and that alert should have all problems of its node.
+        failing_nodes = {problem.node for group in by_key.values() for problem in group if _has_failure(problem)} if keys else set()
+        self._late_paths = {key for key in keys if by_key[key][0].node not in failing_nodes and all(map(_may_be_late_path, by_key[key]))}
+
     def _track_silence(self, keys: Collection[str], epochs: Mapping[str, int | None], now: float) -> None:
         """Remember a node's silence across short gaps without a report.
 
@@ -222,6 +260,16 @@ class ProblemTracker:
                 self._silence_seen[key] = now
             elif epoch is None and key in before and now - before[key] < self._grace:
                 self._silence_seen[key] = before[key]
+
+
+def _may_be_late_path(problem: AlertProblem) -> bool:
+    return problem.finding.code in _FROM_LATE_PATH and problem.finding.severity is Severity.WARNING
+
+
+def _has_failure(problem: AlertProblem) -> bool:
+    """Return whether the problem's LUN has a failed path, or no usable one."""
+    paths = problem.paths
+    return paths is not None and (not paths.usable or len(paths.gone) > len(paths.lost))
 
 
 def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:

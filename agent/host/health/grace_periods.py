@@ -2,11 +2,14 @@
 
 from collections.abc import Callable, Mapping
 
+from msgspec.structs import replace
+
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.host.health.arrival_grace import ArrivalGrace
 from agent.host.health.boot_grace import BootGrace
-from store.health.cells import Cell
+from apply.cells.node_facts import NodeFacts
+from store.health.cells import NODE_FACTS, Cell
 
 BOOT_GRACE_SECONDS = 120.0
 """The grace period after boot, while paths come up one by one. No baseline is learned, and nothing that has yet to appear is missing.
@@ -32,8 +35,14 @@ class GracePeriods:
         cells = self._add_storage_cells(cells)
         cells = self._boot_grace.mask(cells, booting=self.is_booting(self._view.host_config))
         self._arrival_grace.record(cells)
+        if self._uptime() < BOOT_GRACE_SECONDS:  # the node that sends the alerts needs this, whatever the learning window is
+            return [_marked_as_booting(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         return cells
 
     def is_booting(self, config: ConfigView) -> bool:
         """Return whether the host booted so recently that paths may still be coming up."""
         return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_GRACE_SECONDS
+
+
+def _marked_as_booting(facts: Cell) -> Cell:
+    return replace(facts, detail=replace(facts.read(NodeFacts), booting=True).to_plain())

@@ -22,7 +22,8 @@ DETAILS: Mapping[str, str] = {
     ),
     "host-starting": (
         "The period lasts 120 seconds, and covers paths, LUNs, iSCSI sessions and volume groups. The node learns no paths during it, and a "
-        "retirement waits."
+        "retirement waits. A warning about too few paths that begins in this period triggers an alert only after `alerts.grace_seconds`, "
+        "unless a path of that node has failed."
     ),
     **dict.fromkeys(
         ("path-sizes-differ", "map-not-resized", "sizes-differ"),

@@ -1,6 +1,5 @@
-"""Attachments, growth and detachments by other software send no alert, unless they stop halfway. The agents run in virtual time."""
+"""Boots, and attachments, growth and detachments by other software, send no alert unless they stop halfway. Time is virtual."""
 
-import contextlib
 import json
 import shutil
 import tempfile
@@ -8,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.host.health import grace_periods
 from tests.agent.cluster.san.setups.nodes import VirtualNodes
 
 pytestmark = pytest.mark.slow
@@ -73,8 +73,8 @@ class Hosts:
         return [json.loads(line)["subject"] for line in self._inbox.read_text().splitlines()]
 
 
-@contextlib.contextmanager
-def running_hosts():
+@pytest.fixture
+def hosts():
     with tempfile.TemporaryDirectory(prefix="san-") as name:
         inbox, script = Path(name, "alerts"), Path(name, "alert")
         inbox.touch()
@@ -86,12 +86,6 @@ def running_hosts():
             cluster.wait(45)
             assert not hosts.problems()
             yield hosts
-
-
-@pytest.fixture
-def hosts():
-    with running_hosts() as running:
-        yield running
 
 
 def test_a_volume_is_attached_path_by_path_and_grows_on_one_node_after_the_other(hosts):
@@ -142,3 +136,17 @@ def test_a_session_without_a_disk_alerts_only_if_it_stays_and_is_logged_in(hosts
     hosts.session("n2", "LOGGED_IN")
     hosts.wait(80)
     assert hosts.problems() == {"session-without-path"} and len(hosts.alerts()) == 1
+
+
+def test_a_path_that_is_late_after_a_boot_alerts_only_after_the_grace(hosts, monkeypatch):
+    hosts.cluster.run("defaults", "set", "learn-window=0")  # so that the path is a problem, and not pending
+    hosts.volume("n2", [SIZE] * 4, seconds=40)
+    hosts.cluster.run("lun", "add", VOLUME, "nodes=n2")
+    hosts.wait(40)
+    monkeypatch.setattr(grace_periods, "BOOT_GRACE_SECONDS", float("inf"))
+    hosts.volume("n2", [SIZE], seconds=15)
+    assert hosts.problems()
+    hosts.volume("n2", [SIZE] * 4, seconds=60)
+    assert not hosts.problems() and not hosts.alerts()
+    hosts.volume("n2", [SIZE], seconds=45)
+    assert len(hosts.alerts()) == 1

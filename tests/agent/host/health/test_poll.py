@@ -524,3 +524,10 @@ async def test_the_check_interval_is_read_on_request_and_when_old(
     assert [await reported(None), await reported(120), await reported(40)] == [msgspec.UNSET, 120, 120]
     monkeypatch.setattr("apply.multipathd.check_interval.REFRESH_SECONDS", 0)
     assert await reported(-1) == 2**32 - 1
+
+
+@pytest.mark.parametrize(("uptime", "is_booting"), [(BOOT_GRACE_SECONDS - 1, True), (BOOT_GRACE_SECONDS, False)])
+async def test_a_node_reports_its_first_two_minutes(memory_cluster: Any, tmp_path: Path, uptime: float, is_booting: bool) -> None:
+    node = memory_cluster("n1")["n1"]
+    await PolledNode(node, tmp_path, uptime=lambda: uptime).poll()
+    assert bool(node.view.node_facts("n1").booting) == is_booting
