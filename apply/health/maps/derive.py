@@ -131,7 +131,8 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
     new_maps = _new_maps(view, memory.new_maps, reported.keys(), baselines)
     cache, builder, path_health = {}, PathInputsBuilder(rules), PathHealthCache(view.now, view.wall)
     for wwid in sorted(reported):
-        inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching, is_new=wwid in new_maps.ends_at)
+        is_new = wwid in new_maps.ends_at and wwid not in view.model.luns
+        inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching, is_new=is_new)
         before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid), memory.growths.get(wwid))
         cached = memory.cell_cache.get(wwid)
         if cached is not None and inputs == cached.inputs and before == cached.memory and not cached.is_due(view.now, view.wall):
@@ -171,14 +172,14 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
 
 
 def _new_maps(view: PollInputs, before: NewMaps, present: Set[str], baselines: Mapping[str, Baseline]) -> NewMaps:
-    """Return the maps that other software has just attached.
+    """Return the maps that have just appeared.
 
     After a boot and in a maintenance, no map is new, so that the node does not count as ready before its problems are known.
     """
 
     def is_attached(wwid: str) -> bool:
         has_expected_paths = bool(baselines.get(wwid, _NOTHING_LEARNED).identities)
-        return view.learning and wwid not in view.model.luns and not has_expected_paths
+        return view.learning and not has_expected_paths
 
     topology = view.topology
     is_complete = topology is not None and topology.complete and not topology.unreadable and is_daemon_idle(view.daemon_status)

@@ -60,3 +60,7 @@ def test_a_device_outside_a_new_map_waits_unless_it_has_another_size(size, at_fi
     outside = {"sizes": {W: 64}, "outside_map": {W: {"sdb": size}}, "claimed": {W: frozenset({"sdb"})}}
     polls = poll(seen([], 0), *(seen([a_map(fc("sda"))], now, **outside) for now in (1, ROUTINE_SECONDS + 1)))
     assert [cell(derived).reasons for derived in polls[1:]] == [at_first, ("path-left-out",)]
+
+
+def test_a_map_stops_being_new_when_its_lun_is_configured():
+    assert flags(seen([], 0), seen(ONE_HOST_PORT, 1), seen(ONE_HOST_PORT, 2, model=model())) == WARNED
