@@ -21,8 +21,8 @@ from agent.features.alerts.problem_tracker import AlertProblem
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import Headline
 from store.codes.entry import Severity
-from store.codes.finding import Finding
-from store.codes.maps import SINGLE_PATH
+from store.codes.finding import Finding, finding
+from store.codes.maps import REPORTER_OFFLINE, REPORTER_UNHEARD, SINGLE_PATH
 from store.codes.mounts import MOUNTED_BESIDE_WRITER, MOUNTED_TWICE
 from store.codes.table import HANGS_IO, RISKS_DATA
 from store.errors import abbreviate_list
@@ -130,13 +130,20 @@ def _recovery(due: DueAlert, origin: Origin) -> _News | None:
         return None
     before = min(changes.better, key=alert_urgency)
     if before in changes.ended:
-        return _News("Ended", _finding_sentence(changes.ended, origin))
+        return _News("Ended", _finding_sentence([_as_ended(item) for item in changes.ended], origin))
     locations = {item.location for item in changes.better if item.finding.code == before.finding.code}
     remaining = [item for item in due.problems if item.location in locations]
     problem = _worst_part(remaining, origin)
     if problem is None:
         return None
     return _current_news("Now", problem, _belonging_to(problem, remaining), origin)
+
+
+def _as_ended(problem: AlertProblem) -> AlertProblem:
+    """Return an unheard node as offline. After a restart, the agent only knows that a node which was alerted as offline is unheard."""
+    if problem.finding.code != REPORTER_UNHEARD:
+        return problem
+    return problem._replace(finding=finding(REPORTER_OFFLINE, about=problem.finding.about, nodes=problem.finding.nodes))
 
 
 def _worst_part(changed: Sequence[AlertProblem], origin: Origin) -> Problem | None:

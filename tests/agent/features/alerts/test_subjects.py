@@ -167,3 +167,14 @@ def test_a_lun_without_paths_is_no_news_when_its_failed_paths_are_removed(in_mai
         site.fail("CT0.FC0", vanish=True)
         site.settle(150)
         assert news in site.inbox[-1]["subject"]
+
+
+def test_the_end_of_an_offline_node_has_the_same_words_after_a_restart():
+    def silent(code):
+        return AlertProblem(finding(Code(code), about=Subject.NODE, nodes=["n1"]))
+
+    sender = Sender()
+    assert sender.see(silent("reporter-offline")).endswith("n1: the node is offline")
+    sender.hand_over()
+    sender.see(silent("reporter-unheard"))
+    assert sender.see().endswith("Ended: n1: the node is offline")
