@@ -48,8 +48,3 @@ def fitted_table(console: Console, header: Sequence[str], rows: Sequence[Sequenc
     for name, row, line in zip(names, texts, lines, strict=True):
         result += [line] if name == row[0] else [row[0], line]
     return result
-
-
-def wrapped_table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]]) -> list[str]:
-    """Return a table whose longest cells continue on further rows, until it fits the terminal. No title and no word is split."""
-    return console.wrapped_table(header, rows)

@@ -1,12 +1,14 @@
 """The tables and texts of incidents, in local time."""
 
+import re
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from itertools import groupby
 from typing import TYPE_CHECKING
 
-from agent.cli.screens.layout import wrap_lines, wrapped_table
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
 from store.errors import abbreviate_list, amount
@@ -18,12 +20,16 @@ if TYPE_CHECKING:
         IncidentJson,
         IncidentRangeJson,
         IncidentsJson,
+        IncidentStepJson,
         IncidentSummaryJson,
         IncidentTotalJson,
         UnobservedJson,
     )
 
 _HEADER = ("ID", "START", "DURATION", "WHAT", "LUNS", "FEWEST PATHS", "GUESTS")
+_OPTIONAL_COLUMNS = ("FEWEST PATHS", "LUNS")
+_LABEL_CHANGE = re.compile(r"(\S+) changed the labels of port ")
+_MIN_FOLDED = 3
 _FULL_TIME = "%Y-%m-%d %H:%M:%S"
 _WEEKDAY_SECONDS = 6 * 86400
 """Up to this age, a weekday is unambiguous."""
@@ -61,10 +67,8 @@ def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
 
 
 def _print_table(console: Console, header: Sequence[str], rows: Sequence[Sequence[TableCell]], body: "IncidentRangeJson") -> None:
-    if rows and console.output == "table":
-        console.lines(wrapped_table(console, header, rows))
-    else:
-        console.table(header, rows, empty=_none_recorded(body))
+    optional = [title for title in _OPTIONAL_COLUMNS if title in header]
+    console.table(header, rows, empty=_none_recorded(body), optional=optional)
 
 
 def _explain_estimates(console: Console) -> None:
@@ -90,7 +94,8 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
     yield from format_table(("", ""), facts.items(), color=False)
     if why := incident.get("hint") or incident.get("reason"):  # the next step begins with the reason
         yield from ("", printable_line(f"{why}."))
-    for title, steps in (("Changes and tasks shortly before:", incident["before"]), ("Course:", incident["course"])):
+    before = incident["before"] if verbose else list(_with_folded_labels(incident["before"]))
+    for title, steps in (("Changes and tasks shortly before:", before), ("Course:", incident["course"])):
         yield from ("", title if steps else f"{title} none recorded")
         rows = [(_local(step["at"], _FULL_TIME), step["kind"], step["message"]) for step in steps]
         yield from format_table(("", "", ""), rows, color=False, indent="  ")
@@ -99,6 +104,21 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
     yield ""
     yield from _stopped_lines(incident, most)
     yield from (printable_line(f"{step}.") for step in incident.get("follow_up", ()))
+
+
+def _with_folded_labels(steps: "Sequence[IncidentStepJson]") -> "Iterator[IncidentStepJson]":
+    """Yield the steps with one in place of each series of labels. A label changes no host, so it is rarely the cause."""
+    for author, group in groupby(steps, _author_of_label):
+        series = list(group)
+        if author and len(series) >= _MIN_FOLDED:
+            yield {**series[-1], "message": f"{author} made {len(series)} changes of labels (see -v)"}
+        else:
+            yield from series
+
+
+def _author_of_label(step: "IncidentStepJson") -> str:
+    match = _LABEL_CHANGE.match(step["message"])
+    return match[1] if match and step["kind"] == "change" else ""
 
 
 def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:
@@ -154,8 +174,8 @@ def _guests(guests: "GuestsJson", most: int) -> str:
 
 
 def _none_recorded(body: "IncidentRangeJson") -> str:
-    since = f" since {_local(body['since'], _FULL_TIME)}" if body["since"] else ""
-    return f"{body['node']} has recorded no matching incidents{since}"
+    since = f" from {_local(body['since'], _FULL_TIME)}" if body["since"] else ""
+    return f"{body['node']} has recorded no matching incidents{since} until {_local(body['until'], _FULL_TIME)}"
 
 
 def _print_caveats(console: Console, body: "IncidentRangeJson", max_periods: int = _MAX_PERIODS) -> None:

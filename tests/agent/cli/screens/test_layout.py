@@ -8,7 +8,7 @@ import pytest
 from agent.cli.client import AgentClient
 from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NO_FILTER
-from agent.cli.screens.layout import wrap_lines, wrapped_table
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
@@ -91,16 +91,16 @@ def test_a_duration_stays_on_one_row(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_longest_cells_of_a_table_continue_on_further_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     header, rows = ("ID", "WHAT", "ALL GUESTS"), [("1", "port CT0.FC0 is down", "101, 102, 103"), ("2", "up", "")]
     monkeypatch.setenv("COLUMNS", "30")
-    assert wrapped_table(Console(), header, rows) == [
+    assert Console().wrapped_table(header, rows) == [
         "ID  WHAT          ALL GUESTS",
         "1   port CT0.FC0  101, 102,",
         "    is down       103",
         "2   up",
     ]
     monkeypatch.setenv("COLUMNS", "5")
-    assert "CT0.FC0" in wrapped_table(Console(), header, rows)[2]
+    assert "CT0.FC0" in Console().wrapped_table(header, rows)[2]
     monkeypatch.delenv("COLUMNS")
-    assert len(wrapped_table(Console(), header, [[cell * 9 for cell in rows[0]]])) == 2, "a pipe gets whole rows"
+    assert len(Console().wrapped_table(header, [[cell * 9 for cell in rows[0]]])) == 2, "a pipe gets whole rows"
 
 
 def test_a_command_of_the_demo_fits_and_keeps_its_node(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -119,6 +119,9 @@ def test_every_screen_fits(terminal):
     assert faults_of(healthy) + faults_of(outage) == []
 
     assert re.search(r"LATENCY +PATH\n.* n1-hba0 > CT0.FC0\n", healthy["node maps n1"])
+    assert "array port CT0.FC0" in outage["incidents"], "the subject has room"
+    for report in (screen for command, screen in outage.items() if command.startswith("incidents show")):
+        assert "changes of labels" in report and "labels of port" not in report and "created task" in report
     assert "To keep version N, run: pathmesh --demo resolve vm-04 --take N\n" in outage["conflicts"]
 
 

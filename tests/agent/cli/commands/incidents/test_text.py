@@ -36,6 +36,11 @@ def test_a_heading_says_what_an_unobserved_time_means(run: Any, fake_agent: Any,
     assert f"incidents may be missing {words}: the reason" in for_scripts.stderr
 
 
+def test_an_empty_list_names_the_end_of_its_period(run: Any, fake_agent: Any) -> None:
+    answer(fake_agent, [])
+    assert "no matching incidents until 2026-07-09 00:00:00" in run("incidents", "--limit", "5").stderr
+
+
 def test_complete_records_need_no_heading(run: Any, fake_agent: Any) -> None:
     answer(fake_agent, [])
     result = run("incidents", "--limit", "5")
