@@ -30,6 +30,7 @@ agent.
 ## Output
 
 Results are written to standard output, and messages to standard error. Tables are coloured only on a terminal.
+There, long lines and cells are wrapped, and optional columns that do not fit are left out unless you add `-v`.
 
 - `--json` prints the body of the API response.
 - `-o tsv` prints tab-separated values with a header, for scripts. The values are not formatted: sizes are in bytes, times are in seconds,

@@ -204,6 +204,17 @@ def test_an_older_agent_is_not_allowed_to_rename_a_mounted_map(cluster, monkeypa
     assert "n2" in warnings(n1, "lun", "set", "spare", "alias=extra")["rename-unguarded"]
 
 
+def test_the_table_of_values_has_the_name_that_a_node_keeps(cluster):
+    n1 = cluster.nodes[0]
+    n1.run("lun", "set", "ledger", "alias=books")
+    assert rollout(cluster) == KEPT
+    entries = [entry for entry in ask(n1, "lun", "show", A)["health"]["values"] if entry["option"] == "alias"]
+    assert [(entry["value"], entry["source"], entry["nodes"]) for entry in entries] == [
+        ("books", "lun", ["n1"]),
+        ("ledger", "name-kept", ["n2"]),
+    ]
+
+
 def test_the_value_that_takes_over_after_an_unset_is_named_with_its_file(cluster):
     n1, n2 = cluster.nodes
     own = f"multipaths {{\n multipath {{\n wwid {A}\n alias ledger\n no_path_retry queue\n reservation_key 0x5ec2e7\n }}\n}}\n"

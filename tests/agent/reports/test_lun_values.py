@@ -119,6 +119,21 @@ def test_a_held_node_and_a_failed_apply_show_unknown(cluster):
     assert values(cluster, "no-path-retry") == {"n1": ("47", "lun"), "n2": (None, "apply-failed")}
 
 
+def test_a_missing_map_and_a_value_that_was_changed_by_hand_show_unknown(cluster):
+    file = cluster.directory / "n2/etc.conf"
+    file.write_text(file.read_text().replace("failback immediate", "failback manual"))
+    cluster.nodes[1].ask_host("reconfigure")
+    cluster.wait(5)
+    cluster.run("audit", "--refresh", check=False)
+    cluster.wait(2)
+    assert values(cluster, "failback")["n2"] == (None, "reports-differ")
+
+    cluster.san.unzoned += ["n2-hba0", "n2-hba1"]
+    cluster.san.write()
+    cluster.wait(90)
+    assert values(cluster, "no-path-retry") == {"n1": ("12", "defaults"), "n2": (None, "no-map")}
+
+
 def test_a_node_that_only_monitors_shows_unknown():
     with virtual_nodes(1, {"multipath": {"mode": "monitor"}}) as cluster:
         san = SimulatedSan(cluster.directory, 1, luns=1)
