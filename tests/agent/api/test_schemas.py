@@ -12,6 +12,7 @@ from agent.api.app import OPERATIONS
 from agent.api.openapi import response_types, schema_definitions
 from agent.base.statedir.bootstrap import init_cluster
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
+from agent.features.incidents.spans import Span
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
@@ -140,7 +141,8 @@ def walk_routes(busy: Any, map_cell: Any, ask: Callable[..., Any]) -> None:
     ask("POST", "/v1/san/labels", {"ports": [PORT], "controller": "A"})
     ask("PUT", "/v1/san/maintenance", {"part": LOST_PORT, "on": True})
     ask("POST", "/v1/san/audit/accept", {"ids": [ask("GET", "/v1/san/audit")["findings"][0]["id"]], "reason": "intended"})
-    incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5)
+    spans = [Span(0, 10, "n2", "1"), Span(170, 180, "n2", "1")]
+    incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5, failures=2, spans=spans)
     problem_ids = [problem["id"] for problem in ask("GET", "/v1/status")["problems"]]
     for problem_id in (*problem_ids, ask("GET", "/v1/san/audit")["findings"][0]["id"]):
         ask("GET", "/v1/problems/{id}", id=problem_id)
