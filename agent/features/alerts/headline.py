@@ -165,6 +165,9 @@ def _belonging_to(problem: Problem, alerted: Iterable[AlertProblem]) -> list[Ale
 
 
 def _current_news(label: str, problem: Problem, changed: Sequence[AlertProblem], origin: Origin) -> _News:
+    is_about_guests = bool(changed) and all(item.finding.guests for item in changed)
+    if problem.outage is not None and is_about_guests:  # a guest has paused during an outage that was already reported
+        return _News(label, _finding_sentence(changed, origin), problem.id, is_minor=True)
     if problem.outage is not None and problem.outage.parts:
         wwids = dict.fromkeys(item.finding.ids[0] for item in sorted(changed, key=alert_urgency) if item.paths is not None)
         if wwids:  # the sentence counts the paths of the unchanged LUNs too

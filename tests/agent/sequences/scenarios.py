@@ -171,8 +171,10 @@ def double_mount_then_maintenance_of_both_nodes(steps: Sequences) -> None:
 
 def a_guest_stays_paused_after_its_outage(steps: Sequences) -> None:
     steps.paths_fail(["n2"], LUN, PATHS)
+    steps.seconds_pass()
     steps.guest_pauses_or_stops(LUN)
     steps.seconds_pass()
+    assert "VM kvm0 is paused" in steps.cluster.inbox[-1]["subject"]
     steps.paths_return(["n2"], LUN, PATHS)
     steps.maintenance_begins_or_ends("n2")
 
