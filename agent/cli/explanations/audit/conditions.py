@@ -148,7 +148,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "its source is missing, or if it has an unusual option and is not mounted. Mount a new entry once to prove its options. A "
         "writable mount does not return if its entry has `ro`, except for /, /usr, bind mounts, automounts, and file systems with another "
         "writable mount. The partition of a mount must still be in its table. The audit reads the table through the page cache, so it can "
-        "miss a change by another host."
+        "miss a change by another host. A cluster file system is not checked unless its services start at boot: o2cb and ocfs2, or "
+        "corosync and dlm."
     ),
     "mount-without-netdev": (
         f"{_ENTRIES} On iSCSI, NVMe/TCP or NVMe/RDMA, the boot waits for an entry without `_netdev` before it starts the network. That "
