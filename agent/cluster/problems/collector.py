@@ -43,7 +43,7 @@ from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
 from apply.cells.activity import Activity
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
-from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
+from apply.config.checks.shadowed_options import defaults_needing_level, options_ignored_now
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
@@ -206,7 +206,7 @@ class Problems:
                 *overdue_trials(config, time.time()),
                 *forgotten_maintenance(self.view),
                 *defaults_needing_level(config.model, self._hosts),
-                *islice(check_ignored_options(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
+                *islice(options_ignored_now(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
                 *islice(check_mistyped_wwids(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
             ),
             conflicts=config.conflicts,

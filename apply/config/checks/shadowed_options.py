@@ -11,7 +11,7 @@ from functools import lru_cache
 
 from apply.config.backports import oldest_without_backport
 from apply.config.defaults_placement import overridden_keywords
-from apply.config.host_facts import ArrayModel, HostFacts
+from apply.config.host_facts import ArrayModel, HostFacts, NodeTools
 from apply.config.model import Lun, Model
 from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import Scope
@@ -47,6 +47,17 @@ def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
         for keyword, equivalents in _detected_values(model, array, lun.options).items():
             if keyword in lun.options and lun.options[keyword] not in equivalents:
                 yield _autodetected_problem(lun, array, keyword, hosts)
+
+
+def options_ignored_now(model: Model, hosts: HostFacts) -> Iterator[Finding]:
+    """Report the ignored options, except those that work on all nodes until one gets a newer release."""
+    for finding in check_ignored_options(model, hosts):
+        if finding.code != DETECTED_ON_SOME or any(map(_may_detect_policy, hosts.node_tools())):
+            yield finding
+
+
+def _may_detect_policy(tools: NodeTools) -> bool:
+    return tools.version is None or tools.version >= _POLICY_DETECTED_SINCE or "detect_pgpolicy" in (tools.backports or ())
 
 
 def autodetected_keywords(model: Model, array: ArrayModel, options: Mapping[str, str]) -> frozenset[str]:

@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from apply.config.checks.shadowed_options import advise_defaults
+from apply.config.checks.shadowed_options import advise_defaults, options_ignored_now
 from apply.config.checks.validate import check_edit
-from apply.config.host_facts import ArrayModel, NoHostFacts
+from apply.config.host_facts import ArrayModel, NodeTools, NoHostFacts
 from apply.config.model import build_model
 from apply.options.option import ToolsVersion
 
@@ -96,6 +96,22 @@ def test_the_option_applies_when_detection_is_off() -> None:
     assert detection_findings({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no").replace("NETAPP", "PURE")}}) != []
     old = SingleArray(ArrayModel("NETAPP", "LUN", {}, alua=True), (0, 9, 4))
     assert detection_findings({}, own, old) == [("error", "prio"), ("warning", "path-grouping-policy")], "the older tools go by it"
+
+
+@pytest.mark.parametrize(
+    ("version", "backports", "codes"),
+    [
+        ((0, 9, 4), (), []),
+        ((0, 9, 6), (), ["detected-on-some"]),
+        ((0, 8, 7), ("detect_pgpolicy",), ["detected-on-some"]),
+        (None, (), ["detected-on-some"]),
+    ],
+)
+def test_an_option_that_works_on_all_nodes_is_no_problem(version, backports, codes):
+    hosts = SingleArray(NETAPP, (0, 9, 4))
+    hosts.node_tools = lambda: [NodeTools("n3", (0, 9, 4), frozenset()), NodeTools("n4", version, frozenset(backports))]
+    model, _ = build_model({KEY: {"path-grouping-policy": "multibus"}})
+    assert [finding.code for finding in options_ignored_now(model, hosts)] == codes
 
 
 class AttachedArrays(NoHostFacts):
