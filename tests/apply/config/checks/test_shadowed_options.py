@@ -110,7 +110,7 @@ def test_the_option_applies_when_detection_is_off() -> None:
 def test_an_option_that_works_on_all_nodes_is_no_problem(version, backports, codes):
     hosts = SingleArray(NETAPP, (0, 9, 4))
     hosts.node_tools = lambda: [NodeTools("n3", (0, 9, 4), frozenset()), NodeTools("n4", version, frozenset(backports))]
-    model, _ = build_model({KEY: {"path-grouping-policy": "multibus"}})
+    model = build_model({KEY: {"path-grouping-policy": "multibus"}}, {})
     assert [finding.code for finding in options_ignored_now(model, hosts)] == codes
 
 
