@@ -304,7 +304,6 @@ USUAL_CAUSES: Mapping[str, str] = {
     "database-read-only": "The file system is mounted read-only, or the state directory belongs to another user.",
     "database-refused": "A write violated an integrity constraint of the database.",
     "database-failed": "SQLite reported an I/O error or could not open the file, for example because the command was not run as root.",
-    "disk-slow": "Other programs keep the disk busy, or it is a slow or failing device, such as an SD card.",
     "agent-crashing": "The agent has a bug, has reached the `MemoryMax` of its unit, or is killed by another program.",
     "disk-hangs": "The host boots from a LUN that has lost all paths, a backup has left the file system frozen, or the disk is failing.",
     "disk-full": "The file system that contains `node.state_dir` has no space for the database or its temporary files.",

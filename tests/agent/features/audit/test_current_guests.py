@@ -166,7 +166,7 @@ async def test_on_a_cluster_file_system_only_the_same_image_counts(pair, image, 
 @pytest.mark.parametrize("change", [KvmHost.kill, lambda host: host.start("paused/migration")])
 async def test_a_confirmation_reads_the_state_and_checks_the_process_again(pair, change):
     await pair.copies()
-    with patch("tests.agent.features.audit.test_current_guests.domains_stamp", return_value=domains_stamp(pair.n1.root)):
+    with patch(f"{__name__}.domains_stamp", return_value=domains_stamp(pair.n1.root)):
         change(pair.n1)
         pair.n2.start("running/migrated")
         await pair.report("n2")
