@@ -22,5 +22,5 @@ def crash_loops(scope: Scope) -> Contribution:
             continue
         age = scope.view.age_seconds(node)
         if age is not None and age < QUIET_SECONDS:
-            findings.append(finding(AGENT_CRASHING, f"the agent on {node} keeps crashing ({crashes} times so far)", nodes=[node]))
+            findings.append(finding(AGENT_CRASHING, f"the agent on {node} keeps crashing (at least {crashes} times)", nodes=[node]))
     return Contribution(findings)
