@@ -55,7 +55,8 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     details = {node: cell.cell.read(SubsystemDetail) for node, cell in cells.items() if cell.cell is not None}
     smaller = _smaller_namespaces(cells, details, excluded)
     cells = {**cells, **{node: escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in smaller}}
-    by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, {node: detail.flags for node, detail in details.items()})
+    flags = {node: detail.flags for node, detail in details.items() if cells[node].state is not CellState.UNKNOWN}
+    by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, flags)
     of_sizes = by_code.pop(SIZES_DIFFER, None)
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
     if of_sizes is not None:

@@ -59,6 +59,13 @@ def test_accepting_is_offered_only_for_a_removed_controller_while_another_works(
     assert ("accept" in found.hint) == bool(missing and usable)
 
 
+@pytest.mark.parametrize(("state", "codes"), [(CellState.FAILED, [IO_HANGS]), (CellState.UNKNOWN, [])])
+def test_the_flags_in_the_last_report_of_a_silent_node_are_no_findings(state: CellState, codes: list[str]) -> None:
+    cell = Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), SubsystemDetail(flags=[IO_HANGS]).to_plain())
+    diagnosis = diagnose_subsystem("nqn.a", {"n1": EffectiveCell(state, (), cell)}, Expectation(frozenset(), wanted=True), ())
+    assert [item.code for item in diagnosis.findings] == codes
+
+
 def test_a_node_without_a_cell_makes_the_subsystem_not_healthy() -> None:
     cells = {"n1": EffectiveCell(CellState.UNKNOWN, ("not-reported",), None)}
     assert diagnose_subsystem(NQN, cells, Expectation(frozenset(cells), wanted=True), ()).min_state is RollUp.UNKNOWN
