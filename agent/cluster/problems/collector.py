@@ -281,7 +281,7 @@ class Problems:
             learning_nodes=_learning_nodes(view),
             undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},
         )
-        return replace(evidence, last_leads=self._last_leads.find(evidence))
+        return replace(evidence, last_leads=self._last_leads.find(evidence, found.contributions))
 
 
 def stale_view_reason(whole: Evidence) -> str:

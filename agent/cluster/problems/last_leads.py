@@ -9,10 +9,12 @@ from dataclasses import replace
 
 from msgspec.structs import replace as replace_fields
 
+from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import Evidence, host_findings, resource_findings
 from agent.cluster.diagnosis.grouped.attribution import attribute
 from agent.cluster.diagnosis.grouped.group import restricted_to
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
+from agent.cluster.problems.sources import Contribution
 from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import San
 from agent.cluster.view.cluster_view import ClusterView
@@ -33,7 +35,7 @@ class LastLeads:
         self._inputs: object = None
         self._leads: Sequence[Finding] = ()
 
-    def find(self, evidence: Evidence) -> Sequence[Finding]:
+    def find(self, evidence: Evidence, contributions: Sequence[Contribution]) -> Sequence[Finding]:
         """Return the findings that would name problems on the silent nodes if their last reports were current."""
         view = self._view
         excluded = view.excluded_nodes()
@@ -45,15 +47,16 @@ class LastLeads:
         inputs = ({name: view.entries(name) for name in silent}, view.config, san, evidence.last_findings)
         if inputs != self._inputs:
             self._inputs = inputs
-            self._leads = self._diagnose(evidence, silent, san)
+            self._leads = self._diagnose(evidence, contributions, silent, san)
         return self._leads
 
-    def _diagnose(self, evidence: Evidence, silent: Sequence[str], san: San | None) -> list[Finding]:
+    def _diagnose(self, evidence: Evidence, contributions: Sequence[Contribution], silent: Sequence[str], san: San | None) -> list[Finding]:
         keys = sorted({key for name in silent for key in self._troubled_rows(name)})
         rows = self._view.matrix.rows_as_last_reported(silent, keys)
+        setups = Setups.union(contribution.last_accepted(rows) for contribution in contributions)
         last = replace(
             evidence,
-            rows={kind: evidence.setups.rows(by_id) for kind, by_id in rows.items()},
+            rows={kind: setups.rows(by_id) for kind, by_id in rows.items()},
             reporters={},
             notes={name: self._notes_of(name) for name in silent},
             contributed=evidence.last_findings,
@@ -62,7 +65,8 @@ class LastLeads:
             san_errors=(),
         )
         findings = restricted_to(set(silent), [*host_findings(last), *resource_findings(last)])
-        return [lead for group in attribute(findings, (), last.outages, last.storages_on) for lead in group.leads]
+        general = [item for item in evidence.last_findings if not item.ids]
+        return [lead for group in attribute(findings, general, last.outages, last.storages_on) for lead in group.leads]
 
     def _troubled_rows(self, node: str) -> Iterator[RowKey]:
         for situation, wwids in self._view.maps(node).groups.items():

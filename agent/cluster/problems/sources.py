@@ -39,6 +39,8 @@ class Contribution(NamedTuple):
     """The nodes that may have a problem which the source cannot confirm yet."""
     last_findings: Sequence[Finding] = ()
     """The `findings` in the last reports of the `silent` nodes. Nobody knows whether they still apply."""
+    last_accepted: Callable[[Rows], Setups] = lambda _rows: NO_SETUPS
+    """Returns `accepted` for the `silent` nodes, given the rows that their last reports would have."""
 
 
 ProblemSource = Callable[[Scope], Contribution]

@@ -63,11 +63,11 @@ def attribute(
     outages: Outages = NO_OUTAGES,
     storages_on: StoragesOn = no_storages,
     findings_of: FindingsOf = lambda _wwid: (),
-    last_leads: Iterable[Finding] = (),
+    last_leads: Sequence[Finding] = (),
 ) -> list[Group]:
     """Return the problems. The `general` findings have a complete message. The `located` ones still need their LUNs and nodes in it."""
     rules = _Attribution(outages, storages_on, findings_of)
-    groups = [*general_groups(general), *rules.groups(located, last_leads)]
+    groups = [*general_groups(general, last_leads), *rules.groups(located, last_leads)]
     set_ids(groups)
     return groups
 

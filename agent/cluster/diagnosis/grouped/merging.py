@@ -65,13 +65,16 @@ def _part_of(bundles: Sequence[Bundle], extent: Finding) -> Group:
     return group
 
 
-def general_groups(findings: Iterable[Finding]) -> list[Group]:
+def general_groups(findings: Iterable[Finding], last_leads: Sequence[Finding]) -> list[Group]:
     """Return a group for each finding. The configuration's warnings of one kind share a group, because there can be thousands."""
     groups: dict[object, Group] = {}
     for index, item in enumerate(findings):
         is_mergeable = bool(item.key) and item.severity is not Severity.ERROR
         key = (item.code, item.severity, item.option) if is_mergeable else index
-        groups.setdefault(key, Group(general=True)).leads.append(item)
+        group = groups.setdefault(key, Group(general=True))
+        group.leads.append(item)
+        if item.nodes and item.ungrouped_message:  # its source has merged the equal findings of several nodes
+            group.last_leads = [last for last in last_leads if (last.code, last.ungrouped_message) == (item.code, item.ungrouped_message)]
     return list(groups.values())
 
 

@@ -40,12 +40,12 @@ class AuditProblems:
         is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
         if not is_unchanged:
             rows = scope.rows[MULTIPATH_MAP]
-            last_findings = _find_problems(view, silent, rows).findings if silent else ()
+            last = _find_problems(view, silent, rows) if silent else Contribution()
             found = _find_problems(view, fresh, rows)
             findings = list(found.findings)
             for node in in_maintenance:
                 findings += [item for item in _find_problems(view, [node], rows).findings if strands_guest(view, node, item)]
-            self._cached = found._replace(findings=findings, last_findings=last_findings)
+            self._cached = found._replace(findings=findings, last_findings=last.findings, last_accepted=lambda _rows: last.accepted)
             self._nodes, self._inputs = nodes, inputs
         return self._cached
 
@@ -53,7 +53,8 @@ class AuditProblems:
 def san_problems(scope: Scope) -> Contribution:
     """Return the weaknesses of the SAN that belong in the status, and the warnings of rows that `pathmesh accept` can end."""
     accepted = current_setups(scope.view, scope.rows, scope.direct)
-    return Contribution(accepted=accepted, weaknesses=partial(audit_findings, scope.view, scope.nodes))
+    weaknesses = partial(audit_findings, scope.view, scope.nodes)
+    return Contribution(accepted=accepted, weaknesses=weaknesses, last_accepted=partial(current_setups, scope.view, uses={}))
 
 
 def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row]) -> Contribution:

@@ -4,6 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cluster.diagnosis.grouped.attribution import attribute
+from agent.cluster.diagnosis.grouping import group_findings
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
 
@@ -31,3 +32,14 @@ def test_the_other_nodes_keep_their_ids_and_the_silent_node_is_not_shown(places,
 def test_a_different_problem_of_the_silent_node_changes_no_id():
     current = [failed("n2", "a", "one path has failed")]
     assert ids_by_place(current, [failed("n1", "a", "two paths have failed")]) == ids_by_place(current)
+
+
+def test_a_problem_that_its_source_has_merged_keeps_its_id():
+    def merged(message, *nodes):
+        return group_findings([finding(PATH_FAILED, message, nodes=nodes)], str)
+
+    def id_of(general, last_leads=()):
+        return attribute((), general, last_leads=last_leads)[0].id
+
+    assert id_of(merged("same", "n2"), merged("same", "n1")) == id_of(merged("same", "n1", "n2"))
+    assert id_of(merged("same", "n2"), merged("other", "n1")) == id_of(merged("same", "n2"))

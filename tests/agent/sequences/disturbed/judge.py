@@ -54,7 +54,10 @@ def _of_incidents(plan: Plan, usual: Record, disturbed: Record) -> Iterator[str]
 
 
 def _of_alerts(plan: Plan, usual: Record, disturbed: Record) -> Iterator[str]:
-    """The alerts that announce the absence and the return are the exception, but they too must name no new problem."""
+    """The alerts that announce the absence and the return are the exception, but they too must name no new problem.
+
+    A return can take two: one lists the node's own problems again, and the other follows once the node has stayed for the grace time.
+    """
     known = _names(problem for alert in usual.alerts for problem in alert.problems)
     known |= _names(problem for lists in usual.lists for problems in lists.values() for problem in problems)
     unmatched = Counter(frozenset(_names(alert.problems)) for alert in usual.alerts)
@@ -64,6 +67,9 @@ def _of_alerts(plan: Plan, usual: Record, disturbed: Record) -> Iterator[str]:
         is_absent = len(others) < len(alert.problems)
         if is_absent != was_absent:
             is_allowed = others <= known
+            has_own_problems = any(plan.node in problem.nodes for problem in alert.problems)
+            if was_absent and has_own_problems:
+                unmatched[others] += 1
         else:
             is_allowed = unmatched[others] > 0
             unmatched[others] -= 1
