@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import signal
 import sqlite3
 from unittest.mock import patch
 
@@ -16,6 +17,7 @@ from scripts.revisions import extract_revision
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
 from store.codes.maps import ANA_INACCESSIBLE, NAMESPACE_LOST
 from store.replica.feature_level import STANDBY_PATHS_LEVEL
+from tests.agent.features.audit import kvm_nodes
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
@@ -115,6 +117,62 @@ def test_both_versions_share_changes_and_health_and_the_newer_node_sees_the_olde
     san.fail(san.array_ports[0].name)
     san.write()
     wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
+    mixed.assert_old_node_reads_all()
+
+
+@pytest.mark.parametrize("code", ["9425090d"], indirect=True)
+def test_both_versions_keep_a_shared_problem_while_the_newer_agent_keeps_crashing(cluster, code, tmp_path):
+    san = SimulatedSan(tmp_path, 2, luns=1, guests=True)
+    san.write()
+    mixed = MixedCluster(cluster, code)
+    mixed.start(STANDBY_PATHS_LEVEL)
+    add_luns(cluster, san)
+    mixed.old.run("lun", "set", "vm-01", "no-path-retry=7")
+    mixed.old.run("config", "rollout", "--wait", "50")
+    mixed.new.run("lun", "set", "vm-01", "no-path-retry=8")
+    mixed.new.run("config", "rollout", "--wait", "50")
+
+    def failed_ports(node):
+        return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
+
+    san.fail(san.array_ports[0].name)
+    san.write()
+    wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
+    before = failed_ports(mixed.new)
+
+    (tmp_path / "run").mkdir()
+    for _ in range(4):  # the first agent has no runtime directory
+        mixed.new.stop(signal_number=signal.SIGKILL)
+        mixed.new.start_agent({"RUNTIME_DIRECTORY": str(tmp_path / "run")})
+    wait_for("the crashes are reported", lambda: "agent-crashing" in [item["code"] for item in problems(mixed.new)], SECONDS, 1)
+    wait_for("both show that problem again", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) == before, SECONDS, 1)
+    assert [item["nodes"] for item in problems(mixed.new) if item["code"] == "agent-crashing"] == [["n2"]]
+    assert "error" not in [item["severity"] for item in problems(mixed.old)]
+    mixed.assert_old_node_reads_all()
+
+
+@pytest.mark.parametrize("code", ["9425090d"], indirect=True)
+def test_the_state_of_an_older_agents_guest_is_unknown_and_no_error(cluster, code):
+    for node in cluster.nodes:
+        kvm_nodes.describe(node)
+    mixed = MixedCluster(cluster, code)
+    mixed.start(STANDBY_PATHS_LEVEL)
+    mixed.new.run("lun", "add", kvm_nodes.WWID, "--alias", "pool")
+    mixed.new.run("config", "rollout", "--wait", "50")
+
+    def states_of_shop():
+        guests = json.loads(mixed.new.run("guest", "ls", "-o", "json").stdout)["guests"]
+        return {guest["node"]: guest["state"] for guest in guests if guest["name"] == "shop"}
+
+    kvm_nodes.describe(mixed.old, "running/booted")
+    kvm_nodes.describe(mixed.new, "paused/migration")
+    wait_for("the guest on the older node is listed", lambda: "n1" in states_of_shop(), SECONDS, 1)
+    assert states_of_shop()["n1"] == "unknown"
+    assert problems(mixed.old) == problems(mixed.new) == []
+
+    kvm_nodes.describe(mixed.old)
+    kvm_nodes.describe(mixed.new, "paused/ioerror")
+    wait_for_problems(mixed.new, "guest-paused")
     mixed.assert_old_node_reads_all()
 
 
