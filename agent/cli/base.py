@@ -376,13 +376,21 @@ def _usage_message(error: click.UsageError, *, is_corrected: bool) -> str:
         return error.message
     if isinstance(error, click.NoSuchOption):
         # An option that is merely spelt alike would contradict the corrected command.
-        suggestions = "" if is_corrected else " or ".join(error.possibilities or ())
+        suggestions = "" if is_corrected else " or ".join(_similar_options(error))
         return f"no such option {error.option_name}" + (f"; did you mean {suggestions}?" if suggestions else "")
     message = error.format_message()
     for suffix, replacement in _REWORDED_SUFFIXES.items():
         if message.endswith(suffix):
             message = message.removesuffix(suffix) + replacement
     return message[:1].lower() + message[1:].removesuffix(".")
+
+
+def _similar_options(error: click.NoSuchOption) -> list[str]:
+    """Return those of click's guesses that resemble the option in more than its dashes, which make `--yes` resemble `--reason`."""
+    from difflib import get_close_matches
+
+    typed = error.option_name.lstrip("-").lower()
+    return [option for option in error.possibilities or () if get_close_matches(typed, [option.lstrip("-")])]
 
 
 _REWORDED_SUFFIXES = {"is not a valid integer range.": "is not a whole number"}

@@ -72,10 +72,15 @@ def step_for_name_list(ctx: click.Context, message: str) -> str:
     return ""
 
 
+def _is_result_file(ctx: click.Context, word: str) -> bool:
+    """Return whether the word looks like a file name, and the command can write its result to a file."""
+    is_file_name = "." in word or "/" in word
+    return is_file_name and any("--file" in param.opts for param in ctx.command.params)
+
+
 def _for_file_as_format(ctx: click.Context, words: Sequence[str], output: object) -> str:
     """Return the step for a file name after `-o`, which other programs use for their output file."""
-    is_file_name = isinstance(output, str) and ("." in output or "/" in output)
-    if not is_file_name or not any("--file" in param.opts for param in ctx.command.params):
+    if not isinstance(output, str) or not _is_result_file(ctx, output):
         return ""
     corrected = []
     for word, following in pairwise([*words, ""]):
@@ -114,6 +119,8 @@ def _for_extra_word(ctx: click.Context, words: Sequence[str], word: str) -> str:
         return _WHOLE_AUDIT
     if command in _COMMAND_FOR_NAME:
         return f"If {word!r} is a name, run `{shell_command('pathmesh', *_COMMAND_FOR_NAME[command], word)}`"
+    if _is_result_file(ctx, word):
+        return f"To write a file, run {_quoted(ctx, [*before, '--file', word, *after])}"
     if before[-1:] == ["--wait"] and parse_seconds(word) is not None:
         return f"Run {_quoted(ctx, [*before[:-1], f'--wait={word}', *after])}"
     steps = []

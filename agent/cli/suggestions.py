@@ -30,7 +30,8 @@ _SYNONYMS = (
 """Groups of verbs that other programs use for the same action."""
 
 _EQUIVALENTS = {
-    **{verb: shell_command("systemctl", verb, "pathmesh") for verb in ("start", "stop", "restart", "enable", "disable")},
+    # Not the verb itself: in `stop n3` or `disable vm-01`, it is not meant for this host's agent.
+    **dict.fromkeys(("start", "stop", "restart", "enable", "disable"), "systemctl status pathmesh"),
     **dict.fromkeys(("log", "logs"), "journalctl -u pathmesh"),
     **dict.fromkeys(("reload", "reconfigure"), "pathmesh apply"),
     **dict.fromkeys(("sync", "config sync", "config status"), "pathmesh config rollout"),
@@ -143,6 +144,9 @@ def _for_top_level_word(ctx: click.Context, word: str, arguments: Sequence[str])
     if word in ("completion", "completions"):
         shell = next((name for name in names if name in ("zsh", "fish")), "bash")
         return f"_PATHMESH_COMPLETE={shell}_source pathmesh"
+    is_demo = ctx.obj is not None and ctx.obj.demo
+    if word in ("start", "stop") and is_demo:
+        return shell_command("pathmesh", "demo", word, *names)
     if word == "diff" and len(names) > 1:  # two nodes, because `config diff` takes one file
         return "pathmesh config rollout"
     group = _NOUNS.get(word.removesuffix("s"))

@@ -20,7 +20,7 @@ Run = Callable[..., Result]
         (("config", "apply", "./A.cfg."), "./A.cfg.: No such file or directory"),
         (("defaults", "set", "A=1", "A=2"), "option 'A' is specified twice"),
         (("Status",), "no such command 'Status'; did you mean 'status'?"),
-        (("status", "--Node."), "no such option --Node.; did you mean --node or --demo?"),
+        (("status", "--Node."), "no such option --Node.; did you mean --node?"),
         (("status", "--no-colour"), "no such option --no-colour; did you mean --no-color?"),
         (("pmj1.c2VjcmV0",), "no such command 'pmj1....'"),
         (("token", "revoke", "pmj1.c2VjcmV0"), "the end of the join token is missing"),

@@ -38,7 +38,10 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("undo", "'pathmesh config revert --dry-run'"),
         ("remove x", "'pathmesh lun rm --help', 'pathmesh storage rm --help'"),
         ("get", "'pathmesh guest show --help', 'pathmesh incidents show --help'"),
-        ("restart", "'systemctl restart pathmesh'"),
+        ("restart", "'systemctl status pathmesh'"),
+        ("stop n3", "'systemctl status pathmesh'"),
+        ("disable vm-01", "'systemctl status pathmesh'"),
+        ("--demo stop n3", "'pathmesh demo stop n3'"),
         ("luns rm x", "'lun'"),
         ("lun delete x", "'rm'"),
         ("lun grow x", "'resize'"),
@@ -89,6 +92,16 @@ def test_a_file_name_as_the_format_points_to_the_option_for_files(run: Any, line
     result = run(*line.split())
     assert result.exit_code == 2
     assert result.stderr.endswith(f"run `pathmesh {line.partition(' -')[0]} --file d.json`\n")
+
+
+@pytest.mark.parametrize("command", ["dump", "config export"])
+def test_a_file_name_as_an_argument_points_to_the_option_for_files(run: Any, command: str) -> None:
+    assert run(*command.split(), "d.json").stderr.endswith(f"run `pathmesh {command} --file d.json`\n")
+
+
+@pytest.mark.parametrize("option", ["--yes", "--force"])
+def test_an_unrelated_option_is_not_suggested(run: Any, option: str) -> None:
+    assert run("lun", "rm", "x", option).stderr.startswith(f"pathmesh: no such option {option}\n")
 
 
 @pytest.mark.parametrize("line", ["dump -o yaml", "status -o s.json"])
