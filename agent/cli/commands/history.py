@@ -58,7 +58,7 @@ def history(console: Console, key: str | None, limit: int) -> None:
         console.table(header, [row for entry in body["edits"] for row in _tsv_records(entry)])
     else:
         for entry in body["edits"]:
-            console.lines(wrap_lines(console, _edit_lines(console, entry)))
+            console.lines(wrap_lines(console, _edit_lines(console, entry, body.get("key"))))
         if not body["edits"]:
             console.info("no changes")
         elif body["next"]:
@@ -191,7 +191,8 @@ def _fetch_history(console: Console, key: str | None, limit: int) -> "HistoryPag
 # -- history ----------------------------------------------------------------------------------------------------------
 
 
-def _edit_lines(console: Console, entry: "EditJson") -> list[str]:
+def _edit_lines(console: Console, entry: "EditJson", sought: str | None) -> list[str]:
+    """Return the lines of one edit. The `sought` section comes first, so that it is never among the omitted lines."""
     state = str(entry.get("state"))
     marks = [console.paint(_STATE_WORDS.get(state, state), _STATE_ROLES.get(state, ""))]
     if entry.get("late"):
@@ -200,7 +201,8 @@ def _edit_lines(console: Console, entry: "EditJson") -> list[str]:
         marks.append(printable(str(entry.get("kind"))))
     edit, author = console.paint(format_edit(entry["edit"]), "bold"), format_edit_author(entry)
     head = f"{edit}  {entry.get('wall') or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
-    lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
+    changes = sorted(entry.get("changes") or (), key=lambda change: change["key"] != sought)
+    lines = [line for change in changes for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
         lines.append(f"and {entry['more_keys']} more sections")
     if not console.verbose and len(lines) > LINES_SHOWN:

@@ -66,7 +66,7 @@ class ChangedSince(ConflictError):
         super().__init__(
             f"cannot undo the change, because {key} was modified again by change {short_edit_id(edit)} ({by})",
             code="changed-since",
-            hint=f"Review `{command}`. Revert the later change first, or edit the section manually",
+            hint=f"Review `{command}`, and set the values that you want directly",
         )
         self.key, self.edit = key, str(edit)
 

@@ -43,6 +43,14 @@ def answers(fake_agent: Any, *entries: dict[str, Any], query: str = "?limit=50",
     return body
 
 
+def test_the_history_of_a_section_shows_it_in_a_change_of_many(run: Run, fake_agent: Any) -> None:
+    changes = [change(f"storage/s{number}", "added", ("nodes", None, "n1")) for number in range(20)]
+    changes.append(change("defaults", "added", ("min-paths", None, "2")))
+    body = answers(fake_agent, entry(17, *changes), query="?key=defaults&limit=50")
+    body["key"] = "defaults"
+    assert run("config", "history", "defaults").stdout.splitlines()[1] == "    defaults added: min-paths 2"
+
+
 def test_an_edit_with_a_superseded_section_is_shown_as_applied(run: Run, fake_agent: Any) -> None:
     answers(fake_agent, entry(17, change(KEY, "added", ("alias", None, "a")), state="partial"))
     assert run("config", "history").stdout.splitlines()[0].endswith("  applied, partly superseded")

@@ -350,6 +350,7 @@ async def test_a_section_that_was_changed_since_is_not_reverted(memory_cluster: 
     await reverted(history, newer)
     fault = await refused(history, edit, ChangedSince, "changed-since")
     assert fault.key == KEY, "an equal value from a later edit still counts"
+    assert "revert" not in fault.hint.lower(), "no revert can lift the refusal"
 
 
 async def test_a_section_in_conflict_is_not_reverted(memory_cluster: Any) -> None:
