@@ -119,7 +119,7 @@ def _paths_by_title(cells: "Mapping[str, CellJson]", label: Labeller) -> dict[st
     alike: dict[tuple[str, str], list[str]] = {}
     for node, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         for kind, path in _bad_paths(cell):
-            alike.setdefault((node, "lost" if kind == "missing" else kind), []).append(label(path))
+            alike.setdefault((_place_of_paths(node, cell), "lost" if kind == "missing" else kind), []).append(label(path))
     return {f"{kind} {'path' if len(paths) == 1 else 'paths'} on {node}": paths for (node, kind), paths in alike.items()}
 
 
@@ -192,6 +192,11 @@ def _users(health: "LunDetailsJson") -> str:
     return "; ".join(users)
 
 
+def _place_of_paths(node: str, cell: "CellJson") -> str:
+    """Return the node's name, with a note if its paths are those of an earlier report."""
+    return f"{node} (last known)" if cell.get("last") else node
+
+
 def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
     """Yield the kind of problem and the identity of each path that has one."""
     paths_by_kind = {
@@ -209,7 +214,7 @@ def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
 def _path_lines(cells: "Mapping[str, CellJson]", label: Labeller) -> list[str]:
     """Return a line per lost, failed, blocked, flapping, slow or erring path."""
     lines = [
-        printable_line(f"{'lost' if kind == 'missing' else kind} path on {node}: {label(path)}")
+        printable_line(f"{'lost' if kind == 'missing' else kind} path on {_place_of_paths(node, cell)}: {label(path)}")
         for node, cell in sorted(cells.items())
         for kind, path in _bad_paths(cell)
     ]

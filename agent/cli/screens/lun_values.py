@@ -71,6 +71,8 @@ def value_records(values: "Sequence[LunValueJson]") -> Iterator[tuple[str, str, 
 def _table(console: Console, values: "Sequence[LunValueJson]") -> list[str]:
     all_nodes = {node for entry in values for node in entry["nodes"]}
     known_nodes = {node for entry in values if entry["value"] is not None for node in entry["nodes"]}
+    # An option such as a comment has no nodes, because no host applies it. It is known for a silent node too.
+    unknown_options = "every option" if all(entry["nodes"] for entry in values) else "other options"
     rows: list[list[TableCell]] = []
     silent_rows: list[list[TableCell]] = []
     for entries in _equal_entries(values):
@@ -80,8 +82,8 @@ def _table(console: Console, values: "Sequence[LunValueJson]") -> list[str]:
         cells = [_UNKNOWN if first["value"] is None else first["value"], _source(entries), where]
         # A node that reports nothing would otherwise double the table.
         if first["value"] is None and known_nodes and known_nodes.isdisjoint(nodes):
-            if ["every option", *cells] not in silent_rows:
-                silent_rows.append(["every option", *cells])
+            if [unknown_options, *cells] not in silent_rows:
+                silent_rows.append([unknown_options, *cells])
         else:
             rows.append([first["option"], *cells])
     rows += silent_rows

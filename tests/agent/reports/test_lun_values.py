@@ -96,6 +96,8 @@ def test_a_node_that_has_not_applied_the_value_shows_unknown(cluster):
     cluster.wait(60)
     assert values(cluster, "no-path-retry") == {"n1": ("47", "lun"), "n2": (None, "no-report")}
     assert [row for row in table(cluster, "-v") if "n2" in row] == [["every option", "unknown", "no current report", "n2"]]
+    change(cluster, "lun", "set", "vm-01", "comment=books")
+    assert [row[0] for row in table(cluster, "-v") if row[-1] in ("all", "n2")] == ["comment", "other options"]
 
     cluster.isolate(None)
     cluster.wait(60)

@@ -103,6 +103,15 @@ def test_a_map_keeps_its_flags_and_the_nodes_without_it_and_lists_the_worst_path
     assert "lost path on n2: fc:b\nfailed path on n1: fc:a\n" in text and "! on n1: single-failure-domain" in text
 
 
+@pytest.mark.parametrize("verbose", [False, True])
+def test_the_paths_of_a_silent_node_are_marked_as_old(capsys, verbose):
+    health = lun()
+    health["nodes"]["n1"] |= {"state": "unknown", "last": {"state": "degraded"}}
+    show_lun(console_with(PROBLEM, verbose=verbose), "3600a", None, health)
+    text = capsys.readouterr().out
+    assert "failed path on n1 (last known): fc:a" in text and "lost path on n2: fc:b" in text
+
+
 def test_the_paths_that_do_not_fit_are_counted():
     paths = {"n1": ["a", "b"], "n2": ["c"], "n3": ["d", "e"]}
     assert fitted_path_lines(Console(), paths, 3) == ["n1: a, b", "n2: c", "n3: d, e"]
