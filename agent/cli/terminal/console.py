@@ -11,7 +11,7 @@ from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, SocketMissing, default_hint
 from agent.cli.terminal.output import TableCell, format_records, format_table, paint, printable, printable_line
 from agent.cli.terminal.problems import group_problems, problem_text
-from agent.cli.terminal.wrapping import without_excess_columns, wrap_cells, wrap_line
+from agent.cli.terminal.wrapping import pull_left, without_excess_columns, wrap_cells, wrap_line
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -205,11 +205,12 @@ class Console:
 
         First the `optional` columns are left out, beginning with the last, unless --verbose was given. Then the longest cells are wrapped.
         """
-        if self.has_width:
-            width = self.size.columns - len(indent)
-            header, rows = without_excess_columns(header, rows, width, () if self.verbose else optional)
-            rows = wrap_cells(header, rows, width)
-        return self.table_lines(header, rows, indent=indent)
+        if not self.has_width:
+            return self.table_lines(header, rows, indent=indent)
+        width = self.size.columns - len(indent)
+        header, rows = without_excess_columns(header, rows, width, () if self.verbose else optional)
+        lines = self.table_lines(header, wrap_cells(header, rows, width), indent=indent)
+        return [pull_left(line, self.size.columns) for line in lines]
 
     def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "", optional: Sequence[str] = ()) -> None:
         """Print rows as a `wrapped_table`, TSV or CSV. `empty` is the message to show if there are no rows."""

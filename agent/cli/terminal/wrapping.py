@@ -8,6 +8,8 @@ from agent.cli.terminal.output import ColouredCell, TableCell, printable
 
 COLUMN_GAP = 2
 _HANGING_INDENT = 4
+_MIN_TEXT_WIDTH = 20
+"""The narrowest column in which wrapped sentences are still readable."""
 _WORD = re.compile(r"( *)((?:`[^`]*`|(?<=: )(?:pathmesh|ssh) .*|\d (?:s|min|h|d)\b|\w > |[^ ])+)")
 """A word with the spaces before it. A command in backticks or after a colon is one word, so that it can be copied from one line.
 
@@ -43,7 +45,10 @@ def without_excess_columns(header: Sequence[str], rows: Rows, width: int, option
 
 
 def wrap_cells(header: Sequence[str], rows: Rows, width: int) -> Rows:
-    """Return the rows with their longest cells continued on further rows, until the table fits. No title is split."""
+    """Return the rows with their longest cells continued on further rows, until the table fits. No title is split.
+
+    A word that is too long for the last column, such as a file's path, gets a row of its own. Pass the table's lines to `pull_left`.
+    """
     widths = _column_widths(header, rows)
     excess = sum(widths) + COLUMN_GAP * (len(widths) - 1) - width
     if excess <= 0:
@@ -57,10 +62,26 @@ def wrap_cells(header: Sequence[str], rows: Rows, width: int) -> Rows:
         if not flexible:
             break
         widths[max(flexible, key=widths.__getitem__)] -= 1
+    room = width - sum(widths[:-1]) - COLUMN_GAP * (len(widths) - 1)
+    if room >= max(_MIN_TEXT_WIDTH, len(header[-1])):
+        widths[-1] = min(widths[-1], room)
     wrapped: list[Sequence[TableCell]] = []
     for row in rows:
-        wrapped += zip_longest(*map(_cell_rows, row, widths), fillvalue="")
+        for *first, last in zip_longest(*map(_cell_rows, row, widths), fillvalue=""):
+            if len(cell_text(last)) > widths[-1] and any(map(cell_text, first)):
+                wrapped += [[*first, ""], [*[""] * len(first), last]]
+            else:
+                wrapped.append([*first, last])
     return wrapped
+
+
+def pull_left(line: str, width: int) -> str:
+    """Remove as much of a line's indentation as it needs to fit, if the line has only one word."""
+    excess = len(_COLOR.sub("", line)) - width
+    if excess <= 0 or len(_WORD.findall(line)) > 1:
+        return line
+    indentation = len(line) - len(line.lstrip(" "))
+    return line[min(excess, indentation) :]
 
 
 def cell_text(cell: TableCell) -> str:

@@ -151,3 +151,12 @@ def test_node_maps_works_with_an_agent_that_has_no_priorities(run: Any, monkeypa
     monkeypatch.setattr(AgentClient, "get", older_agent)
     result = run("node", "maps", "n2")
     assert result.exit_code == 0 and "sdb" in result.stdout
+
+
+@pytest.mark.parametrize("prefix", ["", "write-failed: "])
+def test_a_long_word_in_the_last_column_does_not_widen_the_table(prefix: str) -> None:
+    file = "/etc/multipath/conf.d/a-file-with-a-long-name-from-the-vendor.conf"
+    rows = [["n2", "failed", f"{prefix}{file} exists"], ["n3", "not-applicable", "the node only monitors its host " * 3]]
+    lines = Console().wrapped_table(("NODE", "STATE", "DETAILS"), rows)
+    assert max(map(len, lines)) <= 80, "\n".join(lines)
+    assert " ".join(lines[1:]).split() == " ".join(cell for row in rows for cell in row).split()
