@@ -207,6 +207,7 @@ class Reconciler:
                 attempt, outcome = await self._run(desired, records, force=force)
                 side_effects = await self._map_guard.finish(attempt)
                 outcome = self._with_drift(attempt, outcome, *await self._repairer.repair(attempt))
+                outcome = self._with_rejected_selectors(attempt, outcome)
                 outcome = await self._with_local_values(attempt, outcome)
                 outcome = self._with_last_notes(attempt, outcome)
             except PathmeshError as error:
@@ -250,6 +251,14 @@ class Reconciler:
         before = attempt.records.outcome.notes if attempt.records.outcome else ()
         drift_notes = merge_error_history(truncate_errors(notes), before, self._clock(), counted=False)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *drift_notes), differing=differing)
+
+    def _with_rejected_selectors(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+        errors = self._repairer.rejected_selectors(attempt.desired.rendered.main) if outcome.state is ApplyState.IN_SYNC else []
+        if not errors:
+            return outcome
+        before = attempt.records.outcome.errors if attempt.records.outcome else ()
+        history = merge_error_history(truncate_errors(errors), before, self._clock(), counted=True)
+        return msgspec.structs.replace(outcome, state=ApplyState.FAILED, errors=history)
 
     async def _with_local_values(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
         """Return the outcome with the values that the host's own files contribute, if the desired files are in effect."""

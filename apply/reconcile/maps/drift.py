@@ -89,11 +89,17 @@ def _opposite_queueing_message(wanted: str | None, mpath: Map) -> str:
     return f"it {'queues' if mpath.queues else 'fails'} I/O when no path is usable, although no_path_retry is {wanted!r}"
 
 
+def selector_drift(selector: str, mpath: Map) -> str:
+    """Describe how a map's path selector differs from the wanted one. Return an empty string if it does not."""
+    actual = {" ".join(group.selector.split()) for group in mpath.path_groups if group.selector}
+    if not selector or not actual or actual == {" ".join(selector.split())}:
+        return ""
+    return f"path_selector is {', '.join(map(repr, sorted(actual)))} instead of {selector!r}"
+
+
 def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
-    selectors = {group.selector for group in mpath.path_groups if group.selector}
-    selector = wanted.get("path_selector")
-    if selector and selectors and {" ".join(selector.split())} != {" ".join(name.split()) for name in selectors}:
-        yield f"path_selector is {', '.join(map(repr, sorted(selectors)))} instead of {selector!r}"
+    if difference := selector_drift(wanted.get("path_selector", ""), mpath):
+        yield difference
     yield from _feature_drift(wanted.get("features", ""), mpath)
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
     if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):

@@ -26,10 +26,11 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.disabled_queueing import queueing_settings
-from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message
+from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from store.codes.finding import Finding
+from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
 from store.errors import PathmeshError
@@ -109,6 +110,23 @@ class MapRepairer:
         self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
         notes = [_drift_note(wwid, live.names[wwid], text) for wwid, text in sorted(drift.items())]
         return notes, frozenset(drift)
+
+    def rejected_selectors(self, main: MainFile) -> list[Finding]:
+        """Return an error for each renamed map that cannot be reloaded with its new path selector. Call this after `repair`.
+
+        Without a rename, or in a newer release, such a map disappears in the `reconfigure`, and the apply is rolled back.
+        """
+        live = self._daemon.last
+        errors = []
+        for wwid, repair in sorted((self._pending or {}).items()):
+            mpath = live.maps.get(wwid) if live is not None else None
+            if mpath is None or not (repair.lags and repair.refused):
+                continue
+            if difference := selector_drift(main.luns.get(wwid, {}).get("path_selector", ""), mpath):
+                message = f"map {mpath.name} cannot be reloaded, so its {difference}. After a reboot, the LUN may get no map"
+                hint = "If `dmesg` reports an unknown path selector, choose another one for the LUN"
+                errors.append(Finding(RECONFIGURE_FAILED, message, hint, ids=(wwid,)))
+        return errors
 
     async def _is_unharmed(self, first: DaemonSnapshot, live: DaemonSnapshot) -> bool:
         """Return whether `live` is certainly from after the `reconfigure`, and shows every map in order and under its old name."""

@@ -310,6 +310,18 @@ async def test_a_map_that_multipathd_does_not_reload_is_reported_and_left_alone(
     assert "multipathd refuses to reload the map" in outcome.notes[0].message
 
 
+@pytest.mark.parametrize("refuses", ["reload map", ""])
+async def test_a_renamed_map_that_cannot_get_its_selector_fails_the_apply(host, refuses):
+    await host.converge(Lun(MANAGED))
+    host.refuses = refuses
+    fails = bool(refuses) and host.release == "0.9.4"  # later releases need no reload
+    for _ in range(2):
+        outcome = await host.converge(Lun(MANAGED, "data", options={"path_selector": "queue-length 0"}))
+        assert outcome.state is (ApplyState.FAILED if fails else ApplyState.IN_SYNC)
+        assert ["path_selector is" in error.message for error in outcome.errors] == ([True] if fails else [])
+    assert (await host.converge(Lun(MANAGED, "data"))).state is ApplyState.IN_SYNC
+
+
 async def test_a_failure_after_an_apply_does_not_fail_the_apply(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
