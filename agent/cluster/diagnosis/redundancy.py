@@ -11,15 +11,16 @@ from agent.cluster.diagnosis.rank import paths_rank
 from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
-from store.codes.maps import PATHS_NOT_LEARNED, PATHS_SETTLING, RECOVERING
+from store.codes.maps import PATHS_NOT_LEARNED, PATHS_SETTLING, RECOVERING, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT
 from store.codes.table import HANGS_IO, STOPS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
-from store.health.matrix import CellState, EffectiveCell, Expectation, Row
+from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state
 
 KINDS_WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
 """The kinds of cell that contain path counts."""
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
 _WORKING = frozenset({CellState.HEALTHY, CellState.DEGRADED})
+_SILENT = frozenset({REPORTER_STALE, REPORTER_SUSPECT, REPORTER_OFFLINE})
 
 
 def path_counts(effective: EffectiveCell) -> PathCounts:
@@ -81,15 +82,18 @@ def fewer_paths_than_peers(cells: Mapping[str, EffectiveCell], expectation: Expe
 
     Only a comparison shows a path that was missing from the start. A node makes that comparison once it has learned its paths, but
     only with the nodes on which the LUN is expected. This function covers the learning period, and LUNs without expected nodes.
+    A silent node is never named, but its last report counts, so that its silence does not shift the majority.
     """
     details = {}
     for node, cell in cells.items():
         is_relevant = node not in excluded and (node in expectation.nodes or not expectation.nodes)
-        if is_relevant and cell.cell is not None and cell.state in _WORKING:
+        if is_relevant and cell.cell is not None and _last_state(cell) in _WORKING:
             details[node] = split_cell(cell.cell).situation.detail
     established = [established_paths(detail.paths) for detail in details.values()]
     fewer = []
     for node, detail in details.items():
+        if cells[node].state not in _WORKING:
+            continue
         if is_learning(cells[node]):
             better = sum(peer.paths["usable"] > detail.paths["visible"] for peer in details.values())
         elif not expectation.nodes and (learned := learned_paths(detail)) is not None:
@@ -99,3 +103,10 @@ def fewer_paths_than_peers(cells: Mapping[str, EffectiveCell], expectation: Expe
         if 2 * better > len(details) - 1:
             fewer.append(node)
     return fewer
+
+
+def _last_state(effective: EffectiveCell) -> CellState:
+    """Return the state, or the last reported one if the node is silent."""
+    if effective.cell is not None and not _SILENT.isdisjoint(effective.reasons):
+        return read_state(effective.cell.state)
+    return effective.state

@@ -22,8 +22,12 @@ from apply.health.maps.inputs import MapUsage, PollContext
 from apply.health.nvme.standby import standby_subsystems
 from gossip.engine import Engine
 from store.health.cells import Cell
+from store.health.matrix import Freshness
 from store.replica.audit_user import audit_user_of
 from store.replica.clocks import parse_dot
+
+SILENT_PEER_SECONDS = 600.0
+"""How long a silent peer's paths are still compared. Its restart must not shift the majority, but the SAN may change in a long absence."""
 
 
 class UsageSource(Protocol):
@@ -93,8 +97,15 @@ class PollContextBuilder:
         )
 
     def _peers(self) -> frozenset[str]:
-        """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
-        return frozenset(self._view.fresh_nodes()).difference(self._view.maintenance(), [self._state.name])
+        """Return the peers to compare path counts with: those that report or have just fallen silent, and are not in maintenance."""
+        counting = {name for name, freshness in self._view.freshness_by_node().items() if self._has_recent_report(name, freshness)}
+        return frozenset(counting).difference(self._view.maintenance(), [self._state.name])
+
+    def _has_recent_report(self, node: str, freshness: Freshness) -> bool:
+        if freshness is Freshness.FRESH:
+            return True
+        age = self._view.age_seconds(node)
+        return freshness is not Freshness.LEFT and age is not None and age < SILENT_PEER_SECONDS
 
     def _track_allow_list(self, model: Model) -> None:
         """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""

@@ -68,3 +68,15 @@ def test_a_healthy_check_counts_only_the_nodes_that_have_a_lun(diagnose_row):
     row = diagnose_row({"n1": settled(4), "n2": settled(4)}, expected=("n1", "n2"))
     rows = {kind: {row.id: row} if kind == row.kind else {} for kind in DIAGNOSERS}
     assert check_cluster(Evidence(rows, dict.fromkeys(("n1", "n2", "n3"), Freshness.FRESH))).summary.endswith("healthy on 2 nodes")
+
+
+@pytest.mark.parametrize("counts", [(2, 4, 2), (2, 4, 4), (2, 2, 4), (4, 4, 2)])
+@pytest.mark.parametrize("cell", [learning, settled])
+def test_the_silence_of_a_node_does_not_shift_the_majority(diagnose_row, cell, counts):
+    cells = {f"n{number}": cell(count) for number, count in enumerate(counts, 1)}
+
+    def with_fewer_paths(away):
+        findings = diagnose_row(cells, away=away).findings
+        return [node for finding in findings if finding.code == "fewer-than-peers" for node in finding.nodes]
+
+    assert with_fewer_paths({"n3": Freshness.OFFLINE}) == [node for node in with_fewer_paths({}) if node != "n3"]

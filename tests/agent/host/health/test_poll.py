@@ -298,7 +298,7 @@ async def test_a_node_that_left_is_not_compared(peers: Peers) -> None:
 
 
 @pytest.mark.parametrize("reporter", [each for each in Freshness if each is not Freshness.FRESH])
-async def test_a_node_without_a_fresh_report_is_not_compared(peers: Peers, reporter: Freshness, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_silent_node_is_compared_only_for_a_while(peers: Peers, reporter: Freshness, monkeypatch: pytest.MonkeyPatch) -> None:
     known = peers.cluster["n1"].engine.freshness
 
     def reachable(name: str, now_ms: int) -> Freshness:
@@ -306,6 +306,8 @@ async def test_a_node_without_a_fresh_report_is_not_compared(peers: Peers, repor
         return found
 
     monkeypatch.setattr(peers.cluster["n1"].engine, "freshness", reachable)
+    assert peers.counted() == ([2, 4] if reporter is Freshness.LEFT else [2, 3, 4])
+    monkeypatch.setattr("agent.host.health.poll_context.SILENT_PEER_SECONDS", 0.0)
     assert peers.counted() == [2, 4]
 
 
