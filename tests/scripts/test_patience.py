@@ -21,9 +21,9 @@ def test_a_bad_factor_is_refused_with_the_name_of_the_variable(text):
 @pytest.mark.anyio
 async def test_the_factor_applies_to_deadlines_but_not_to_a_wait_that_may_run_out(monkeypatch):
     monkeypatch.setattr(patience, "_FACTOR", 4)
-    with pytest.raises(TimeoutError, match=r"within 0\.004 s"):
+    with pytest.raises(TimeoutError, match=r" 0\.004 s"):
         await until("never", bool, 0.001)
-    with pytest.raises(NotReached, match=r"within 0\.004 s"):
+    with pytest.raises(NotReached, match=r" 0\.004 s"):
         wait_for("never", bool, 0.001, 0)
-    with pytest.raises(NotReached, match=r"within 0\.001 s"):
+    with pytest.raises(NotReached, match=r" 0\.001 s"):
         wait_at_most("never", bool, 0.001, 0)

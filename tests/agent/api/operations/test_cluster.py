@@ -258,7 +258,7 @@ def test_the_matrix_has_a_row_for_every_resource(shown: Any) -> None:
     assert [row["id"] for row in rows] == shown.wwids
     assert [row["state"] for row in rows] == ["healthy", "healthy", "healthy", "degraded", "failed"]
     for row in rows:
-        assert row.keys() == {"kind", "id", "state", "nodes"}
+        assert row.keys() == {"kind", "id", "alias", "state", "nodes"}
         assert_matches(row["nodes"], {"n1": {name: form for name, form in CELL.items() if name != "age_seconds"}})
 
 

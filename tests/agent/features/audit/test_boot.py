@@ -135,9 +135,15 @@ async def test_each_check_counts_what_it_has_examined(host, usable):
 
 
 async def test_a_built_in_entry_takes_precedence_for_friendly_names(host):
+    host.change(MOUNTED | FRIENDLY)
+    host.loaded += "devices {\ndevice {\nvendor LIO\nproduct disk\nuser_friendly_names no\n}\n}\n"
+    assert await host.verdict() == MAP
+
+
+async def test_friendly_names_from_a_removed_device_section_do_not_return(host):
     host.change(MOUNTED | FRIENDLY | {ALIAS_FILE: None})
     host.loaded += "devices {\ndevice {\nvendor LIO\nproduct disk\nuser_friendly_names yes\n}\n}\n"
-    assert await host.verdict() == ""
+    assert await host.verdict() == MAP
 
 
 @pytest.mark.parametrize(("interface", "is_alone", "warns"), [("default", True, True), ("if1", False, True), ("if1", True, False)])

@@ -27,6 +27,7 @@ from gossip.peers.failure_detector import FailureDetector
 from gossip.sync.actor_choice import Continuity
 from store.codes.entry import Severity
 from store.codes.finding import Finding
+from store.database.pending_calls import PendingCalls
 from store.health.cells import ALERT_DESTINATION, MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.replica.auth.members import MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
@@ -43,6 +44,7 @@ def doctor_node(node: Any, settings: Any) -> Any:
         settings=settings,
         host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False, root=Path("/")),
         clock_skew=SimpleNamespace(offsets=dict),
+        disk_calls=PendingCalls(settings.node.state_dir),
     )
 
 
