@@ -4,7 +4,7 @@ The result depends only on the snapshot, the parts in maintenance, and the order
 nodes therefore name the same causes.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence, Set
 from typing import NamedTuple
 
@@ -96,7 +96,7 @@ def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Seque
     if not losses:
         return []
     states = _link_states(san, losses)
-    down, failing, good, partly_down = states
+    down, failing, _, partly_down = states
     unmapped = [loss for loss in losses if looks_unmapped(loss, down)]
     builder = PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
     planned = [with_certain_links(Exposures(san), part) for part in in_maintenance]
@@ -108,7 +108,10 @@ def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Seque
     if len(explanations) > 1 and not all(cause.paths_left for cause in causes):
         charges = Charges(causes, planned)
         causes = [cause if cause.paths_left else builder.build(explanation_of[cause.id], charges) for cause in causes]
-    of_luns = [cause for cause in _lun_causes(san, unmapped, good, lun_name) if cause.paths > 1 or _clears_part(cause, causes, unmapped)]
+    of_luns = []
+    for cause, silent_paths in _lun_causes(san, losses, states, lun_name, ages):
+        if cause.paths + silent_paths > 1 or _clears_part(cause, causes, unmapped):
+            of_luns.append(cause)
     return sorted([*causes, *of_luns], key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
 
 
@@ -191,20 +194,66 @@ def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
     )
 
 
-def _lun_causes(san: San, losses: Sequence[Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:
-    """Return the causes for the LUNs that have no path left on a node, although links that they use are up."""
+def _lun_causes(
+    san: San, losses: Sequence[Loss], states: _LinkStates, lun_name: Callable[[str], str], ages: FaultAges
+) -> list[tuple[Cause, int]]:
+    """Return the causes for the LUNs that have no path left on a node, although links that they use are up.
+
+    Each comes with the number of its down paths in the last reports of silent nodes.
+    """
+    dead = _dead_on_sound_links(san, losses, states)
+    silent_paths = _last_dead_paths(san, [link for _, links in dead for link in links], ages)
     paths: dict[str, dict[str, int]] = defaultdict(dict)
     beside_others: set[str] = set()
+    for loss, links in dead:
+        if looks_unmapped(loss, states.down):
+            luns = loss.group.luns
+            working = [link for link in links if link in states.good]
+        else:  # a node with a failed port cannot tell, so it takes another node to blame the LUN
+            luns = loss.group.luns.intersection(silent_paths)
+            working = links
+        if not working:
+            continue
+        for lun in luns:
+            paths[lun][loss.node] = len(working)
+        patterns = (group.pattern for link in working for group in san.links[link].groups)
+        if any(paths_left_of(pattern) and not pattern.is_stand_in for pattern in patterns):
+            beside_others |= luns
+    if paths and len(paths.keys() | silent_paths.keys()) > MAX_LUN_CAUSES:
+        subject = f"{len(paths)} LUNs" if len(paths) > 1 else f"LUN {lun_name(min(paths))}"
+        return [(_lun_cause("luns", subject, paths, beside_others), silent_paths.total())]
+    return [(_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: paths[lun]}, beside_others), silent_paths[lun]) for lun in paths]
+
+
+def _dead_on_sound_links(san: San, losses: Sequence[Loss], states: _LinkStates) -> list[tuple[Loss, list[Link]]]:
+    """Return the LUNs without a path, each with those links of its down paths that are up and not failing."""
+    dead = []
     for loss in losses:
-        if working := [link for link in loss.links if link in good]:
-            for lun in loss.group.luns:
-                paths[lun][loss.node] = len(working)
-            patterns = (group.pattern for link in working for group in san.links[link].groups)
-            if any(paths_left_of(pattern) and not pattern.is_stand_in for pattern in patterns):
-                beside_others |= loss.group.luns
-    if len(paths) > MAX_LUN_CAUSES:
-        return [_lun_cause("luns", f"{len(paths)} LUNs", paths, beside_others)]
-    return [_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: by_node}, beside_others) for lun, by_node in paths.items()]
+        if paths_left_of(loss.group.pattern) and not loss.group.pattern.is_unmapped:
+            continue
+        up = (link for link in loss.links if link in states.good or link in states.partly_down)
+        if links := [link for link in up if link not in states.failing]:
+            dead.append((loss, links))
+    return dead
+
+
+def _last_dead_paths(san: San, links: Sequence[Link], ages: FaultAges) -> Counter[str]:
+    """Return the LUNs that silent nodes have last blamed, with their numbers of down paths.
+
+    A report counts only if none of the `links` has changed since, because it says nothing about a later fault.
+    """
+    paths: Counter[str] = Counter()
+    if not links:
+        return paths
+    newest = min(ages.links.get(link, 0.0) for link in links)
+    silent = as_last_reported(san, [node for node, age in ages.reports.items() if age <= newest])
+    losses = find_losses(silent)
+    states = _link_states(silent, losses)
+    for loss in losses:
+        # A link with a down path is good only if that LUN looks unmapped.
+        if working := sum(link in states.good for link in loss.links):
+            paths.update(dict.fromkeys(loss.group.luns, working))
+    return paths
 
 
 def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int]], beside_others: Set[str]) -> Cause:

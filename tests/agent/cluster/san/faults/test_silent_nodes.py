@@ -56,3 +56,56 @@ def test_the_last_known_path_of_a_shared_cause_keeps_it():
     [cause] = causes(site.silence("n2"), n1=100)
     assert (cause.id, cause.paths) == (shared.id, 1)
     assert cause.message.startswith("One path to array port")
+
+
+def lun_causes(found):
+    return {cause.id: sorted(cause.affected) for cause in found if not cause.parts}
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(1, {"lun:lun01": ["n1"]}), (-1, {})])
+def test_a_dead_lun_stays_the_cause_for_a_node_that_cannot_tell(seconds, expected):
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, lun="lun01")
+    assert lun_causes(find_causes(site.san())) == {"lun:lun01": ["n2"]}
+    assert lun_causes(causes(site.silence("n2"), n1=seconds)) == expected
+
+
+def test_a_lun_whose_ports_have_all_failed_is_not_blamed_for_a_silent_node():
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n1").set(PathState.FAILED, lun="lun01")
+    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
+
+
+def test_a_lun_that_worked_on_the_silent_node_or_has_a_path_left_is_no_cause():
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n2", lun="lun01")
+    site.set(PathState.FAILED, node="n1", lun="lun01", host="h2")
+    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n2", lun="lun01")
+    site.set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, node="n1", lun="lun02")
+    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
+
+
+def test_a_dead_lun_with_one_path_on_each_node_keeps_its_cause():
+    site = scenario(nodes=2, cabling=TWO_PATHS[:1]).set(PathState.FAILED, lun="lun01")
+    assert lun_causes(find_causes(site.san())) == {"lun:lun01": ["n1", "n2"]}
+    [cause] = causes(site.silence("n2"), n1=100)
+    assert (cause.id, cause.paths, list(cause.affected)) == ("lun:lun01", 1, ["n1"])
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(1, "luns"), (-1, "lun:lun01")])
+def test_many_dead_luns_keep_their_common_cause(seconds, expected):
+    site = scenario(nodes=2).set(PathState.FAILED, lun="lun01").set(PathState.FAILED, node="n2", lun=("lun02", "lun03", "lun04"))
+    assert ids(find_causes(site.san())) == ["luns"]
+    [cause] = causes(site.silence("n2"), n1=seconds)
+    assert (cause.id, cause.luns, cause.paths) == (expected, 1, 4)
+    assert cause.message.startswith("LUN lun01 has no path left on n1")
+
+
+def test_luns_that_are_dead_on_a_failing_link_belong_to_its_part():
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, lun="lun01")
+    site.set(PathState.FAILED, node="n1", lun="lun02")
+    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
+
+
+def test_a_silent_node_that_could_not_tell_either_blames_no_lun():
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, host="h1").set(PathState.FAILED, lun="lun01")
+    assert lun_causes(find_causes(site.san())) == {}
+    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
