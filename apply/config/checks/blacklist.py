@@ -120,7 +120,7 @@ def blacklisted_lun_problem(loss: BlacklistMatch) -> Finding:
     """Return the problem for a rule that excludes allow-listed LUNs."""
     hint = (
         f"Narrow the rule, or add a {loss.rule.criterion} rule for these paths to "
-        f"blacklist_exceptions. An exception for the WWID has no effect"
+        "blacklist_exceptions. An exception for the WWID has no effect, and one in a host's own file does not protect the other nodes"
     )
     return problem_at("overrides-blacklist", loss.rule.statement, describe_blacklist_match(loss), hint)
 

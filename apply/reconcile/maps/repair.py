@@ -241,6 +241,8 @@ def _drift_note(wwid: str, name: str, text: str) -> Finding:
         f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
         "If the kernel rejects the map's settings, `dmesg` shows why"
     )
+    if "(path_grouping_policy " in text:
+        hint += ". If the groups stay, multipathd has detected ALUA and ignores the policy, so unset that option"
     if text == QUEUE_MODE_DRIFT:
         hint = "A reload does not change that. The map gets the new mode when the node next boots. To keep the old one, unset the feature"
     return Finding(MAP_DIFFERS, f"map {name}: {text}", hint, ids=(wwid,))

@@ -51,6 +51,14 @@ def _is_fixed(case, finding):
     return _line_of_overrides(case, finding) in FIXED_BY_PATHMESH
 
 
+def _overrides_hide(case, wwid, finding):
+    """The overrides go to all nodes, so an exception in one host's own files does not count."""
+    criterion = re.search(r"this (\w+) rule", finding["message"])
+    exception = criterion and re.compile(rf"^blacklist_exceptions {{\n(?:\s.*\n)*?\s+{criterion[1]}\s", re.MULTILINE)
+    is_excepted_by_host = exception and any(exception.search(file.text) for file in case.configuration.host_files.values())
+    return case.dry_run.is_blacklisted(wwid) or (is_excepted_by_host and not exception.search(case.configuration.overrides.text))
+
+
 def _lacks_marginal_options(case, finding):
     return set() < _MARGINAL & {*case.configuration.defaults, *_options(case, finding)} < _MARGINAL
 
@@ -157,6 +165,15 @@ def _has_no_working_path(case, wwid, _):
     return case.is_dead(wwid)
 
 
+def _map_differs(case, wwid, finding):
+    """Without the hardware handler, the write cannot know that the tools detect ALUA, so only the map shows that."""
+    policy = case.configuration.luns[wwid].get("path-grouping-policy")
+    is_detected = "autodetected" in case.dry_run.choices(wwid)["path_grouping_policy"].origin
+    groups = len(case.host.maps[wwid].groups)
+    names_policy = f"in {groups} groups" in finding["message"] and f"(path_grouping_policy {policy})" in finding["message"]
+    return map_differences(case, wwid) or (is_detected and names_policy)
+
+
 def _queueing_has_changed(case, wwid, finding):
     """A new device section moves the entry that it extends behind the others, so that the entry's other values take precedence too."""
     message = finding["message"]
@@ -172,7 +189,7 @@ _RULES = {
     "overrides-pinned": _is_fixed,
     "overrides-access": _is_fixed,
     "overrides-multipaths": lambda case, _: case.configuration.overrides.at(MULTIPATH),
-    "overrides-blacklist": _for_each_lun(lambda case, wwid, _: case.dry_run.is_blacklisted(wwid)),
+    "overrides-blacklist": _for_each_lun(_overrides_hide),
     "marginal-path-incomplete": _lacks_marginal_options,
     "marginal-path-excludes": _has_two_error_detections,
     "detected-instead": _for_each_lun(_is_detected),
@@ -187,7 +204,7 @@ _RULES = {
     "foreign-map-affected": _for_each_lun(_loses_map_or_name),
     "render-unsupported-option": _is_unsupported,
     "restart-required": _awaits_restart,
-    "map-differs": _for_each_lun(lambda case, wwid, _: map_differences(case, wwid)),
+    "map-differs": _for_each_lun(_map_differs),
     "map-harmed": _for_each_lun(_queueing_has_changed),
     "missing": _for_each_lun(lambda case, wwid, _: wwid not in case.host.maps),
     "all-paths-failed": _for_each_lun(_has_no_working_path),

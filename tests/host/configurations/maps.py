@@ -106,7 +106,8 @@ def _check_own_options(case, wwid, problems):
     reported = " ".join(problem["message"].replace("-", "_") for problem in problems if any(name in problem["message"] for name in names))
     for keyword in ("path_selector", "path_grouping_policy", "prio", "failback", "no_path_retry", "skip_kpartx", "flush_on_last_del"):
         value = pathmesh_sections(case.configuration)[wwid].get(keyword)
-        if value is None or f"{keyword} {value} has no effect" in reported or any(words in choices[keyword].origin for words in _DECLINED):
+        is_reported = f"{keyword} {value} has no effect" in reported or f"({keyword} {value})" in reported
+        if value is None or is_reported or any(words in choices[keyword].origin for words in _DECLINED):
             continue
         ranks_alike = "autodetected" in choices[keyword].origin and {value, choices[keyword].value} == {"alua", "sysfs"}
         if not is_same(keyword, value, choices[keyword].value) and not ranks_alike:
