@@ -253,7 +253,7 @@ class Reconciler:
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *drift_notes), differing=differing)
 
     def _with_rejected_selectors(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
-        errors = self._repairer.rejected_selectors(attempt.desired.rendered.main) if outcome.state is ApplyState.IN_SYNC else []
+        errors = self._repairer.rejected_selectors() if outcome.state is ApplyState.IN_SYNC else []
         if not errors:
             return outcome
         before = attempt.records.outcome.errors if attempt.records.outcome else ()

@@ -29,6 +29,7 @@ from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
+from apply.syntax.effective_value import array_settings, effective_lun_settings
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
@@ -111,20 +112,23 @@ class MapRepairer:
         notes = [_drift_note(wwid, live.names[wwid], text) for wwid, text in sorted(drift.items())]
         return notes, frozenset(drift)
 
-    def rejected_selectors(self, main: MainFile) -> list[Finding]:
+    def rejected_selectors(self) -> list[Finding]:
         """Return an error for each renamed map that cannot be reloaded with its new path selector. Call this after `repair`.
 
         Without a rename, or in a newer release, such a map disappears in the `reconfigure`, and the apply is rolled back.
         """
         live = self._daemon.last
+        if live is None:
+            return []
         errors = []
         for wwid, repair in sorted((self._pending or {}).items()):
-            mpath = live.maps.get(wwid) if live is not None else None
+            mpath = live.maps.get(wwid)
             if mpath is None or not (repair.lags and repair.refused):
                 continue
-            if difference := selector_drift(main.luns.get(wwid, {}).get("path_selector", ""), mpath):
+            loaded = effective_lun_settings(live.config, array_settings(live.config, *live.array_of(wwid)), live.luns.get(wwid, {}))
+            if difference := selector_drift(loaded.get("path_selector", ""), mpath):
                 message = f"map {mpath.name} cannot be reloaded, so its {difference}. After a reboot, the LUN may get no map"
-                hint = "If `dmesg` reports an unknown path selector, choose another one for the LUN"
+                hint = "If `dmesg` reports an unknown path selector, choose another one"
                 errors.append(Finding(RECONFIGURE_FAILED, message, hint, ids=(wwid,)))
         return errors
 

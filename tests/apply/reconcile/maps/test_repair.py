@@ -322,6 +322,14 @@ async def test_a_renamed_map_that_cannot_get_its_selector_fails_the_apply(host, 
     assert (await host.converge(Lun(MANAGED, "data"))).state is ApplyState.IN_SYNC
 
 
+async def test_the_selector_of_a_renamed_map_may_come_from_another_section(host):
+    await host.converge(Lun(MANAGED))
+    host.refuses = "reload map"
+    (host.paths.conf_dir / "99-local.conf").write_text('overrides {\n\tpath_selector "queue-length 0"\n}\n')
+    outcome = await host.converge(Lun(MANAGED, "data"))
+    assert outcome.state is (ApplyState.FAILED if host.release == "0.9.4" else ApplyState.IN_SYNC)
+
+
 async def test_a_failure_after_an_apply_does_not_fail_the_apply(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
