@@ -68,6 +68,8 @@ class SanCauseJson(TypedDict):
     truncated: NotRequired[bool]
     lacks_access: NotRequired[bool]
     """Whether the ALUA state of all remaining paths of a LUN allows no I/O. They count as one in `paths_left`."""
+    lacks_reports: NotRequired[bool]
+    """Whether `paths_left` omits a node whose paths are unknown."""
     flapping: NotRequired[bool]
     reasons: NotRequired[list[PathReasonJson]]
 

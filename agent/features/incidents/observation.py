@@ -77,6 +77,7 @@ class Observation:
         self._causes = list(filter(_is_fault_of_part, view.san_causes()))
         self.down_links = NO_LINKS.union(*(cause.links | cause.failing_links for cause in self._causes))
         """The links that belong to a cause."""
+        self._lun_causes = [cause for cause in view.san_causes() if cause.kind is CauseKind.LUN and not cause.paths_left]
         self.queued: dict[str, set[str]] = defaultdict(set)
         self.failed: dict[str, set[str]] = defaultdict(set)
         """The LUNs whose I/O is queued, and those whose I/O fails, by node."""
@@ -319,12 +320,14 @@ class Observation:
                 problems["lun", maps.DIRECT_PATH_DOWN, path.link.node] |= path.luns
 
     def _access_faults(self, kind: str, code: Code, node: str, ids: set[str]) -> Iterator[Fault]:
-        """Yield a problem that down paths can produce, unless all of these paths belong to a cause."""
+        """Yield a problem that down paths can produce, unless all of these paths belong to the cause of a part."""
         rest = ids - self._recovering[node]  # for one poll, a resource still has its former problems
         for members, links, paths_left in self._lost_sessions(node, ids) if kind == "storage" else self._lost_paths(node):
             rest -= members
             self._masked[node] |= members
-            if (links <= self.down_links and code != maps.SUSPENDED) or not (affected := ids & members):
+            is_behind_parts = links <= self.down_links and code != maps.SUSPENDED
+            affected = (ids & self._blamed_luns(node) if is_behind_parts else ids) & members
+            if not affected:
                 continue
             if paths_left == 0 or (code in _UNUSABLE_CODES and not affected <= self._recovering[node]):
                 yield problem_fault(ACCESS, Level.UNUSABLE, kind, code, node, affected, links)._replace(paths_left=paths_left)
@@ -338,6 +341,10 @@ class Observation:
             yield problem_fault(ACCESS, Level.UNUSABLE, kind, code, node, rest)
         elif rest and code != maps.SINGLE_FAILURE_DOMAIN:  # without down paths, this describes the cabling
             yield problem_fault("redundancy", Level.PROBLEM, kind, code, node, rest)
+
+    def _blamed_luns(self, node: str) -> set[str]:
+        """Return the LUNs that are themselves the cause of their outage on a node, even if a failing part contains all their links."""
+        return set().union(*(cause.affected.get(node, ()) for cause in self._lun_causes))
 
     def _lost_paths(self, node: str) -> Iterator[tuple[frozenset[str], frozenset[Link], int | None]]:
         """Yield the IDs of rows that have the same down paths, the links of these paths, and the number of working paths."""

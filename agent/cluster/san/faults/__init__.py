@@ -34,7 +34,8 @@ These cases have special rules:
 - A LUN has more paths than its node reports (32). The cause has `truncated`, and does not say how many paths are left. `paths_left`
   counts the listed paths that are up, and is at least 1. The LUN's own state counts all paths.
 - A node is unreachable. Its last report still chooses between the parts for a fault that is older (`silent_nodes.py`). The LUNs that
-  were dead in it keep their cause on the other nodes, also on one that has a failed port and cannot tell by itself.
+  were dead in it keep their cause on the other nodes, also on one that has a failed port and cannot tell by itself, or has lost only
+  some of their paths. If no node that reports has lost all paths, `paths_left` of that cause is not 0.
 - A node cannot reach its multipathd. Its paths count neither for nor against a part.
 - A node is in maintenance. Its down paths are ignored, but its working paths show that a part is up.
 - An iSCSI session is broken and its host address is unknown. Its paths count for the array port, and for no host port.

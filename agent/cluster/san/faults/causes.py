@@ -123,6 +123,8 @@ class Cause(NamedTuple):
             document["truncated"] = True
         if any(share.lacks_access for share in self.remainder.shares):
             document["lacks_access"] = True
+        if self.remainder.lacks_reports:
+            document["lacks_reports"] = True
         if self.flapping:
             document["flapping"] = True
         return document

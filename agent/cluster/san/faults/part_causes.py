@@ -12,7 +12,7 @@ from agent.cluster.san.faults.losses import Loss, lacks_access, looks_unmapped, 
 from agent.cluster.san.faults.remainder import PathsLeft, Remainder
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part, PartKind
-from agent.cluster.san.paths import DOWN_STATES, PathState
+from agent.cluster.san.paths import DOWN_STATES, LunAccess, PathState, SanNode
 from agent.cluster.san.wording import either, paths_of, paths_through
 from store.errors import abbreviate_list, amount
 
@@ -91,6 +91,7 @@ class PartCauses:
         patterns = [group.pattern for _, group in observed_groups(san)]
         self._fewest_paths = min(map(paths_left_of, patterns))
         self._counts_all_luns = not self._direct and not any(pattern.truncated for pattern in patterns)
+        self._lacks_reports = any(map(_has_unknown_paths, san.nodes.values()))
 
     def build(self, explanation: Explanation, charges: Charges | None = None) -> Cause:
         """Build the cause for one suspect. Without `charges`, it has the outage of every LUN that has only faulty links."""
@@ -240,7 +241,14 @@ class PartCauses:
         ]
         of_all = self._counts_all_luns and self._fewest_paths >= min((share.paths for share in shares), default=0)
         shares += [PathsLeft(path.link.node, path.luns, 0, is_direct=True) for path in direct]
-        return Remainder(shares, affected_nodes, of_all, others_dead)
+        return Remainder(shares, affected_nodes, of_all, others_dead, self._lacks_reports)
+
+
+def _has_unknown_paths(node: SanNode) -> bool:
+    """Return whether a node whose paths count is silent, or does not know their states."""
+    if node.maintenance or node.left:
+        return False
+    return not node.fresh or any(not pattern.known and pattern.attachment is not LunAccess.DIRECT for pattern, _ in node.groups)
 
 
 def _has_failed_path(loss: Loss, links: Set[Link]) -> bool:

@@ -40,6 +40,8 @@ class Remainder(NamedTuple):
     """Whether no other LUN of the cluster has fewer paths."""
     others_dead: bool = False
     """Whether `shares` lack affected LUNs that have no path because of another fault."""
+    lacks_reports: bool = False
+    """Whether the paths of some node are unknown, so that it may have fewer."""
     lacks_nodes: bool = False
     lacks_luns: bool = False
     """Whether a selection has left out other nodes, or other LUNs of its own nodes."""
@@ -98,8 +100,9 @@ class Remainder(NamedTuple):
         is_last_path_of_one_node = self.fewest == 1 and self.affected_nodes == 1
         if self.lacks_nodes or is_last_path_of_one_node:
             where = f" on {abbreviate_list(sorted({share.node for share in self.shares}), _MAX_NAMED_NODES)}"
+        reporting = " on the nodes that report their paths" if self.lacks_reports and not where else ""
         if self.lacks_luns:
-            return f"Every selected LUN still has {paths}{where}."
+            return f"Every selected LUN still has {paths}{where}{reporting}."
         if self.others_dead:
-            return f"The LUNs that have no other fault still have {paths}{where}."
-        return f"Every {'' if self.of_all and not where else 'affected '}LUN still has {paths}{where}."
+            return f"The LUNs that have no other fault still have {paths}{where}{reporting}."
+        return f"Every {'' if self.of_all and not where else 'affected '}LUN still has {paths}{where}{reporting}."

@@ -27,6 +27,8 @@ from store.errors import amount
 
 MAX_LUN_CAUSES = 3
 """More LUNs than this that are down on working links share one cause."""
+_MANY_LUNS = "luns"
+"""The ID of that cause."""
 _SICK_WORDING = {
     CauseKind.SICK: ("sick:", "are slow or have errors", "They are still in use."),
     CauseKind.FLAPPING: ("", "are flapping", "They are up at the moment."),
@@ -112,6 +114,7 @@ def _down_causes(san: San, lun_name: Callable[[str], str], in_maintenance: Seque
     for cause, silent_paths in _lun_causes(san, losses, states, lun_name, ages):
         if cause.paths + silent_paths > 1 or _clears_part(cause, causes, unmapped):
             of_luns.append(cause)
+    of_luns += _last_lun_causes(san, losses, states, lun_name, ages, of_luns)
     return sorted([*causes, *of_luns], key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
 
 
@@ -205,15 +208,11 @@ def _lun_causes(
     silent_paths = _last_dead_paths(san, [link for _, links in dead for link in links], ages)
     paths: dict[str, dict[str, int]] = defaultdict(dict)
     beside_others: set[str] = set()
+    blamed = set(silent_paths).union(*(loss.group.luns for loss, links in dead if _blaming_links(loss, links, states)))
     for loss, links in dead:
-        if looks_unmapped(loss, states.down):
-            luns = loss.group.luns
-            working = [link for link in links if link in states.good]
-        else:  # a node with a failed port cannot tell, so it takes another node to blame the LUN
-            luns = loss.group.luns.intersection(silent_paths)
-            working = links
-        if not working:
-            continue
+        # A node with a failed port cannot tell, so it takes another node to blame the LUN.
+        luns = loss.group.luns & blamed
+        working = _blaming_links(loss, links, states) or links
         for lun in luns:
             paths[lun][loss.node] = len(working)
         patterns = (group.pattern for link in working for group in san.links[link].groups)
@@ -221,8 +220,56 @@ def _lun_causes(
             beside_others |= luns
     if paths and len(paths.keys() | silent_paths.keys()) > MAX_LUN_CAUSES:
         subject = f"{len(paths)} LUNs" if len(paths) > 1 else f"LUN {lun_name(min(paths))}"
-        return [(_lun_cause("luns", subject, paths, beside_others), silent_paths.total())]
+        return [(_lun_cause(_MANY_LUNS, subject, paths, beside_others), silent_paths.total())]
     return [(_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: paths[lun]}, beside_others), silent_paths[lun]) for lun in paths]
+
+
+def _blaming_links(loss: Loss, links: Sequence[Link], states: _LinkStates) -> list[Link]:
+    """Return those of the `links` that show that the LUNs are dead for a reason of their own."""
+    return [link for link in links if link in states.good] if looks_unmapped(loss, states.down) else []
+
+
+def _last_lun_causes(
+    san: San, losses: Sequence[Loss], states: _LinkStates, lun_name: Callable[[str], str], ages: FaultAges, current: Sequence[Cause]
+) -> list[Cause]:
+    """Return the causes for the LUNs that only silent nodes have blamed, and that have lost some of their paths on other nodes.
+
+    Those paths belonged to the LUN's problem before the silence. `current` are the other causes that name LUNs.
+    """
+    if not ages.reports or any(cause.id == _MANY_LUNS for cause in current):
+        return []
+    degraded = [loss for loss in losses if paths_left_of(loss.group.pattern) and _sound_links(loss, states)]
+    silent_paths = _last_dead_paths(san, [link for loss in degraded for link in _sound_links(loss, states)], ages)
+    named = {lun for cause in current for luns in cause.affected.values() for lun in luns}
+    last_dead = silent_paths.keys() - named
+    if len(last_dead | named) > MAX_LUN_CAUSES:
+        luns_by_id = {_MANY_LUNS: last_dead}
+    else:
+        luns_by_id = {f"lun:{lun}": {lun} for lun in last_dead if silent_paths[lun] > 1}
+    causes = []
+    for cause_id, luns in luns_by_id.items():
+        own = [loss._replace(group=loss.group._replace(luns=common)) for loss in degraded if (common := loss.group.luns & luns)]
+        if own:
+            causes.append(_last_lun_cause(cause_id, own, states, lun_name))
+    return causes
+
+
+def _last_lun_cause(cause_id: str, losses: Sequence[Loss], states: _LinkStates, lun_name: Callable[[str], str]) -> Cause:
+    """Build one such cause. Its figures are those of the nodes that report."""
+    affected = luns_by_node(losses)
+    luns = frozenset().union(*affected.values())
+    total = sum(len(loss.group.luns) * len(_sound_links(loss, states)) for loss in losses)
+    subject = f"LUN {lun_name(min(luns))} has" if len(luns) == 1 else f"{len(luns)} LUNs have"
+    where = min(affected) if len(affected) == 1 else amount(len(affected), "node")
+    message = f"{subject} {amount(total, 'path')} down on {where}, and had no path left on a node that no longer reports."
+    paths_left = min(paths_left_of(loss.group.pattern) for loss in losses)
+    return Cause(cause_id, CauseKind.LUN, affected, total, len(luns), len(affected), paths_left, message)
+
+
+def _sound_links(loss: Loss, states: _LinkStates) -> list[Link]:
+    """Return those links of the down paths that are up and not failing."""
+    up = (link for link in loss.links if link in states.good or link in states.partly_down)
+    return [link for link in up if link not in states.failing]
 
 
 def _dead_on_sound_links(san: San, losses: Sequence[Loss], states: _LinkStates) -> list[tuple[Loss, list[Link]]]:
@@ -231,8 +278,7 @@ def _dead_on_sound_links(san: San, losses: Sequence[Loss], states: _LinkStates) 
     for loss in losses:
         if paths_left_of(loss.group.pattern) and not loss.group.pattern.is_unmapped:
             continue
-        up = (link for link in loss.links if link in states.good or link in states.partly_down)
-        if links := [link for link in up if link not in states.failing]:
+        if links := _sound_links(loss, states):
             dead.append((loss, links))
     return dead
 

@@ -154,7 +154,7 @@ def _outage(san: San, cause: Cause, blames: _Blames, needed: Sequence[NeededPart
     links, sick = _links(cause), bool(cause.sick_links)
     subsystems = frozenset().union(*(_subsystems(san, node, luns) for node, luns in cause.affected.items()))
     harmed, paths_left, direct = cause.own or (cause.affected, cause.paths_left, cause.direct)
-    is_in_maintenance = cause.is_explained_by(blames.planned_parts)
+    is_in_maintenance = bool(cause.parts) and cause.is_explained_by(blames.planned_parts)  # a cause that names LUNs has no links
     return Outage(
         cause.id,
         (cause.link or cause.parts[0]).title if cause.parts else "",

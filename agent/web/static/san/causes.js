@@ -15,6 +15,7 @@ export function translateCause(cause, sanParts, problem) {
   const ids = link ? [link, ...cause.parts.slice(1).filter((partId) => !link.endsWith(`>${partId}`))] : cause.parts;
   const parts = new Map(sanParts.map((part) => [part.id, part]));
   const counts = { luns: t("san.count.lun", { n: luns }), nodes: t("san.count.node", { n: nodes }) };
+  if (kind === "lun" && cause.paths_left > 0) return null; // only a node that no longer reports had no path left
   if (kind === "lun") return t("san.cause.lun", { n: luns, paths, ...counts, luns: id.startsWith("lun:") ? `LUN ${problem.names[0]}` : counts.luns });
   if (!["down", "failing", "sick", "flapping"].includes(kind)) return null;
   const isDown = kind === "down" || kind === "failing";
@@ -26,6 +27,7 @@ export function translateCause(cause, sanParts, problem) {
     t(`san.cause.${kind}`, { paths, part, ...counts }),
     others.length > 0 && t("san.cause.or", { parts: others.join(", ") }),
     isDown && remainder(cause, problem),
+    isDown && cause.lacks_reports && t("san.cause.lacks-reports"),
   ].filter(Boolean).join(" ");
 }
 

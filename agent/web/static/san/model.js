@@ -58,7 +58,7 @@ export class SanModel {
         this.#linksByPart.get(id).push(link);
       }
     }
-    this.deadLuns = san.causes.filter(({ kind }) => kind === "lun");
+    this.deadLuns = san.causes.filter(({ kind, paths_left: left }) => kind === "lun" && !left);
     for (const cause of san.causes) if (cause.kind === "sick" || cause.kind === "flapping") this.#markImpaired(cause);
     for (const part of parts) if (this.#isOnlyAffected(part)) part.state = "affected";
   }

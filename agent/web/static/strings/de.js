@@ -450,6 +450,7 @@ export default {
   "san.cause.left": { one: "Jede betroffene LUN hat noch mindestens {n} Pfad.", other: "Jede betroffene LUN hat noch mindestens {n} Pfade." },
   "san.cause.others-left": { one: "Die LUNs ohne weiteren Fehler haben noch mindestens {n} Pfad.", other: "Die LUNs ohne weiteren Fehler haben noch mindestens {n} Pfade." },
   "san.cause.other-fault": "Die betroffenen LUNs haben wegen eines anderen Fehlers keinen Pfad.",
+  "san.cause.lacks-reports": "Das gilt nur für die Knoten, die ihre Pfade melden.",
   "san.cause.no-access": "Der ALUA-Zustand der verbliebenen Pfade erlaubt für einige oder alle dieser LUNs kein I/O.",
   "san.cause.none-left": "Mindestens eine LUN hat keinen Pfad mehr.",
   "san.cause.none-left-on": "Mindestens eine LUN hat auf {nodes} keinen Pfad mehr.",

@@ -450,6 +450,7 @@ export default {
   "san.cause.left": { one: "Every affected LUN still has at least {n} path.", other: "Every affected LUN still has at least {n} paths." },
   "san.cause.others-left": { one: "The LUNs that have no other fault still have at least {n} path.", other: "The LUNs that have no other fault still have at least {n} paths." },
   "san.cause.other-fault": "The affected LUNs have no path because of another fault.",
+  "san.cause.lacks-reports": "This covers only the nodes that report their paths.",
   "san.cause.no-access": "The ALUA state of the remaining paths allows no I/O to some or all of these LUNs.",
   "san.cause.none-left": "At least one LUN has no path left.",
   "san.cause.none-left-on": "At least one LUN has no path left on {nodes}.",

@@ -7,6 +7,7 @@ from agent.cluster.diagnosis.grouped.attribution import attribute
 from agent.cluster.diagnosis.grouping import group_findings
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
+from tests.agent.features.incidents.night import running_night
 
 NODES = ("n1", "n2", "n3")
 
@@ -43,3 +44,13 @@ def test_a_problem_that_its_source_has_merged_keeps_its_id():
 
     assert id_of(merged("same", "n2"), merged("same", "n1")) == id_of(merged("same", "n1", "n2"))
     assert id_of(merged("same", "n2"), merged("other", "n1")) == id_of(merged("same", "n2"))
+
+
+def test_a_failed_path_of_a_lun_that_was_dead_on_the_silent_node_stays_a_warning_with_its_id():
+    with running_night() as night:
+        night.set_down(night.hosts.paths("n1", "vm-01", "refused")[0], *night.hosts.paths("n2", "vm-01", "refused"), seconds=20)
+        [before] = night.json("status")["problems"]
+        night.cluster.stop("n2", "agent")
+        night.cluster.wait(20)
+        [after] = [problem for problem in night.json("status")["problems"] if problem["nodes"] == ["n1"]]
+        assert (after["id"], after["cause"], after["severity"]) == (before["id"], before["cause"], "warning")

@@ -77,6 +77,17 @@ def test_a_part_does_not_take_the_harm_of_a_dead_lun(night, parts, severity, few
     assert night.whats("--guest=102") == [DEAD_LUN]
 
 
+def test_a_lun_that_dies_behind_failed_ports_has_all_its_nodes_and_guests(night):
+    night.fail("n2+CT0.FC0")
+    night.fail("n2-hba1")
+    night.fail("vm-02")
+    [lun] = [incident for incident in night.incidents() if incident["what"] == DEAD_LUN]
+    assert (lun["nodes"], [guest["id"] for guest in lun["guests"]["running"]]) == (["n1", "n2"], [102])
+    assert [incident["fewest_paths"] for incident in night.incidents() if incident["id"] != lun["id"]] == [1]
+    [cause] = [cause for cause in night.json("san", "ls")["causes"] if cause["kind"] == "lun"]
+    assert cause["nodes"] == 2
+
+
 def test_a_guest_that_has_left_is_not_down(night):
     night.fail("n2")
     night.hosts.guests = False

@@ -23,6 +23,7 @@ EXAMPLES = {
     "a dead LUN behind a failed port": Plan(
         (Step("fail", ("n1-hba0",)), Step("refuse", ("n1/vm-01/8", "n2/vm-01/8"))), "restart", "n2", 3, setup="nas", nodes=2
     ),
+    "one path of a LUN that is dead elsewhere": Plan((Step("refuse", ("n1/vm-01/1", "n2/vm-01/8")),), "restart", "n2", 20),
     "a setup that can be accepted": Plan((), "kill", "n1", 3, setup="group-address", nodes=2),
     "no multipathd on two nodes": Plan((Step("stop-multipathd", ("n1", "n2")),), "restart", "n1", 3, nodes=2),
 }

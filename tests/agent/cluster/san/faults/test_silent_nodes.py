@@ -65,7 +65,7 @@ def lun_causes(found):
 @pytest.mark.parametrize(("seconds", "expected"), [(1, {"lun:lun01": ["n1"]}), (-1, {})])
 def test_a_dead_lun_stays_the_cause_for_a_node_that_cannot_tell(seconds, expected):
     site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, lun="lun01")
-    assert lun_causes(find_causes(site.san())) == {"lun:lun01": ["n2"]}
+    assert lun_causes(find_causes(site.san())) == {"lun:lun01": ["n1", "n2"]}
     assert lun_causes(causes(site.silence("n2"), n1=seconds)) == expected
 
 
@@ -74,10 +74,26 @@ def test_a_lun_whose_ports_have_all_failed_is_not_blamed_for_a_silent_node():
     assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
 
 
-def test_a_lun_that_worked_on_the_silent_node_or_has_a_path_left_is_no_cause():
-    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n2", lun="lun01")
+@pytest.mark.parametrize(("dead", "expected"), [(("lun01",), "lun:lun01"), (("lun01", "lun02", "lun03", "lun04"), "luns")])
+def test_a_lun_that_was_dead_on_the_silent_node_stays_the_cause_of_an_older_failed_path(dead, expected):
+    site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n2", lun=dead)
     site.set(PathState.FAILED, node="n1", lun="lun01", host="h2")
-    assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
+    assert ids(find_causes(site.san())) == [expected]
+    [cause] = causes(site.silence("n2"), n1=1)
+    assert (cause.id, cause.paths, cause.paths_left, cause.affected) == (expected, 1, 1, {"n1": {"lun01"}})
+    assert cause.message == "LUN lun01 has 1 path down on n1, and had no path left on a node that no longer reports."
+    assert causes(site, n1=-1) == []
+
+
+def test_the_paths_that_are_left_are_those_of_the_nodes_that_report():
+    site = scenario().set(PathState.FAILED, target="a0")
+    [cause] = find_causes(site.san())
+    assert cause.message.endswith("Every LUN still has 3 paths.") and "lacks_reports" not in cause.json()
+    [cause] = causes(site.set(PathState.FAILED, node="n3", host="h2").silence("n3"), n1=100, n2=100)
+    assert cause.message.endswith("Every LUN still has 3 paths on the nodes that report their paths.") and cause.json()["lacks_reports"]
+
+
+def test_a_lun_that_worked_on_the_silent_node_is_no_cause():
     site = scenario(nodes=2, cabling=TWO_PATHS).set(PathState.FAILED, node="n2", lun="lun01")
     site.set(PathState.FAILED, node="n1", host="h1").set(PathState.FAILED, node="n1", lun="lun02")
     assert lun_causes(causes(site.silence("n2"), n1=100)) == {}
