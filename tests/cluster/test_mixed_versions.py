@@ -86,6 +86,10 @@ def problems(node):
     return [problem for problem in node.get("/v1/status")["problems"] if problem["severity"] != "info"]
 
 
+def failed_ports(node):
+    return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
+
+
 def wait_for_problems(node, *codes):
     wait_for(f"{node.name} lists {codes or 'no problem'}", lambda: tuple(item["code"] for item in problems(node)) == codes, SECONDS)
 
@@ -111,9 +115,6 @@ def test_both_versions_share_changes_and_health_and_the_newer_node_sees_the_olde
     wait_for_problems(mixed.new)
     mixed.new.run("config", "rollout", "--wait", "50")
 
-    def failed_ports(node):
-        return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
-
     san.fail(san.array_ports[0].name)
     san.write()
     wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
@@ -131,9 +132,6 @@ def test_both_versions_keep_a_shared_problem_while_the_newer_agent_keeps_crashin
     mixed.old.run("config", "rollout", "--wait", "50")
     mixed.new.run("lun", "set", "vm-01", "no-path-retry=8")
     mixed.new.run("config", "rollout", "--wait", "50")
-
-    def failed_ports(node):
-        return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
 
     san.fail(san.array_ports[0].name)
     san.write()

@@ -53,10 +53,11 @@ def _is_fixed(case, finding):
 
 def _overrides_hide(case, wwid, finding):
     """The overrides go to all nodes, so an exception in one host's own files does not count."""
-    criterion = re.search(r"this (\w+) rule", finding["message"])
-    exception = criterion and re.compile(rf"^blacklist_exceptions {{\n(?:\s.*\n)*?\s+{criterion[1]}\s", re.MULTILINE)
-    is_excepted_by_host = exception and any(exception.search(file.text) for file in case.configuration.host_files.values())
-    return case.dry_run.is_blacklisted(wwid) or (is_excepted_by_host and not exception.search(case.configuration.overrides.text))
+    if case.dry_run.is_blacklisted(wwid):
+        return True
+    criterion = re.search(r"this (\w+) rule", finding["message"])[1]
+    own_exception = re.search(rf"^blacklist_exceptions {{\n(?:\s.*\n)*?\s+{criterion}\s", case.configuration.overrides.text, re.MULTILINE)
+    return case.dry_run.is_excepted(wwid, criterion) and not own_exception
 
 
 def _lacks_marginal_options(case, finding):

@@ -113,6 +113,11 @@ class DryRun:
         """Return whether a rule hides a path. At this verbosity, 0.9.4 silently skips a path that a property hides."""
         return any(self._has_line(device, r".*blacklisted") or not self._has_line(device, "uid = ") for device in self._devices[wwid])
 
+    def is_excepted(self, wwid, criterion):
+        """Return whether an exception with this keyword matches all paths."""
+        words = {"devnode": "device node name", "device": "vendor/product"}.get(criterion, criterion)
+        return all(self._has_line(device, rf".*{words}.* whitelisted") for device in self._devices[wwid])
+
     def fails_checks(self, wwid):
         """Return whether the checker finds no working path. One that does not fit the disk may log no state at all."""
         return not any(self._has_line(device, r"\w+ state = (up|ghost|pending)") for device in self._devices[wwid])
