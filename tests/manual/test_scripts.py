@@ -80,7 +80,12 @@ def test_a_sound_cluster_passes(shell: Shell) -> None:
     assert shell.run(AGREE) == (0, "All nodes have the same changes.\n")
 
 
-def test_the_query_names_each_lun_on_each_node(shell: Shell) -> None:
+def test_the_query_names_each_lun_on_each_node(cluster: Cluster, shell: Shell) -> None:
+    def states():
+        rows = cluster.nodes[0].get("/v1/matrix")["resources"]
+        return [cell["state"] for row in rows if row["id"] == LUN_A for cell in row["nodes"].values()]
+
+    wait_for("both nodes have reported the LUN", lambda: states() == ["healthy", "healthy"])
     status, lines = shell.run(QUERY)
     assert status == 0
     assert {"vmpool-a n1 healthy", "vmpool-a n2 healthy"} <= set(lines.splitlines())
