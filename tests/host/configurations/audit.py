@@ -9,7 +9,7 @@ from tests.support.configurations.model import DISKS
 
 _OF_THE_GUEST = ("adapter tcm_loopback: a program must set this adapter up", "paths of unknown origin on n1")
 """What the audit cannot check in this guest, whatever the configuration."""
-_OF_A_DEAD_MAP = ("the LUN has no working path", "no path is known to be up")
+_OF_A_DEAD_MAP = ("the LUN has no working path", "no path is known to be up", "the state of the map is pending")
 _ORIGINS = {
     "detected": ("autodetected",),
     "fallback without ALUA": ("emergency fallback",),
@@ -37,8 +37,6 @@ def check_audit(case, report):
 def _is_true_gap(case, reason):
     if reason in _OF_A_DEAD_MAP:
         return any(case.is_dead(wwid) or case.host.is_unchecked(wwid) for wwid in case.host.maps)
-    if reason == "the state of the map is pending":
-        return any(map(case.host.is_unchecked, case.host.maps))
     if reason == "a path is down or has no priority":
         return any(path.priority < 0 for wwid in case.host.maps for path in case.host.paths[wwid])
     return reason in _OF_THE_GUEST

@@ -209,6 +209,6 @@ _RULES = {
     "map-harmed": _for_each_lun(_queueing_has_changed),
     "missing": _for_each_lun(lambda case, wwid, _: wwid not in case.host.maps),
     "all-paths-failed": _for_each_lun(_has_no_working_path),
-    "paths-settling": _for_each_lun(lambda case, wwid, _: case.host.is_unchecked(wwid)),
+    "paths-settling": _for_each_lun(lambda case, wwid, _: case.host.is_unchecked(wwid) or case.is_dead(wwid)),
     "io-hangs": _for_each_lun(_has_no_working_path),
 }
