@@ -103,7 +103,7 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
         {"id": f"sick:{slow}", "kind": "sick", "parts": [slow], **counts},
         {"id": flapping, "kind": "flapping", "parts": [flapping], **counts},
         {"id": "sick:link", "kind": "sick", "parts": [f"link:{host}>{other}"], **counts},
-        {"id": "luns", "kind": "lun", "parts": [], **counts},
+        {"id": "luns", "kind": "lun", "parts": [], **counts, "paths_left": 0},
     ]
     busy = {"age_seconds": 600, "seconds": 60, "bytes_per_second": 3 << 20, "latency_seconds": 0.25}
     idle = {"age_seconds": 0, "seconds": 60, "bytes_per_second": 0, "latency_seconds": None}
