@@ -55,7 +55,10 @@ def _overrides_hide(case, wwid, finding):
     """The overrides go to all nodes, so an exception in one host's own files does not count."""
     if case.dry_run.is_blacklisted(wwid):
         return True
-    criterion = re.search(r"this (\w+) rule", finding["message"])[1]
+    named = re.search(r"this (\w+) rule", finding["message"])
+    if named is None:
+        return False
+    criterion = named[1]
     own_exception = re.search(rf"^blacklist_exceptions {{\n(?:\s.*\n)*?\s+{criterion}\s", case.configuration.overrides.text, re.MULTILINE)
     return case.dry_run.is_excepted(wwid, criterion) and not own_exception
 
