@@ -46,7 +46,8 @@ def playing(tree: Path, names: Sequence[str], results: Path, scratch: Path) -> I
     results.mkdir()
     # The answers must not depend on the user's terminal, settings or time zone.
     environment = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C.UTF-8", "TZ": "UTC", "PYTHONHASHSEED": "0"}
-    environment |= dict.fromkeys(("HOME", "TMPDIR", "RUNTIME_DIRECTORY"), str(scratch))
+    # Without RUNTIME_DIRECTORY, because all nodes would share it, and count each other's starts as crashes.
+    environment |= dict.fromkeys(("HOME", "TMPDIR"), str(scratch))
     command = [sys.executable, "-B", "-P", Path(__file__).with_name("start_worker.py"), tree, results, scratch, *names]
     with (results / "log").open("wb") as log:
         process = subprocess.Popen(command, cwd=results, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
