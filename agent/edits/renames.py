@@ -40,10 +40,11 @@ class Renames(NamedTuple):
         """Return a copy that knows which names take over where the write leaves a LUN without an alias."""
         if all(change.new != change.wwid for change in self.changes):
             return self
-        facts = {node: name_facts(cells, node) for node in self.maps if not cells.node_facts(node).monitor_only}
+        facts = {node: name_facts(cells, node) for node in self.maps}
+        managing = [node for node in facts if not cells.node_facts(node).monitor_only]
         return self._replace(
             local_aliases={node: of_node.local_aliases for node, of_node in facts.items()},
-            generated={node: of_node.generated for node, of_node in facts.items() if of_node.generated},
+            generated={node: facts[node].generated for node in managing if facts[node].generated},
         )
 
     def fails_on(self, change: NameChange, node: str) -> bool:
