@@ -55,6 +55,10 @@ def writes(node: Node, san: SimulatedSan) -> Iterator[Write]:
     def dry_run(command: str) -> set[str]:
         return warnings_of(node, f"{command} --dry-run")
 
+    def dry_run_once_known(fact: str, command: str) -> set[str]:
+        """For a warning that depends on the node's report, which could otherwise arrive between the dry run and the write."""
+        return wait_for(f"the node reports {fact}", lambda: dry_run(command))
+
     (conflict,) = node.get("/v1/conflicts")["conflicts"]
     body = {"dots": [side["dot"] for side in conflict["siblings"]], "value": {"alias": "renamed"}}
     value = node.directory / "value"
@@ -69,14 +73,15 @@ def writes(node: Node, san: SimulatedSan) -> Iterator[Write]:
 
     edit = node.get("/v1/history?limit=1")["edits"][0]["edit"]
     options = {"body": {}, "digest": digest(node, "/v1/config")}
-    yield Write("history/revert.js", dry_run(f"config revert {edit}"), "POST", f"/v1/history/{edit}/revert", options)
+    printed = dry_run_once_known("the new name", f"config revert {edit}")
+    yield Write("history/revert.js", printed, "POST", f"/v1/history/{edit}/revert", options)
 
     value.write_text(DEVICE)
     options = {"text": DEVICE, "digest": digest(node, "/v1/overrides")}
     yield Write("configuration/writes.js", dry_run(f"overrides set {value}"), "PUT", "/v1/overrides", options)
 
     body = {"changes": [{"key": "defaults", "set": {"polling-interval": "7"}}]}
-    started = node.ask("POST", "/v1/config/edits?canary=n1", body, if_match=node.ask("GET", "/v1/config").digest).json
+    started = node.ask("POST", "/v1/config/edits?canary=n1&soak=3600", body, if_match=node.ask("GET", "/v1/config").digest).json
     yield Write("trials/card.js", dry_run("config rollout --abort"), "POST", f"/v1/trials/{started['trial']['id']}/abort", {"body": {}})
 
     yield Write("tasks/dialogs.js", dry_run("lun rescan"), "POST", "/v1/tasks/rescan", {"body": {}})
@@ -99,7 +104,8 @@ def writes(node: Node, san: SimulatedSan) -> Iterator[Write]:
         "san/maintenance.js", dry_run(f"san maintenance {array} on"), "PUT", "/v1/san/maintenance", {"body": {"part": array, "on": True}}
     )
 
-    yield Write("nodes/maintenance.js", dry_run("node maintenance n1 on"), "PUT", "/v1/members/n1/maintenance", {"body": {"on": True}})
+    printed = dry_run_once_known("its guests", "node maintenance n1 on")
+    yield Write("nodes/maintenance.js", printed, "PUT", "/v1/members/n1/maintenance", {"body": {"on": True}})
 
 
 def isolate_with_a_conflict(cluster: Cluster) -> None:
