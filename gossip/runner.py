@@ -90,10 +90,10 @@ class Runner:
         *,
         published: Callable[[events.Publish], None],
         alarmed: Callable[[Finding], None],
-        recording: Recording | None = None,
-        reserved: Callable[[], bool] = lambda: False,
-        refusal: Callable[[], PathmeshError | None] = lambda: None,
-        connection_failures: ConnectionFailures | None = None,
+        recording: Recording | None,
+        reserved: Callable[[], bool],
+        refusal: Callable[[], PathmeshError | None],
+        connection_failures: ConnectionFailures,
     ) -> None:
         """`reserved` returns whether the watermark file already covers this node's next edit."""
         self._reserved = reserved
@@ -104,7 +104,7 @@ class Runner:
         self.writing_checkpoint = False
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine during the write."""
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
-        self.connection_failures = connection_failures or ConnectionFailures()
+        self.connection_failures = connection_failures
         self._transport = transport
         self._connection_log = ConnectionLog()
         self._log = log

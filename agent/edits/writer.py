@@ -103,9 +103,10 @@ class EditWriter:
         engine: Engine,
         runner: Runner,
         view: ClusterView,
-        portals: Callable[[], PortalPolicy | None] = lambda: None,
-        refresh_names: Callable[[], Awaitable[object]] | None = None,
-        hang_error: Callable[[], UnavailableError | None] = lambda: None,
+        *,
+        portals: Callable[[], PortalPolicy | None],
+        refresh_names: Callable[[], Awaitable[object]],
+        hang_error: Callable[[], UnavailableError | None],
     ) -> None:
         """Create the writer.
 
@@ -318,7 +319,7 @@ class EditWriter:
         """Validate and submit a write. Nothing may yield to the event loop between the last validation and the submission."""
         proposal = await self._validate(request)
         renames = self._renames(proposal.draft)
-        if self._refresh_names is not None and moves_a_name(renames, self._view):
+        if moves_a_name(renames, self._view):
             await self._refresh_names()
             proposal = await self._validate(request)
             renames = self._renames(proposal.draft)

@@ -14,6 +14,7 @@ from agent.base.statedir.applied_clock import AppliedClock
 from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.host.desired_config import DesiredConfig, read_desired_config
 from agent.host.last_applied import LastAppliedSections
 from agent.host.removal_gate import RemovalGate
@@ -77,15 +78,16 @@ class ApplyLoop:
         records: Records,
         applied_clock: AppliedClock,
         view: ClusterView,
+        last_snapshot: LastSnapshot,
         engine: Engine,
         removal_gate: RemovalGate,
         tools_version: Callable[[], Awaitable[DaemonVersion | None]],
         backports: Callable[[DaemonVersion | None], Awaitable[Collection[str]]],
-        host_files: Callable[[], Collection[str]] = tuple,
-        find_multipaths: Callable[[str], FindMultipaths] = lambda _: FindMultipaths(),
-        retirements: Callable[[ConfigView], Awaitable[Collection[Task]]] | None = None,
+        host_files: Callable[[], Collection[str]],
+        find_multipaths: Callable[[str], FindMultipaths],
+        retirements: Callable[[ConfigView], Awaitable[Collection[Task]]],
         report_outcome: Callable[[ConfigView], None],
-        on_host_changed: Callable[[], None] = lambda: None,
+        on_host_changed: Callable[[], None],
     ) -> None:
         """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
 
@@ -101,6 +103,7 @@ class ApplyLoop:
         self._clock_store = applied_clock
         self._last_applied = LastAppliedSections(records)
         self._view = view
+        self._last_snapshot = last_snapshot
         self._engine = engine
         self._removal_gate = removal_gate
         self._tools_version = tools_version
@@ -261,8 +264,8 @@ class ApplyLoop:
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
             outcome = self._failed_outcome(digest, exc)
-        untouched = not force and not outcome.changed and self._view.multipathd is self._reconciler.last_snapshot
-        self._view.multipathd = self._reconciler.last_snapshot
+        has_new_snapshot = self._last_snapshot.update(self._reconciler.last_snapshot)
+        untouched = not (force or outcome.changed or has_new_snapshot)
         if hold_reason is not None or desired.clock is None or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
             self._config_changed |= changed
         elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
@@ -358,7 +361,7 @@ class ApplyLoop:
             pin_strict=choice.pinned,
             cache=self._render_cache,
         )
-        retirements = await self._retirements(config) if self._retirements is not None and config.tasks else ()
+        retirements = await self._retirements(config) if config.tasks else ()
         return DesiredState(
             digest=config.apply_digest,
             rendered=await run_in_thread(render_for_host),

@@ -3,14 +3,14 @@
 The apply loop waits for the first health poll, because rendering depends on the installed tools. An apply that changes the
 host is followed immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
 
-Each part receives the parts that were built before it. Five cycles remain, in which a part calls a later one through a method of `Host`:
+Each part receives the parts that were built before it. Six cycles remain, in which a part calls a later one through a method of `Host`:
 
     caller        later part    method              why that part is built later
     host access   poll loop     _report_other_disk  it reads the host through the access
     storage loop  slow readers  _wake_due_readers   they use the storage loop's scan of the devices
     storage loop  apply loop    _desired_config     it reports to the poll loop, which publishes the storages' cells
-    slow readers  poll loop     _mapped_paths,      it publishes the readers' cells
-                                _report_reasons
+    collector     poll loop     _poll_context       it runs the collector
+    slow readers  poll loop     _report_reasons     it publishes the readers' cells
     slow readers  task loop     _retiring           it waits for the poll loop, which publishes the readers' cells
 
 No constructor may call these methods.
@@ -36,6 +36,7 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
 from agent.cluster.view.expiry.timers import boot_id
+from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.cluster.view.queries.trials import canary_token
 from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
@@ -71,13 +72,18 @@ from apply.files.dropins import DropIns
 from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.render import render_drop_ins
 from apply.health.baseline import Baseline
+from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
 from apply.health.links.traffic import TrafficHistory
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
+from apply.health.maps.inputs import PollContext
 from apply.health.nvme.standby import STANDBY_PREFIX
 from apply.health.observation import PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo
+from apply.health.wrong_disks import WrongDiskTracker
+from apply.host.cached_identity import CachedIdentities
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.reconciler import Reconciler
@@ -106,6 +112,7 @@ class Host:
         crashes_in_loop: Callable[[], int],
         applied_clock: AppliedClock,
         view: ClusterView,
+        last_snapshot: LastSnapshot,
         runner: Runner,
         events: EventLog,
         clock_skew: ClockSkew,
@@ -134,6 +141,10 @@ class Host:
         self._reply_cache = ReplyCache()
         self._removal_gate = RemovalGate(engine, applied_clock)
 
+        # Path health.
+        self._wrong_disks = WrongDiskTracker(CachedIdentities(self._access.sysfs))
+        self._collector = self._create_collector(client, records.deferred)
+
         # Storages.
         self.portals = AllowedPortals(multipath.iscsi_portals, records.durable, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
@@ -150,7 +161,7 @@ class Host:
         self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
         self.publisher = self._poll_loop.publisher
         self.tasks = self._create_task_loop(records.durable, engine, clean_up_tasks)
-        self.apply_loop = self._create_apply_loop(records.durable, applied_clock, engine)
+        self.apply_loop = self._create_apply_loop(records.durable, applied_clock, last_snapshot, engine)
 
         # The parts that call or wake the loops.
         self.storages = StorageActions(
@@ -171,6 +182,25 @@ class Host:
             multipath.query_timeout_ms / 1000,
             daemon_timeout=lambda: _busy_timeout(self._view.host_config.model),
             read_only=self.monitor_only,
+        )
+
+    def _create_collector(self, client: MultipathdClient, records: Records) -> HealthCollector:
+        access = self._access
+        return HealthCollector(
+            client,
+            records,
+            self._poll_context,
+            devices=access.sysfs,
+            nvme=NvmeSysfs(access.sysfs.root).scan,
+            ports=PortCollector(port_sysfs(self._settings.simulated_root), records, path_ends),
+            notes=access.notes,
+            on_presumed_detach=self._record_presumed_detach,
+            io_counters=access.io_counters(),
+            wrong_disks=self._wrong_disks,
+            identify_device=HostDisks(access.device_root, identify_path).running_identity,
+            udev=CachedIdentities(access.sysfs).udev_properties,
+            conversation=client.conversation,
+            reply_cache=self._reply_cache,
         )
 
     def _create_storage_loop(self, records: Records) -> StorageLoop:
@@ -196,7 +226,7 @@ class Host:
             view=self._view,
             records=records,
             storage_loop=self._storage_loop,
-            mapped_paths=self._mapped_paths,
+            mapped_paths=self._collector.mapped_paths,
         )
 
     def _create_slow_readers(self, sources: Sequence[Source], records: Records) -> SlowReaders:
@@ -233,27 +263,21 @@ class Host:
     def _create_poll_loop(
         self, client: MultipathdClient, records: NodeRecords, runner: Runner, initiators: DuplicateIqnCheck | None
     ) -> PollLoop:
-        access = self._access
         return PollLoop(
             self._state,
             client=client,
-            devices=access.sysfs,
-            scsi_devices=lambda: access.task_host.devices,
+            collector=self._collector,
+            wrong_disks=self._wrong_disks,
+            scsi_devices=lambda: self._access.task_host.devices,
             records=records.deferred,
             view=self._view,
             runner=runner,
             storages=self._readers.add_cells,
             usage=self._storage_loop,
-            io_counters=access.io_counters(),
-            identify_device=HostDisks(access.device_root, identify_path).running_identity,
-            notes=access.notes,
-            ports=PortCollector(port_sysfs(self._settings.simulated_root), records.deferred, path_ends),
             monitored=self._storage_readers.monitored,
             check_notes=lambda: [*records.notes(), *self._checks.notes()],
             initiators=initiators,
-            on_presumed_detach=self._record_presumed_detach,
             has_no_devices=lambda: self._storage_readers.has_no_devices,
-            reply_cache=self._reply_cache,
         )
 
     def _create_task_loop(self, records: Records, engine: Engine, cleanup: Cleanup) -> TaskLoop:
@@ -264,12 +288,12 @@ class Host:
             store=TaskStore(records),
             removal_gate=self._removal_gate,
             open_host=lambda: self._access.task_host,
-            finish_poll=self._poll_loop.collector.finish_poll,
+            finish_poll=self._collector.finish_poll,
             is_booting=lambda: self._access.has_tools and self._poll_loop.is_booting(self._view.host_config),
             cleanup=cleanup,
         )
 
-    def _create_apply_loop(self, records: Records, applied_clock: AppliedClock, engine: Engine) -> ApplyLoop:
+    def _create_apply_loop(self, records: Records, applied_clock: AppliedClock, last_snapshot: LastSnapshot, engine: Engine) -> ApplyLoop:
         multipath = self._settings.multipath
         reconciler = Reconciler(
             self._paths,
@@ -285,9 +309,10 @@ class Host:
             records=records,
             applied_clock=applied_clock,
             view=self._view,
+            last_snapshot=last_snapshot,
             engine=engine,
             removal_gate=self._removal_gate,
-            tools_version=self._poll_loop.collector.tools_version,
+            tools_version=self._collector.tools_version,
             backports=self._poll_loop.backports.read,
             host_files=self.host_files,
             find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
@@ -307,8 +332,8 @@ class Host:
     async def _desired_config(self) -> ConfigView | None:
         return await self.apply_loop.desired_config()
 
-    def _mapped_paths(self) -> dict[str, str]:
-        return self._poll_loop.collector.mapped_paths()
+    def _poll_context(self) -> PollContext:
+        return self._poll_loop.context()
 
     def _report_reasons(self, cells: list[Cell]) -> None:
         self._poll_loop.report_reasons(cells)
@@ -344,23 +369,23 @@ class Host:
 
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""
-        return await self._poll_loop.collector.baselines()
+        return await self._collector.baselines()
 
     def device_names(self) -> Mapping[str, str]:
         """Return the current device names, each with the WWID of its LUN."""
-        return self._poll_loop.collector.device_names()
+        return self._collector.device_names()
 
     def namespace_devices(self) -> Mapping[str, tuple[str, str]]:
         """Return the current names of native NVMe namespaces, each with its NQN and its WWID."""
-        return self._poll_loop.collector.namespace_devices()
+        return self._collector.namespace_devices()
 
     def path_io(self) -> Mapping[PathKey, PathIo]:
         """Return the latest I/O figures of this host's paths, by WWID and path identity."""
-        return self._poll_loop.collector.path_io()
+        return self._collector.path_io()
 
     def link_traffic(self) -> TrafficHistory:
         """Return the recent I/O of this host's links."""
-        return self._poll_loop.collector.link_traffic()
+        return self._collector.link_traffic()
 
     def request_polls(self, purpose: Purpose = Purpose.FULL) -> int:
         """Ask all nodes for a new poll. Return the number with which their reports answer the request."""
@@ -449,7 +474,7 @@ class Host:
         """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
         config = await self.apply_loop.desired_config() or self._view.host_config
         preview = await self.apply_loop.preview()
-        version = self._poll_loop.collector.facts.version
+        version = self._collector.facts.version
         rendered = render_drop_ins(
             config.model,
             digest=config.apply_digest,

@@ -45,9 +45,8 @@ class MonitorLoop(ApplyLoop):
             await self._view.prepare_config()
             state, errors = await self._query_daemon(self._view.config)
             config = self._view.config
-            untouched = self._view.multipathd is self._reconciler.last_snapshot
-            self._view.multipathd = self._reconciler.last_snapshot
-            self._publish(self._outcome(config, state, errors), self._view.host_config if untouched else None)
+            has_new_snapshot = self._last_snapshot.update(self._reconciler.last_snapshot)
+            self._publish(self._outcome(config, state, errors), None if has_new_snapshot else self._view.host_config)
             if await wait_for_event(self._state.apply, DAEMON_RETRY_SECONDS if errors else DRIFT_CHECK_SECONDS):
                 await asyncio.sleep(self._state.settings.debounce_ms / 1000)
 

@@ -46,6 +46,7 @@ from agent.cluster.problems.needed_names import needed_names
 from agent.cluster.problems.sources import ProblemSource
 from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
 from agent.features.audit.facts.table import SOURCES
@@ -109,6 +110,7 @@ class NodeBuilder:
         self._engine, self._recording = build_engine(settings, state, self._is_writing_checkpoint)
         self._connection_failures = ConnectionFailures()
         self._skew = ClockSkew(self._engine)
+        self._last_snapshot = LastSnapshot()
         watermark = state.watermark_file.watermark
         self._own_address = OwnAddress(settings.gossip, watermark.own_endpoint, has_peers=bool(watermark.others))
         # Registered early, so that it runs after the other cleanups, when nothing is written any more.
@@ -118,7 +120,8 @@ class NodeBuilder:
         """Create the cluster view and load its stored timers."""
         view = ClusterView(
             self._engine,
-            self._skew.offsets,
+            clock_offsets=self._skew.offsets,
+            last_snapshot=self._last_snapshot,
             connection_failures=self._explained_failures,
             device_names=self._device_names,
             namespace_devices=self._namespace_devices,
@@ -138,7 +141,14 @@ class NodeBuilder:
         self._stack.callback(dispatcher.flush)
         runner = self._open_runner(transport, dispatcher)
         self._runner = runner
-        writer = EditWriter(engine, runner, view, self._allowed_portals, self._refresh_names, state.database.pending.hang_error)
+        writer = EditWriter(
+            engine,
+            runner,
+            view,
+            portals=self._allowed_portals,
+            refresh_names=self._refresh_names,
+            hang_error=state.database.pending.hang_error,
+        )
         problems = Problems(view, writer.hosts, self._own_findings, problem_sources())
         host = self._create_host(view, events, writer, problems)
         departure = Departure(engine, runner, writer, host, state.database, done=DEPARTED_META_KEY in state.meta)
@@ -221,6 +231,7 @@ class NodeBuilder:
             crashes_in_loop=self._crashes.crashes_in_loop,
             applied_clock=self._applied_clock,
             view=view,
+            last_snapshot=self._last_snapshot,
             runner=self._runner,
             clock_skew=self._skew,
             readers=(*SOURCES, Source(RepairFacts, lambda _: repairs, READ_SECONDS)),

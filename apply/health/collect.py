@@ -37,8 +37,7 @@ from apply.health.sick.monitor import PathIo
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
 from apply.host.kernel.nvme_records import NvmeScan
-from apply.host.path_facts import NoFacts
-from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, host_notes, read_version
+from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, read_version
 from apply.multipathd.reply_cache import ReplyCache
 from store.health.cells import Cell
 from store.kv import Records
@@ -62,10 +61,11 @@ class HealthCollector:
     """Polls the health of one host.
 
     `context` is called once per poll. `monotonic` and `wall` return seconds. `devices` inspects the real host, and `nvme` returns
-    its native NVMe subsystems. `conversation` is passed to `DaemonPoller` and defaults to using `client` directly. Without
-    `io_counters`, sick paths are not detected. Without `ports`, no facts about ports are reported. Without
-    `wrong_disks`, the WWIDs of paths are not compared with those of their maps. `identify_device` is as in `identify_outside_paths`,
-    and `udev` as in `find_claimed_paths`.
+    its native NVMe subsystems. `notes` returns the conditions that may prevent multipathd from running.
+
+    `pathmesh audit --local` polls only once, and omits the optional arguments. `conversation` is passed to `DaemonPoller` and defaults
+    to using `client` directly. Without `io_counters`, sick paths are not detected. Without `wrong_disks`, the WWIDs of paths are not
+    compared with those of their maps. `identify_device` is as in `identify_outside_paths`, and `udev` as in `find_claimed_paths`.
     """
 
     def __init__(
@@ -74,15 +74,15 @@ class HealthCollector:
         records: Records,
         context: Callable[[], PollContext],
         *,
-        devices: DeviceFacts | None = None,
-        nvme: Callable[[], NvmeScan] = NvmeScan,
+        devices: DeviceFacts,
+        nvme: Callable[[], NvmeScan],
+        ports: PortCollector,
+        notes: Callable[[], tuple[str, ...]],
         on_presumed_detach: Callable[[str], None] = lambda _wwid: None,
         io_counters: IoCounters | None = None,
-        ports: PortCollector | None = None,
         wrong_disks: WrongDiskTracker | None = None,
         identify_device: Callable[[str], str] = lambda _dev: "",
         udev: UdevProperties = lambda _dev: {},
-        notes: Callable[[], tuple[str, ...]] = host_notes,
         conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
         reply_cache: ReplyCache | None = None,
         monotonic: Callable[[], float] = time.monotonic,
@@ -95,7 +95,7 @@ class HealthCollector:
         self._prioritizers = PrioritizerProbe(client, self._worker)
         self._context = context
         self._baselines = BaselineStore(records, BASELINES, monotonic)
-        self._kernel = KernelReader(devices or NoFacts(), io_counters)
+        self._kernel = KernelReader(devices, io_counters)
         self._maps = MapObserver(io_counters, wrong_disks, identify_device, udev)
         self._nvme = nvme
         self._subsystems = SubsystemObserver(on_presumed_detach)
@@ -150,8 +150,7 @@ class HealthCollector:
     def expire_port_facts(self) -> None:
         """Make the next poll read the ports, their routes and their ALUA states again."""
         self._kernel.expire_access_states()
-        if self._ports is not None:
-            self._ports.expire()
+        self._ports.expire()
 
     async def finish_poll(self) -> None:
         """Wait for the end of a poll that is in progress."""
@@ -181,7 +180,7 @@ class HealthCollector:
         self.arriving = view.arriving
         subsystems = await self._subsystems.cells(view, await self._baselines.load(), self._baselines.save, learning=context.learning)
         self.awaits_usage = derived.awaits_usage or self._subsystems.awaits_usage
-        ports = await self._ports.cells(wall) if self._ports is not None else ()
+        ports = await self._ports.cells(wall)
         facts = self._facts_cells.build(view, self.facts, derived.truncated + self._subsystems.scan.omitted)
         cells = [*derived.cells, *subsystems, *ports, *facts]
         return [*cells, apply_cell(context.outcome, wall)] if context.outcome else cells
@@ -227,8 +226,7 @@ class HealthCollector:
     async def _derive_and_persist(self, view: PollInputs) -> tuple[PollInputs, DerivedCells]:
         """Return the inputs with the kernel's data added, and the derived cells."""
         current = _prepare_baselines(await self._baselines.load(), view)
-        if self._ports is not None:
-            await self._ports.load()
+        await self._ports.load()
         view, derived = await self._worker.run(self._scan_and_derive, view, current)
         await self._baselines.save(dict(derived.baselines))
         return view, derived
@@ -240,8 +238,7 @@ class HealthCollector:
         view = self._kernel.add_disks(view)
         view = self._kernel.add_access_states(view)
         view, derived = self._maps.derive(view, baselines, is_fresh=self._replies.fresh)
-        if self._ports is not None:
-            self._ports.scan(derived.memory.observed.maps, self._subsystems.scan.subsystems, derived.baselines, view.now)
+        self._ports.scan(derived.memory.observed.maps, self._subsystems.scan.subsystems, derived.baselines, view.now)
         return self._maps.update_sick_paths(view, derived, baselines, is_fresh=self._replies.fresh)
 
     async def has_lost_baselines(self) -> bool:

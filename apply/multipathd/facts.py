@@ -81,7 +81,7 @@ async def read_version(client: CommandClient) -> DaemonVersion | None:
     return parse_version(await client.ask(VERSION_COMMAND))
 
 
-def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
+def host_notes(root: Path) -> tuple[str, ...]:
     """Return the codes of host conditions that may prevent multipathd from running at all."""
     notes = []
     words = read_or_empty(root / "proc" / "cmdline").split()

@@ -26,7 +26,7 @@ from gossip.events import (
     Tick,
 )
 from gossip.recording.recorder import EngineImage, EngineOptions, Recording, initial_image, load_recording
-from gossip.runner import Runner, aligned_delay, boottime_ms
+from gossip.runner import aligned_delay, boottime_ms
 from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Ping, WireMessage
@@ -40,6 +40,7 @@ from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
 from tests.support.edits import Scribe
+from tests.support.stand_ins import make_runner
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -119,7 +120,7 @@ class Bench:
         self.transport, self.log = FakeTransport(), FakeLog()
         self.published: list[Publish] = []
         self.alarms: list[Finding] = []
-        self.runner = Runner(self.engine, self.transport, self.log, published=self.published.append, alarmed=self.alarms.append)
+        self.runner = make_runner(self.engine, self.transport, self.log, published=self.published.append, alarmed=self.alarms.append)
         self.peer = Scribe.member("n2")
         self.task: asyncio.Task[None] | None = None
 

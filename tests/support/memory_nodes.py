@@ -33,6 +33,7 @@ from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from tests.agent.problems_of import problems_of
 from tests.support.edits import Scribe
+from tests.support.stand_ins import make_runner, make_view, make_writer
 from tests.support.waiting import until
 
 
@@ -132,7 +133,7 @@ class MemoryCluster:
 def memory_node(network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
     identity = EngineIdentity(name, Scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(Scribe.sign, name), Scribe.verify)
     engine = Engine(identity, Scribe.replica(*log), {}, Random(name), boottime_ms())
-    memory_log, view, alarms, published = MemoryLog(), ClusterView(engine), Alarms(), []
+    memory_log, view, alarms, published = MemoryLog(), make_view(engine), Alarms(), []
 
     def publish(change: Publish) -> None:
         published.append(change)
@@ -143,8 +144,8 @@ def memory_node(network: MemoryNetwork, name: str, log: list[SignedEdit]) -> Mem
 
     member = engine.replica.registry.by_name[name]
     transport = MemoryTransport(network, member.curve_key, member.endpoint, engine.allowed, received)
-    runner = Runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
-    writer = EditWriter(engine, runner, view)
+    runner = make_runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
+    writer = make_writer(engine, runner, view)
     birth = NodeIdentity(name, identity.actor, Scribe.cluster, "test")
     address = OwnAddress(GossipSettings(advertise=member.endpoint, join_listen="tcp://127.0.0.1:7947"))
     members = MemberAdmin(engine, writer, view, TokenStore(MemoryRecords()), birth, address)

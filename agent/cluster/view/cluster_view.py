@@ -20,6 +20,7 @@ from agent.cluster.view.config_text_cache import ConfigTextCache
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, Maintenance
 from agent.cluster.view.expiry.timers import ExpiryTimers
+from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.cluster.view.matrix.json_cache import RowJsonCache
 from agent.cluster.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
 from agent.cluster.view.replication_lag import ReplicationLag
@@ -55,15 +56,17 @@ class ClusterView(ReportedCells):
     def __init__(
         self,
         engine: Engine,
-        clock_offsets: Callable[[], Mapping[str, float]] = dict,
         *,
-        device_names: Callable[[], Mapping[str, str]] = dict,
-        namespace_devices: Callable[[], Mapping[str, tuple[str, str]]] = dict,
-        connection_failures: Callable[[], Mapping[str, ExplainedFailure]] = dict,
+        clock_offsets: Callable[[], Mapping[str, float]],
+        last_snapshot: LastSnapshot,
+        device_names: Callable[[], Mapping[str, str]],
+        namespace_devices: Callable[[], Mapping[str, tuple[str, str]]],
+        connection_failures: Callable[[], Mapping[str, ExplainedFailure]],
     ) -> None:
         """Create the view. `clock_offsets()` returns the known offsets of the peers' wall clocks, in seconds ahead."""
         self._engine = engine
         self._clock_offsets = clock_offsets
+        self._last_snapshot = last_snapshot
         self._config: ConfigView | None = None
         self._map_readers: defaultdict[str, MapReader] = defaultdict(MapReader)
         self._subsystem_readers: defaultdict[str, SubsystemReader] = defaultdict(SubsystemReader)
@@ -73,8 +76,6 @@ class ClusterView(ReportedCells):
         """Cache of the typed models of the current configuration and of proposed edits."""
         self.text_cache = ConfigTextCache()
         """Cache of the canonical texts of the same documents."""
-        self.multipathd: DaemonSnapshot | None = None
-        """The snapshot of the local multipathd from the last apply."""
         self.device_names = device_names
         """Returns the current local device names, each with the WWID of its LUN."""
         self.namespace_devices = namespace_devices
@@ -227,6 +228,11 @@ class ClusterView(ReportedCells):
     def own_name(self) -> str:
         """The name of this node."""
         return self._engine.identity.name
+
+    @property
+    def multipathd(self) -> DaemonSnapshot | None:
+        """The snapshot of the local multipathd from the last apply."""
+        return self._last_snapshot.value
 
     def node_names(self) -> list[str]:
         """Return the sorted names of all members that are not retired."""

@@ -22,8 +22,10 @@ from store.health.streams import StoredEntry
 class ReportedCells(Protocol):
     """The cells of all nodes."""
 
-    multipathd: DaemonSnapshot | None
-    """The snapshot of the local multipathd from the last apply."""
+    @property
+    def multipathd(self) -> DaemonSnapshot | None:
+        """The snapshot of the local multipathd from the last apply, if there is one."""
+        return None
 
     def node_names(self) -> list[str]:
         """Return the sorted names of the members that are shown."""
@@ -107,10 +109,14 @@ class CellsSnapshot(ReportedCells):
     """A snapshot of all reported cells. Cells and entry maps are immutable, so they are not copied."""
 
     def __init__(self, source: ReportedCells) -> None:
-        self.multipathd = source.multipathd
+        self._multipathd = source.multipathd
         self._entries = {name: source.entries(name) for name in source.node_names()}
         self._maps = {name: source.maps(name) for name in self._entries}
         self._subsystems = {name: source.subsystems(name) for name in self._entries}
+
+    @property
+    def multipathd(self) -> DaemonSnapshot | None:
+        return self._multipathd
 
     def node_names(self) -> list[str]:
         return list(self._entries)
@@ -129,7 +135,6 @@ class GivenCells(ReportedCells):
     """Cells that no stream has carried, such as those of a host without an agent."""
 
     def __init__(self, cells: Mapping[str, Iterable[CellView]]) -> None:
-        self.multipathd = None
         self._entries = {name: {cell.key: StoredEntry(0, cell, b"", 0) for cell in cells[name]} for name in sorted(cells)}
         self._maps = {name: MapReader().read(entries) for name, entries in self._entries.items()}
 

@@ -41,17 +41,11 @@ from apply.cells.link_ages import Purpose
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
-from apply.health.ports import PortCollector
 from apply.health.saved_history import SavedHistory
 from apply.health.wrong_disks import WrongDiskTracker
-from apply.host.cached_identity import CachedIdentities
-from apply.host.io_counters import IoCounters
-from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.scsi.devices import ScsiDevices
-from apply.host.sysfs import Sysfs
 from apply.multipathd.backports import BackportProbe
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.reply_cache import ReplyCache
 from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms
 from store.codes.maps import NOT_COLLECTED
@@ -73,52 +67,32 @@ class PollLoop:
         state: HostState,
         *,
         client: MultipathdClient,
-        devices: Sysfs,
+        collector: HealthCollector,
+        wrong_disks: WrongDiskTracker,
         scsi_devices: Callable[[], ScsiDevices],
         records: Records,
         view: ClusterView,
         runner: Runner,
         storages: Callable[[list[Cell]], list[Cell]],
-        usage: UsageSource | None = None,
-        io_counters: IoCounters | None = None,
-        ports: PortCollector | None = None,
-        identify_device: Callable[[str], str] = lambda _dev: "",
-        notes: Callable[[], tuple[str, ...]] = tuple,
-        check_notes: Callable[[], Sequence[str]] = tuple,
-        initiators: DuplicateIqnCheck | None = None,
-        monitored: Callable[[], Monitored] | None = None,
-        reply_cache: ReplyCache | None = None,
-        has_no_devices: Callable[[], bool] = lambda: False,
-        on_presumed_detach: Callable[[str], None] = lambda _wwid: None,
+        usage: UsageSource,
+        monitored: Callable[[], Monitored] | None,
+        check_notes: Callable[[], Sequence[str]],
+        initiators: DuplicateIqnCheck | None,
+        has_no_devices: Callable[[], bool],
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
-        """Create the loop. `storages(cells)` is `SlowReaders.add_cells`, which adds the maps' users and the other readers' cells to a poll.
+        """Create the loop. `collector` must get its context from the method `context`, and share `wrong_disks`.
 
-        `monitored()` returns the LUNs to check. The default is those of the configuration.
+        `storages(cells)` is `SlowReaders.add_cells`, which adds the maps' users and the other readers' cells to a poll. `monitored()`
+        returns the LUNs to check. If it is None, they are those of the configuration.
 
-        `check_notes()` returns the notes of the periodic checks, of which `initiators` is one on a real host. `uptime()` returns the
-        seconds since boot. Without `usage`, the usage of all maps is unknown.
-        `has_no_devices()` returns whether the host is simulated without block devices. `scsi_devices()` is called only to ask a
-        suspect path for its WWID.
+        `check_notes()` returns the notes of the periodic checks, of which `initiators` is one on a real host. `has_no_devices()`
+        returns whether the host is simulated without block devices. `uptime()` returns the seconds since boot. `scsi_devices()` is
+        called only to ask a suspect path for its WWID.
         """
-        self._wrong_disks = WrongDiskTracker(CachedIdentities(devices))
-        self._questions = PathQuestions(self._wrong_disks, scsi_devices, state.poll.set)
-        self.collector = HealthCollector(
-            client,
-            records,
-            self._context,
-            devices=devices,
-            nvme=NvmeSysfs(devices.root).scan,
-            on_presumed_detach=on_presumed_detach,
-            io_counters=io_counters,
-            ports=ports,
-            wrong_disks=self._wrong_disks,
-            identify_device=identify_device,
-            udev=CachedIdentities(devices).udev_properties,
-            notes=notes,
-            conversation=client.conversation,
-            reply_cache=reply_cache,
-        )
+        self.collector = collector
+        self._wrong_disks = wrong_disks
+        self._questions = PathQuestions(wrong_disks, scsi_devices, state.poll.set)
         self._state = state
         self._view = view
         self._contexts = PollContextBuilder(state, view, runner.engine, usage, monitored)
@@ -143,7 +117,7 @@ class PollLoop:
         self._uevents: UeventWatcher | None = None
         if state.settings.udev == "auto":
             self._uevents = UeventWatcher(
-                state.poll.set, lambda: self._pacing.last_duration, on_device=self._on_device, on_listening=self._on_listening
+                state.poll.set, lambda: self._pacing.last_duration, on_device=self._on_device, on_listening=usage.on_listening
             )
         self._agent_cells = AgentCells(
             state,
@@ -157,12 +131,7 @@ class PollLoop:
 
     def _on_device(self, kernel: str | None) -> None:
         self._wrong_disks.expire(kernel)
-        if self._usage is not None:
-            self._usage.on_device(kernel)
-
-    def _on_listening(self, is_listening: bool) -> None:
-        if self._usage is not None:
-            self._usage.on_listening(is_listening)
+        self._usage.on_device(kernel)
 
     def on_change(self, change: Publish) -> None:
         """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
@@ -258,7 +227,7 @@ class PollLoop:
         task_cells = self._state.tasks.cells
         observed = await self._collect(requests)
         self._pacing.plan_follow_ups(self._cells if observed else ())
-        if self.collector.awaits_usage and self._usage is not None:
+        if self.collector.awaits_usage:
             self._usage.request_scan()
         if not self._cells:
             return  # no poll has succeeded yet, and a report without maps would mean that the host has none
@@ -296,7 +265,8 @@ class PollLoop:
         """Return whether the grace period after the host's boot still lasts."""
         return self._grace.is_booting(config)
 
-    def _context(self) -> PollContext:
+    def context(self) -> PollContext:
+        """Return the inputs of the collector's next poll."""
         learning = self._may_learn(self._view.host_config)
         return self._contexts.build(self._cells, learning=learning, has_outside_paths=self.collector.has_outside_paths)
 

@@ -50,10 +50,10 @@ class UsageSource(Protocol):
 
 
 class PollContextBuilder:
-    """The source of each poll's `PollContext`. `monitored()` returns the LUNs to check. Without `usage`, the users are unknown."""
+    """The source of each poll's `PollContext`. `monitored()` returns the LUNs to check, as in `PollLoop`."""
 
     def __init__(
-        self, state: HostState, view: ClusterView, engine: Engine, usage: UsageSource | None, monitored: Callable[[], Monitored] | None
+        self, state: HostState, view: ClusterView, engine: Engine, usage: UsageSource, monitored: Callable[[], Monitored] | None
     ) -> None:
         self._state = state
         self._view = view
@@ -83,9 +83,9 @@ class PollContextBuilder:
             flap_failures=self._state.settings.flap_failures,
             disk_acceptances=read_disk_acceptances(config.acks),
             monitor=self._state.settings.monitor_only,
-            usage=self._usage.map_usage if self._usage is not None else MapUsage(),
-            namespace_usage=self._usage.namespace_usage if self._usage is not None else MapUsage(),
-            needed=needed_luns(self._state.name, config.model, self._view.proxmox.users, self._usage.uses if self._usage else {}),
+            usage=self._usage.map_usage,
+            namespace_usage=self._usage.namespace_usage,
+            needed=needed_luns(self._state.name, config.model, self._view.proxmox.users, self._usage.uses),
             boot=boot_id(),
             planned_paths=self._view.san_outages.planned_paths(self._state.name, last_cells),
             retiring=tasks.retiring,

@@ -28,7 +28,7 @@ class LoginStarter:
         state: HostState,
         view: ClusterView,
         allowed: Callable[[], Awaitable[PortalPolicy]],
-        desired_config: Callable[[], Awaitable[ConfigView | None]] | None,
+        desired_config: Callable[[], Awaitable[ConfigView | None]],
         root: Path,
         monotonic: Callable[[], float],
     ) -> None:
@@ -77,7 +77,7 @@ class LoginStarter:
         credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
         allowed = await self._allowed()
         # The configuration is read last, because it may have changed while the disk hung.
-        desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
+        desired = await self._desired_config()
         config = desired or self._view.host_config
         is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
         # A node that is not an active member never logs in automatically.

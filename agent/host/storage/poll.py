@@ -59,10 +59,6 @@ STORAGE_STALE_SECONDS = 90.0
 log = structlog.get_logger("host")
 
 
-async def _no_portals() -> PortalPolicy:
-    return PortalPolicy()
-
-
 class StorageLoop:
     """Loop that polls the storages at a fixed interval, and immediately when woken."""
 
@@ -72,15 +68,15 @@ class StorageLoop:
         view: ClusterView,
         programs: ProgramRunner | None,
         *,
-        allowed: Callable[[], Awaitable[PortalPolicy]] = _no_portals,
-        desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
-        known_namespaces: KnownNamespaces | None = None,
-        unmounts: Unmounts | None = None,
-        on_unannounced_change: Callable[[], None] = lambda: None,
+        allowed: Callable[[], Awaitable[PortalPolicy]],
+        desired_config: Callable[[], Awaitable[ConfigView | None]],
+        known_namespaces: KnownNamespaces,
+        unmounts: Unmounts,
+        on_unannounced_change: Callable[[], None],
+        simulated_root: Path | None,
+        proxmox_dir: Path | None,
+        storage_cfg: Path | None,
         root: Path = Path("/"),
-        simulated_root: Path | None = None,
-        proxmox_dir: Path | None = None,
-        storage_cfg: Path | None = None,
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
@@ -226,8 +222,7 @@ class StorageLoop:
         """Poll until cancelled."""
         if self._programs is None and not self._simulated:
             return
-        if self._known_namespaces is not None:
-            await self.users.resume(await self._known_namespaces.load())
+        await self.users.resume(await self._known_namespaces.load())
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._poll_forever(), name="storage-polls")
@@ -247,7 +242,7 @@ class StorageLoop:
                     await self._poll(self._programs, self._volume_groups)
                 else:
                     await self._poll_simulated_host()
-                await self._save_namespaces()
+                await self._known_namespaces.save(self.usage)
             except Exception as error:  # the loop must survive whatever the host's files contain
                 log.error("failed to poll storages", why=str(error), exc_info=not isinstance(error, PathmeshError))
             await wait_for_event(self._state.storages, self._interval)
@@ -263,14 +258,10 @@ class StorageLoop:
                 if self._can_scan:
                     await (self.users.scan_guests() if has_path_failed else self.users.scan_devices())
                     self._publish(self._cells, self._polled_at)
-                    await self._save_namespaces()
+                    await self._known_namespaces.save(self.usage)
             except Exception as error:  # as above
                 log.error("failed to scan the users of maps", why=str(error), exc_info=not isinstance(error, PathmeshError))
             self._changes.pause(min(CHANGE_PAUSE_FACTOR * (self._monotonic() - started), self._interval))
-
-    async def _save_namespaces(self) -> None:
-        if self._known_namespaces is not None:
-            await self._known_namespaces.save(self.usage)
 
     def _on_path_lost(self) -> None:
         self._has_path_failed = True

@@ -15,6 +15,7 @@ import msgspec
 from apply.cells.map_reports import MapWriter
 from apply.cells.node_maps import MapReader
 from apply.cells.situations import MapCell
+from gossip.connection_failures import ConnectionFailures
 from gossip.engine import Engine
 from gossip.join.client import build_join_request, request_join
 from gossip.join.tokens import JoinToken
@@ -182,5 +183,15 @@ async def join_member(token: JoinToken, name: str, listen: str, *, only_peer: st
     transport = _SelectiveTransport(keys, listen, engine.allowed, received)
     transport.only_key = next((peer.curve_key for peer in peers if peer.name == only_peer), None)
     moved = asyncio.Event()
-    runner = Runner(engine, transport, NullEditLog(), published=lambda _: moved.set(), alarmed=lambda alarm: print(alarm, file=sys.stderr))
+    runner = Runner(
+        engine,
+        transport,
+        NullEditLog(),
+        published=lambda _: moved.set(),
+        alarmed=lambda alarm: print(alarm, file=sys.stderr),
+        recording=None,
+        reserved=lambda: False,
+        refusal=lambda: None,
+        connection_failures=ConnectionFailures(),
+    )
     return EngineMember(runner, transport, moved)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from agent.base.settings.schema import MultipathSettings
+from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.host.apply_loop import DRIFT_CHECK_SECONDS, ApplyLoop
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
@@ -38,7 +39,12 @@ class FixedOutcomeLoop(ApplyLoop):
             "records": MemoryRecords(),
             "backports": None,
             "applied_clock": SimpleNamespace(advance=advance),
-            "view": SimpleNamespace(multipathd=None, config=config, host_config=config),
+            "view": SimpleNamespace(config=config, host_config=config),
+            "last_snapshot": LastSnapshot(),
+            "host_files": None,
+            "find_multipaths": None,
+            "retirements": None,
+            "on_host_changed": lambda: None,
             "engine": SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
             "removal_gate": SimpleNamespace(hold_reason=lambda: None),
         }

@@ -28,6 +28,7 @@ from store.replica.auth.members import MemberState
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.view.random_maps import NODES, RandomMaps
 from tests.support.nodes import make_settings
+from tests.support.stand_ins import make_view
 from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -209,7 +210,7 @@ async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any,
             node.view.on_change(Publish(freshness=frozenset({"n2"})))
         if rng.random() < 0.3:
             continue
-        body, rebuilt = await status_body(node.shown()), ClusterView(node.engine)
+        body, rebuilt = await status_body(node.shown()), make_view(node.engine)
         monkeypatch.setattr(rebuilt.matrix, "state_since", node.view.matrix.state_since)  # a new view has not seen when the states began
         expected = msgspec.json.encode(node.status(picture=rebuilt))
         assert expected == body

@@ -22,14 +22,12 @@ from agent.base.settings.schema import GossipSettings, MultipathSettings, NodeSe
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.events.alarms import Alarms
-from agent.cluster.view.cluster_view import ClusterView
-from agent.edits.writer import EditWriter, ExpectedDigests
+from agent.edits.writer import ExpectedDigests
 from agent.features.alerts.destinations import DeliveryError, Destination
 from agent.features.alerts.message import AlertMessage
 from agent.features.incidents.model import TrackerState
 from agent.features.incidents.tracker import Tracker
 from agent.features.membership.members import MemberAdmin
-from agent.host.health.poll import PollLoop
 from agent.host.loops import Host
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
@@ -39,7 +37,6 @@ from apply.cells.audit.usable import WRITES, FailedFileSystem, UsableFacts
 from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.guests import Guest, Guests
 from apply.cells.multipath_map import with_uses
-from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
 from apply.host.sysfs import Sysfs
 from apply.simulated.commands import execute_command
@@ -49,7 +46,7 @@ from apply.volumes.direct.disks import HostDisks
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish, Tick
 from gossip.join.tokens import TokenStore
-from gossip.runner import Runner, boottime_ms
+from gossip.runner import boottime_ms
 from gossip.state import EngineIdentity
 from scripts.memory_records import MemoryRecords
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
@@ -76,6 +73,7 @@ from tests.agent.sequences.truth import (
 )
 from tests.support.edits import Scribe
 from tests.support.memory_nodes import MemoryLog
+from tests.support.stand_ins import make_poll_loop, make_runner, make_view, make_writer
 
 
 class Clock:
@@ -94,11 +92,7 @@ class Clock:
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
         """Replace the clocks of the process. Hypothesis needs the real ones between steps."""
-        collector = partial(HealthCollector, monotonic=self.monotonic, wall=self.wall)
-        with (
-            patch.multiple(time, monotonic=self.monotonic, time=self.wall, clock_gettime_ns=lambda _: self.gossip_ms * 1_000_000),
-            patch("agent.host.health.poll.HealthCollector", collector),
-        ):
+        with patch.multiple(time, monotonic=self.monotonic, time=self.wall, clock_gettime_ns=lambda _: self.gossip_ms * 1_000_000):
             yield
 
 
@@ -225,18 +219,22 @@ class Agent:
         self.engine = engine = Engine(identity, Scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
         member = engine.replica.registry.by_name[name]
         self.settings = Settings(node=NodeSettings(name=name, state_dir=host.root), gossip=GossipSettings(advertise=member.endpoint))
-        self.identity, self.view, self.alarms = NodeIdentity(name, identity.actor, Scribe.cluster, "san"), ClusterView(engine), Alarms()
+        self.identity, self.view, self.alarms = NodeIdentity(name, identity.actor, Scribe.cluster, "san"), make_view(engine), Alarms()
         self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
-        self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
-        self.writer = EditWriter(engine, self.runner, self.view)
+        self.runner = make_runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
+        self.writer = make_writer(engine, self.runner, self.view)
         self.own_address = OwnAddress(GossipSettings(advertise=member.endpoint, join_advertise=member.endpoint))
         self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.identity, self.own_address)
         self._state = HostState(name, MultipathSettings(udev="off"))
-        self._polling = PollLoop(
+        self._polling = make_poll_loop(
             self._state,
             client=host,
             devices=Sysfs(host.root / "sys", host.root / "run/udev/data"),
-            identify_device=HostDisks(host.root, identify_path).running_identity,
+            collector_parts={
+                "identify_device": HostDisks(host.root, identify_path).running_identity,
+                "monotonic": cluster.clock.monotonic,
+                "wall": cluster.clock.wall,
+            },
             scsi_devices=lambda: host,
             records=disk.records,
             view=self.view,

@@ -6,13 +6,14 @@ from typing import Any
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Baseline, decode_baseline
-from apply.health.collect import BASELINES, HealthCollector
+from apply.health.collect import BASELINES
 from apply.health.maps.inputs import PollContext
 from apply.host.path_facts import NoFacts
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
+from tests.support.stand_ins import make_collector
 
 CAPTURES = Path(__file__).parents[2] / "data" / "captures"
 W, OTHER = "35000c500a0b00001", "35000c500a0b00002"
@@ -68,7 +69,7 @@ class Node:
         self.restart()
 
     def restart(self) -> None:
-        self.collector = HealthCollector(
+        self.collector = make_collector(
             self.script,
             self.records,
             lambda: PollContext(**self.context),

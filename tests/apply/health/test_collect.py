@@ -14,7 +14,7 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, encode_baseline
-from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
+from apply.health.collect import BASELINES, parse_acceptance
 from apply.health.maps.inputs import MapUsage, PollContext
 from apply.host.kernel.nvme_records import Controller, NvmeScan, Subsystem
 from apply.host.path_facts import IscsiPortal, IscsiSession, NoFacts
@@ -33,6 +33,7 @@ from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from tests.apply.health.captured_node import OTHER, FakeDaemon, Node, W
+from tests.support.stand_ins import make_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -368,7 +369,7 @@ async def test_native_nvme_is_learned_lost_and_accepted_like_a_lun() -> None:
     node = Node()
 
     def restart() -> None:
-        node.collector = HealthCollector(
+        node.collector = make_collector(
             node.script,
             node.records,
             lambda: PollContext(**node.context),
@@ -405,7 +406,7 @@ async def test_a_connection_of_native_nvme_that_does_not_come_back_is_forgotten_
     there = [Subsystem(nqn, "M", "S", "1", "numa", (one, two), ())]
     node = Node()
     node.context["model"] = Model(settings=PathmeshDefaults(learn_window_seconds=0, forget_after_days=1), empty=False)
-    node.collector = HealthCollector(
+    node.collector = make_collector(
         node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan(tuple(there)), wall=lambda: node.now * 3600
     )
 
@@ -551,7 +552,7 @@ async def test_a_node_reports_that_it_omits_maps(cause: str, monkeypatch: pytest
         case "no WWID":
             node.script.answers["show maps json"] = reply.replace(W, "")
         case "NVMe":
-            node.collector = HealthCollector(node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan((), 1))
+            node.collector = make_collector(node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan((), 1))
     facts = (await node.poll())["node"].read(NodeFacts)
     assert facts.omitted_maps == 1
     assert facts.notes[-1] == "1 maps are not reported", "older versions depend on this text"

@@ -11,13 +11,14 @@ from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.files.allow_list import WWIDS_FILE_HEADER
 from apply.health.baseline import Acceptance
-from apply.health.collect import HealthCollector, parse_acceptance
+from apply.health.collect import parse_acceptance
 from apply.health.maps.inputs import PollContext
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
+from tests.support.stand_ins import make_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -42,11 +43,10 @@ class Host:
         self.now = 0.0
         model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={W: Lun(W, alias="pool")}, empty=False)
         expected = {W: ExpectedNodes(frozenset({"n1"}), "explicit")}
-        self.collector = HealthCollector(
+        self.collector = make_collector(
             self.client,
             MemoryRecords(),
             lambda: PollContext("n1", model, expected, acceptances=self.acceptances),
-            notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: 1e9 + self.now,
         )

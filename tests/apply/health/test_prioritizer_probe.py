@@ -3,9 +3,9 @@
 import pytest
 
 from apply.config.model import Lun, Model
-from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
 from tests.apply.reconcile.restartable_host import A, RestartableHost, desired
+from tests.support.stand_ins import make_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -15,7 +15,7 @@ async def host(tmp_path):
     async with RestartableHost(tmp_path / "h").running() as running:
         await running.converge(desired(Lun(A, "data")))
         context = PollContext("n1", Model(luns={A: Lun(A, "data")}))
-        running.collector = HealthCollector(running, running.records, lambda: context)
+        running.collector = make_collector(running, running.records, lambda: context)
         yield running
 
 

@@ -78,7 +78,7 @@ class Shelf:
 @pytest.fixture
 def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: Any) -> Iterator[Shelf]:
     shelf = Shelf(tmp_path / "sys", run)
-    monkeypatch.setattr("agent.host.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
+    monkeypatch.setattr("agent.host.loops.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
     settings = make_settings(tmp_path)
     init_cluster(settings, "n1", "san")
     with LiveNode(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:

@@ -8,6 +8,7 @@ from agent.cluster.view import cluster_view as module
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import ExpectedDigests
 from store.health.cells import MULTIPATH_MAP, Cell
+from tests.support.stand_ins import make_view
 
 pytestmark = pytest.mark.anyio
 LUNS = {f"wwid/3600{number:02}": {"alias": f"l{number}x"} for number in range(12)}
@@ -28,11 +29,11 @@ async def test_rows_built_in_batches_equal_those_built_in_one_pass(memory_cluste
     node.view.matrix._refresh(3)
     assert node.view.matrix._dirty, "only a part is done"
     version = node.view.matrix.version
-    assert rows(node.view) == rows(ClusterView(node.engine)), "a reader between two batches sees all rows"
+    assert rows(node.view) == rows(make_view(node.engine)), "a reader between two batches sees all rows"
     await node.writer.change({min(LUNS): None}, ExpectedDigests())
     await node.view.matrix.refresh_in_batches()
     assert len(node.view.matrix._dirty) <= 3
-    assert rows(node.view) == rows(ClusterView(node.engine))
+    assert rows(node.view) == rows(make_view(node.engine))
     changes = node.view.matrix.changes_since(version)
     assert changes is not None and (MULTIPATH_MAP, "360000") in changes.removed
     assert (MULTIPATH_MAP, "360001") in node.view.matrix.pop_row_changes()

@@ -6,7 +6,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import ExpectedDigests
 from apply.cells.node_facts import NodeFacts
 from gossip.runner import boottime_ms
@@ -14,6 +13,7 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORA
 from store.health.matrix import CellState, Freshness, RollUp
 from store.replica.auth.members import MemberState, member_value
 from tests.support.memory_nodes import wait_until_fresh
+from tests.support.stand_ins import make_view
 from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -223,7 +223,7 @@ async def test_cells_of_an_unresponsive_multipathd_have_the_age_of_its_last_repl
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(NODE_FACTS, "node", "unknown", (), {"daemon": "timeout", "answered": time.time() - 90})])
     assert 90 <= node.view.host_age_seconds("n1") < 100 and node.view.age_seconds("n1") == 0.0
-    behind = ClusterView(node.engine, lambda: {"n1": -30.0})
+    behind = make_view(node.engine, clock_offsets=lambda: {"n1": -30.0})
     assert 60 <= behind.host_age_seconds("n1") < 70, "its clock is behind by half a minute, which is no age"
     node.runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
     assert node.view.host_age_seconds("n1") == 0.0

@@ -15,7 +15,6 @@ from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenanc
 from agent.host.health import baseline_recovery, poll_pacing
 from agent.host.health import poll as poll_loop
 from agent.host.health.grace_periods import BOOT_GRACE_SECONDS
-from agent.host.health.poll import PollLoop
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
@@ -31,6 +30,7 @@ from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Freshness
 from store.replica.auth.members import MemberState, member_value
+from tests.support.stand_ins import make_poll_loop
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -83,7 +83,7 @@ class PolledNode:
         self.daemon = FakeDaemon(sees)
         self.records = records or MemoryRecords()
         client: Any = self.daemon
-        self.loop = PollLoop(
+        self.loop = make_poll_loop(
             HostState(node.name, MultipathSettings(poll_interval_ms=60_000, udev=udev)),
             client=client,
             devices=Sysfs(tmp_path / "sys", tmp_path / "udev"),
@@ -269,7 +269,7 @@ class Peers:
         await until("all peers have reported", known)
 
     def counted(self) -> list[int]:
-        return sorted(self.first.loop._context().peer_sizes.get(W, ()))
+        return sorted(self.first.loop.context().peer_sizes.get(W, ()))
 
 
 @pytest.fixture

@@ -11,7 +11,6 @@ import pytest
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import users
-from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
@@ -19,6 +18,7 @@ from apply.volumes.usage import scan_usage
 from apply.volumes.vg_report import PVS_FIELDS
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
+from tests.support.stand_ins import make_storage_loop
 from tests.support.waiting import until
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
@@ -56,7 +56,7 @@ class Rig:
 
         view: Any = self.view
         self.storage_cfg = self.root / "etc/pve/storage.cfg"
-        self.loop = StorageLoop(
+        self.loop = make_storage_loop(
             self.state,
             view,
             self.tools,

@@ -16,7 +16,7 @@ from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import actions
 from agent.host.storage.actions import StorageActions
-from agent.host.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
+from agent.host.storage.poll import STORAGE_STALE_SECONDS
 from apply.cells.tasks import DiskUsers, LunInspection
 from apply.config.agentless_nodes import AgentlessNode, AgentlessNodes, StorageUse
 from apply.config.expected_nodes import ExpectedNodes
@@ -33,6 +33,7 @@ from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 from tests.apply.tasks.fake_host import UNUSED, FakeHost
+from tests.support.stand_ins import make_storage_loop
 
 pytestmark = pytest.mark.anyio
 
@@ -99,7 +100,7 @@ class Rig:
         )
         tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
         self.now, self.version = 0.0, "2.03.16"
-        self.loop = StorageLoop(host_state(), self.view, tools, root=self.root, monotonic=lambda: self.now)
+        self.loop = make_storage_loop(host_state(), self.view, tools, root=self.root, monotonic=lambda: self.now)
         self.loop.cells([])
         gate: Any = self.gate
         guard = partial(WriteGuard, host=self.host.task_host(programs=tools), name="pool", inspect_everywhere=self.host.inspect_everywhere)
@@ -456,7 +457,7 @@ async def test_a_map_that_is_not_known_to_be_a_single_disk_is_refused(rig: Rig, 
 
 
 async def test_lvm_is_not_run_before_the_first_poll_of_the_maps(rig: Rig) -> None:
-    rig.loop = rig.actions._loop = StorageLoop(host_state(), rig.view, HostProgramRunner(str(rig.programs)))
+    rig.loop = rig.actions._loop = make_storage_loop(host_state(), rig.view, HostProgramRunner(str(rig.programs)))
     for act in (rig.actions.create_group("vm", dry_run=False), rig.actions.activate("vm", ["lv"]), rig.actions.deactivate("vm")):
         assert (await refused(act)).code == "map-unknown"
     assert rig.changes() == []
@@ -567,7 +568,7 @@ async def test_a_volume_that_is_active_on_a_path_is_found_without_a_poll(rig: Ri
 
 
 async def test_lvm_is_not_run_where_storage_tools_are_off(rig: Rig) -> None:
-    rig.actions._loop = StorageLoop(host_state(), rig.view, None)
+    rig.actions._loop = make_storage_loop(host_state(), rig.view, None)
     assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "storage-tools-off"
 
 

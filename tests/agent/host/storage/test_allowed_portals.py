@@ -13,7 +13,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.root import root
 from agent.cluster.view.config_view import ConfigView
 from agent.edits.write_errors import EditRejected
-from agent.edits.writer import EditWriter, ExpectedDigests
+from agent.edits.writer import ExpectedDigests
 from agent.host.storage import allowed_portals
 from agent.host.storage.allowed_portals import AllowedPortals
 from agent.host.storage.iscsi_logins import IscsiLogins
@@ -26,6 +26,7 @@ from store.replica.auth.members import Role
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
 from tests.support.edits import Story
 from tests.support.nodes import LiveNode, make_settings
+from tests.support.stand_ins import make_writer
 
 IQN = "iqn.2001-05.com.example:a"
 ONE, TWO, THREE = (f"127.0.0.{number}:3260" for number in (1, 2, 3))
@@ -54,7 +55,7 @@ class Site:
 
     async def write(self, name: str, changes: Any) -> Any:
         node = self.cluster[name]
-        written = await EditWriter(node.engine, node.runner, node.view, self.portals.cached).change(changes, ExpectedDigests())
+        written = await make_writer(node.engine, node.runner, node.view, portals=self.portals.cached).change(changes, ExpectedDigests())
         await self.cluster.converged()
         return written.warnings
 

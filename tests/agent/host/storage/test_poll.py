@@ -13,13 +13,13 @@ from agent.host.shared_state import HostState
 from agent.host.storage import lvm_cache, poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, may_block_io, refresh_polls
-from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
 from apply.host.run_command import HostProgramRunner
 from scripts.cluster.patience import patient
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from tests.agent.host.storage.rig import IQN, A, B, Rig
 from tests.apply.health.nvme.subsystems import diagnose, subsystem
+from tests.support.stand_ins import make_storage_loop
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -591,7 +591,7 @@ async def test_the_debug_log_has_no_chap_password(rig: Rig, caplog: pytest.LogCa
 
 async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
     now = [0.0]
-    loop = StorageLoop(HostState("n1", MultipathSettings(poll_interval_ms=10)), None, None, root=tmp_path, monotonic=lambda: now[0])  # type: ignore[arg-type]
+    loop = make_storage_loop(HostState("n1", MultipathSettings(poll_interval_ms=10)), None, None, root=tmp_path, monotonic=lambda: now[0])
     await asyncio.wait_for(loop.run(), patient(5))
     cell = Cell(MULTIPATH_MAP, A, "healthy")
     now[0] = 1e6

@@ -11,7 +11,7 @@ from agent.cluster.san.patterns import subsystem_patterns
 from agent.host.storage.users import UserScanner
 from apply.config.model import Lun
 from apply.health.baseline import Acceptance, decode_baseline, encode_baseline
-from apply.health.collect import BASELINES, HealthCollector
+from apply.health.collect import BASELINES
 from apply.health.maps.attachments import DETACH_SECONDS, REATTACH_SECONDS, USAGE_WAIT_SECONDS
 from apply.health.maps.inputs import PollContext
 from apply.host.kernel.nvme_records import Namespace, NvmeScan, Subsystem
@@ -25,6 +25,7 @@ from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
 from tests.agent.host.storage.namespace_host import WWID, NamespaceHost, guest
 from tests.apply.health.nvme.collector_host import NQN, ONE, TWO, CollectorHost, NoDaemon
+from tests.support.stand_ins import make_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -43,13 +44,12 @@ class Host(CollectorHost):
         self.unmounts = Unmounts()
         self.presumed = []
         self.scanner = UserScanner(self.files.root, None, None, 1.0, lambda: self.now, self.unmounts)
-        self.collector = HealthCollector(
+        self.collector = make_collector(
             NoDaemon(),
             self.records,
             self._context,
             nvme=lambda: NvmeScan(self.subsystems, self.omitted),
             on_presumed_detach=self.presumed.append,
-            notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: self.now,
         )

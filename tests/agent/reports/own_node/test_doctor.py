@@ -95,7 +95,8 @@ async def test_the_flags_of_this_nodes_maps_are_findings(first: Any) -> None:
 async def test_the_daemons_table_is_cached_across_requests(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[DaemonSnapshot | None] = []
     monkeypatch.setattr(host_facts, "LocalMultipathd", lambda live: asked.append(live) or LocalMultipathd(live))
-    first.view.multipathd = live = DaemonSnapshot(1, EMPTY_CONF, Topology(()), {})
+    live = DaemonSnapshot(1, EMPTY_CONF, Topology(()), {})
+    first.view._last_snapshot.update(live)
     await first.writer.record({"defaults": {"no-path-retry": "5"}})
     assert problems(first) == problems(first) == [] and asked == [live]
 

@@ -6,12 +6,12 @@ from typing import Any
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import Acceptance
-from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM
+from tests.support.stand_ins import make_collector
 
 NQN = "nqn.2001-05.com.example:shelf"
 ONE, TWO = Controller("nvme0", "nvme:tcp:a>b:4420", "tcp", "live"), Controller("nvme1", "nvme:tcp:c>d:4420", "tcp", "live")
@@ -36,12 +36,11 @@ class CollectorHost:
         self.restart()
 
     def restart(self) -> None:
-        self.collector = HealthCollector(
+        self.collector = make_collector(
             NoDaemon(),
             self.records,
             lambda: PollContext("n1", self.model, acceptances=self.acceptances),
             nvme=lambda: NvmeScan(self.subsystems, not_native=self.not_native),
-            notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: self.now,
         )

@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.host.io_counters import KernelIoCounters
 from apply.simulated.commands import execute_command
@@ -11,6 +10,7 @@ from apply.simulated.tree.host import HostTree
 from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
 from tests.apply.health.maps.views import W, model
+from tests.support.stand_ins import make_collector
 
 
 def lun_file(sdb: str | None) -> str:
@@ -33,7 +33,7 @@ class CounterHost:
         self.file.write_text(lun_file(""))
         self.daemon, self.tree = SimulatedDaemon(base / "etc", self.file, lambda: self.now), HostTree(base / "io")
         context, counters = PollContext("n1", model()), KernelIoCounters(base / "io")
-        self.collector = HealthCollector(self, MemoryRecords(), lambda: context, io_counters=counters, monotonic=lambda: self.now)
+        self.collector = make_collector(self, MemoryRecords(), lambda: context, io_counters=counters, monotonic=lambda: self.now)
 
     async def ask(self, command: str) -> str:
         reply = execute_command(self.daemon, command, root=True)

@@ -28,7 +28,6 @@ class FakeView(ReportedCells):
     """The inputs of the index, with packed cells as peers have them."""
 
     def __init__(self) -> None:
-        self.multipathd = None
         self.streams: dict[str, Mapping[tuple[str, str], StoredEntry]] = {}
         self.silent: set[str] = set()
         self.configure()
