@@ -5,6 +5,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 import msgspec
 import structlog
@@ -65,6 +66,31 @@ _HOST = "host"
 _PURGE = "purge"
 
 log = structlog.get_logger("host")
+
+
+class _Request(NamedTuple):
+    """The reasons for one apply. Those that arise while it runs belong to the next one."""
+
+    force: bool
+    may_harm: bool
+    config_changed: bool
+    waiter: asyncio.Future[None] | None
+    """The future on which the callers of `apply_now` wait."""
+
+
+class _Result(NamedTuple):
+    """The result of one apply."""
+
+    digest: str
+    """The digest of the host's configuration when the apply began."""
+    desired: DesiredConfig
+    outcome: ApplyOutcome
+    is_blocked: bool
+    """Whether the host had to stay unchanged."""
+
+    @property
+    def has_converged(self) -> bool:
+        return not self.is_blocked and self.outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE)
 
 
 class ApplyLoop:
@@ -241,50 +267,76 @@ class ApplyLoop:
 
     async def _apply_once(self) -> float:
         """Reconcile once, and return the number of seconds until the next run is due."""
+        request = self._take_request()
+        result = await self._attempt(request)
+        self._report(result, request)
+        return self._schedule_next(result)
+
+    def _take_request(self) -> _Request:
+        request = _Request(self._force, self._may_harm, self._config_changed, self._completion if self._force else None)
+        self._force = False
+        self._may_harm = False
+        self._config_changed = False
+        return request
+
+    async def _attempt(self, request: _Request) -> _Result:
+        """Converge the host, unless it must stay unchanged. A failure becomes the outcome."""
         desired = DesiredConfig(self._view.host_config, None)
-        config = desired.config
-        force, self._force = self._force, False
-        may_harm, self._may_harm = self._may_harm, False
-        changed, self._config_changed = self._config_changed, False
-        waiter = self._completion if force else None
-        digest = config.apply_digest
-        self._backoff = self._backoff.for_digest(digest)
+        digest = desired.config.apply_digest
         hold_reason = None if self._state.purging else self._removal_gate.hold_reason()
         try:
             desired = await self._read_desired()
-            config, hold_reason = desired.config, hold_reason or desired.unknown
+            hold_reason = hold_reason or desired.unknown
             if hold_reason is not None:
                 outcome = self._blocked_outcome(digest, hold_reason)
             else:
-                outcome = await self._converge(config, force=force, may_harm=may_harm)
-                if not self._state.purging and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE):
-                    await self._last_applied.record(config)
-                if not self._state.purging and desired.clock is not None and outcome.state is ApplyState.IN_SYNC:
-                    await self._clock_store.advance(desired.clock, lambda: self._view.config.clock)
+                outcome = await self._converge(desired.config, force=request.force, may_harm=request.may_harm)
+                await self._store_applied(desired, outcome)
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
             outcome = self._failed_outcome(digest, exc)
+        return _Result(digest, desired, outcome, is_blocked=hold_reason is not None)
+
+    async def _store_applied(self, desired: DesiredConfig, outcome: ApplyOutcome) -> None:
+        """Store the sections and the clock that are now in effect on the host. A purge stores neither."""
+        is_in_effect = outcome.applied == desired.config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE
+        if not self._state.purging and is_in_effect:
+            await self._last_applied.record(desired.config)
+        if not self._state.purging and desired.clock is not None and outcome.state is ApplyState.IN_SYNC:
+            await self._clock_store.advance(desired.clock, lambda: self._view.config.clock)
+
+    def _report(self, result: _Result, request: _Request) -> None:
+        """Pass the result to the view, to the poll loop and to the callers of `apply_now`."""
+        desired = result.desired
+        outcome = result.outcome
         has_new_snapshot = self._last_snapshot.update(self._reconciler.last_snapshot)
-        untouched = not (force or outcome.changed or has_new_snapshot)
-        if hold_reason is not None or desired.clock is None or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
-            self._config_changed |= changed
-        elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
+        is_untouched = not (request.force or outcome.changed or has_new_snapshot)
+        if not result.has_converged or desired.clock is None:
+            self._config_changed |= request.config_changed  # a later apply must report the clock
+        elif request.config_changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
             self._applied_clock = reported_clock(desired.clock)
-        state = ApplyState.HELD if desired.held and outcome.state is ApplyState.IN_SYNC else outcome.state
         # Otherwise, the error of a map that was only late would remain until the backoff ends.
         late_maps = {error.wwid for error in outcome.errors if error.code in WITHOUT_MAP}
         self._state.awaited_maps = self._reconciler.awaiting_paths | late_maps
-        self._publish(msgspec.structs.replace(outcome, state=state, applied_clock=self._applied_clock), config if untouched else None)
-        if waiter is not None and not waiter.done():
-            waiter.set_result(None)
-        if hold_reason is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
-            self._backoff = self._backoff.succeeded(digest)
-            return DRIFT_CHECK_SECONDS if hold_reason is None else HOLD_RECHECK_SECONDS
+        state = ApplyState.HELD if desired.held and outcome.state is ApplyState.IN_SYNC else outcome.state
+        reported = msgspec.structs.replace(outcome, state=state, applied_clock=self._applied_clock)
+        self._publish(reported, desired.config if is_untouched else None)
+        if request.waiter is not None and not request.waiter.done():
+            request.waiter.set_result(None)
+
+    def _schedule_next(self, result: _Result) -> float:
+        """Update the backoff, and return the number of seconds until the next run is due."""
+        outcome = result.outcome
+        self._backoff = self._backoff.for_digest(result.digest)
+        if result.is_blocked or result.has_converged:
+            self._backoff = self._backoff.succeeded(result.digest)
+            return HOLD_RECHECK_SECONDS if result.is_blocked else DRIFT_CHECK_SECONDS
         if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
             return AT_RISK_RECHECK_SECONDS
-        self._backoff = self._backoff.failed(digest)
-        waits = outcome.state is ApplyState.TEARDOWN  # not a failure: a device is in use and may be released at any time
-        return min(self._backoff.seconds, DRIFT_CHECK_SECONDS) if waits else self._backoff.seconds
+        self._backoff = self._backoff.failed(result.digest)
+        if outcome.state is ApplyState.TEARDOWN:  # not a failure: a device is in use and may be released at any time
+            return min(self._backoff.seconds, DRIFT_CHECK_SECONDS)
+        return self._backoff.seconds
 
     async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
         desired = await self._desired_state(config, explicit=force)
