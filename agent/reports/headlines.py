@@ -31,7 +31,7 @@ async def headlines_json(node: Node) -> HeadlinesJson:
     """Return the state, problems, errors and causes that the status has now."""
     view = node.view
     evidence = await node.problems.current()
-    diagnosis = node.problems.diagnose(evidence)
+    diagnosis = node.problems.diagnose_and_record(evidence)
     errors = [finding for finding in diagnosis.findings if finding.severity is Severity.ERROR]
     listed = [_headline(view, evidence, error) for error in errors[:MAX_ERRORS]]
     problems = problem_list(evidence).problems

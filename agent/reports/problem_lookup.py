@@ -42,8 +42,8 @@ async def look_up_problem(node: Node, name: str) -> ProblemDetailsJson:
     listed = problem_list(evidence)
     if (problem := listed.find(name)) is not None:
         return problem_details_json(problem, problems)
-    problems.record_history(listed, evidence.reporters)
-    fate = problems.history.fate(name)
+    problems.recorder.record_history(listed, evidence.reporters)
+    fate = problems.recorder.history.fate(name)
     if fate is not None and fate.successors:
         continued = [problem for problem in listed.problems if problem.id in fate.successors]
         return _instead(node, name, f"Problem {name} has changed. It was: {fate.message} It continues as", continued)

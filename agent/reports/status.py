@@ -80,7 +80,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     config = view.config
     evidence = node.problems.snapshot()
     rows = view.matrix.rows(MULTIPATH_MAP)
-    diagnosis = node.problems.diagnose(evidence)
+    diagnosis = node.problems.diagnose_and_record(evidence)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,
         "generated": format_timestamp(time.time()),

@@ -103,7 +103,7 @@ class Evidence:
     """The nodes that may have a problem which is not confirmed yet, such as a needed LUN that is late after a boot."""
     excused_nodes: Set[str] = frozenset()
     """The nodes whose silence is never an error, because they have stopped in order or are in maintenance."""
-    whole: ProblemIds | None = None
+    grouped: ProblemIds | None = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 
     @cached_property
@@ -119,7 +119,7 @@ class Evidence:
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings for display. A hint that offers `pathmesh accept` gets the ID of the finding's problem."""
-        return list(map(self.whole.with_ids, findings) if self.whole is not None else findings)
+        return list(map(self.grouped.with_ids, findings) if self.grouped is not None else findings)
 
 
 @dataclass(frozen=True)

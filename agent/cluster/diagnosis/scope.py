@@ -98,7 +98,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         file_owners=evidence.file_owners,
         excused_nodes=evidence.excused_nodes,
         learning_nodes=evidence.learning_nodes,
-        whole=evidence.whole,
+        grouped=evidence.grouped,
     )
 
 

@@ -9,8 +9,8 @@ A node in maintenance has only the errors whose codes have the trait `forbids_re
 Those errors also lower the state of their rows in the matrix, which cannot find them itself.
 
 The grouping into problems always runs on the whole evidence, and only when it is needed. A filter, such as `check --node` or the grace
-period of alerts, selects from the result, because grouping a part would give other IDs. `ProblemStarts` records when each finding
-appeared, and `ProblemHistory` what became of each ID. Neither is stored.
+period of alerts, selects from the result, because grouping a part would give other IDs. `ProblemRecorder` records when each finding
+appeared and what became of each ID, and logs the changes. It stores nothing.
 
 Alerts, incidents and trials share only this input. Alerts add their grace periods, incidents their episodes, and trials their comparison.
 Incidents also read the SAN, for the links of a fault. Events compare cells instead, because they report changes. `doctor` adds the checks

@@ -1,8 +1,8 @@
 """The one collection of the cluster's problems. An interface may filter and group its result, but not add to it or change a hint.
 
 `Problems` returns an `Evidence`. The pure functions of `agent.cluster.diagnosis` list its findings (`all_findings`), narrow it to some
-nodes or LUNs (`agent.cluster.diagnosis.scope`), and merge equal findings (`diagnose_cluster`). Its `whole` has the problems as a person
-counts them (`agent.cluster.diagnosis.grouped`).
+nodes or LUNs (`agent.cluster.diagnosis.scope`), and merge equal findings (`diagnose_cluster`). Its `grouped` has the problems as a
+person counts them (`agent.cluster.diagnosis.grouped`).
 """
 
 import time
@@ -19,19 +19,17 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
-from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list, with_problem_list
+from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, plugin_status
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.diagnosis.rows.outside_problems import named_namespaces, outside_problems
 from agent.cluster.problems.awaited_groups import AwaitedGroups
-from agent.cluster.problems.history import ProblemHistory, Sighting
 from agent.cluster.problems.last_leads import LastLeads
-from agent.cluster.problems.log_lines import LoggedProblem, ProblemLog
+from agent.cluster.problems.recorder import HISTORY_SECONDS, ProblemRecorder
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
-from agent.cluster.problems.starts import ProblemStarts
 from agent.cluster.problems.stranded_guests import StrandedGuests
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import command_aliases, display_names
@@ -50,28 +48,22 @@ from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
-from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, DISK_HANGS
 from store.codes.node_lifecycle import DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL, STARTUP_CODES
-from store.codes.table import HIDES_STATE, OUTDATES_VIEW
+from store.codes.table import OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, Row
-from store.limits import limit
 
 _ABOUT_THE_AGENT = frozenset({ALERT_FAILED, DISK_HANGS, *STARTUP_CODES.entries})
 """The codes of the notes that do not concern multipath. Those of the startup include the errors of the database."""
 _PREVENTS_WRITES = frozenset({DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL})
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
-_HISTORY_SECONDS = 2.0
-"""The shortest pause between two updates of the history, each of which groups all findings. An alert takes longer to become due."""
 _WATCH_PAUSE_FACTOR = 100
 """A list of all problems is too costly to build after every change, so `watch` pauses for this multiple of its duration."""
 _MAX_WATCH_PAUSE_SECONDS = 9.0
-_STARTUP_SECONDS = 9.0
-"""How long a starting agent waits for the reports of all nodes before it logs problems. Otherwise it would log every peer as offline."""
 
 
 class OwnFindings(NamedTuple):
@@ -106,14 +98,7 @@ class Problems:
         self.view = view
         self.own = own
         self.sources = list(sources)
-        self.starts = ProblemStarts()
-        self.history = ProblemHistory()
-        self._in_history: list[object] = []
-        """A summary of the findings that the history has seen last."""
-        self._history_due = 0.0
-        self._log = ProblemLog(self.history.fate)
-        self._for_log: list[LoggedProblem] = []
-        self._log_due = time.monotonic() + _STARTUP_SECONDS
+        self.recorder = ProblemRecorder(view, time.monotonic())
         self._watch_due = 0.0
         self._has_skipped_watch = False
         self._hosts = hosts
@@ -127,40 +112,22 @@ class Problems:
             rows[STORAGE], lambda name: self.view.seconds_since_change(STORAGE_PREFIX + name), time.monotonic()
         )
 
-    def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
-        """Diagnose the whole evidence, record its starts and its history, and log it. The alerts call this after every change."""
-        listed, now = problem_list(whole), time.monotonic()
+    def diagnose_and_record(self, whole: Evidence) -> ClusterDiagnosis:
+        """Diagnose the whole evidence, and pass the result to the `recorder`. The alerts call this after every change."""
+        listed = problem_list(whole)
+        now = time.monotonic()
         diagnosis = diagnose_cluster(whole, listed.resources)
-        self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, now)
-        summary: list[object] = [(item.code, item.severity, item.ids, item.nodes) for item in diagnosis.findings]
-        summary += [whole.reporters, *self.view.maintenance(), *((cause.id, cause.planned) for cause in whole.outages.all_causes)]
-        was_recovering = any(problem.recovering for problem in self._for_log)  # a relapse need not change the summary
-        if (summary != self._in_history or was_recovering) and now >= self._history_due:
-            self.record_history(listed, whole.reporters)
-            self._in_history, self._history_due = summary, now + _HISTORY_SECONDS
-            self._for_log = list(_problems_to_log(listed, diagnosis))
-        if len(_fresh(whole.reporters)) == len(whole.reporters) and summary == self._in_history:
-            self._log_due = now
-        if now >= self._log_due and self._in_history:  # otherwise the history is newer than `_for_log`
-            self._log.update(self._for_log, now)
+        self.recorder.record(whole, listed, diagnosis, now)
         return diagnosis
 
-    def record_history(self, listed: ProblemList, reporters: Mapping[str, Freshness]) -> None:
-        """Record the whole list, so that `history` knows what has become of the earlier problems."""
-        unknown = {*self.view.maintenance(), *(name for name, freshness in reporters.items() if freshness is not Freshness.FRESH)}
-        unknown.update(node for problem in listed.problems if problem.code in HIDES_STATE for node in problem.nodes)
-        worst = listed.problems[: limit("past_problems")]
-        self.history.observe({problem.id: Sighting.of(problem) for problem in worst}, unknown, time.time())
-        self._in_history = []
-
     def watch(self) -> None:
-        """Call `diagnose`, unless that was done recently. It stands in for the alerts on a node that has none."""
-        self._has_skipped_watch = time.monotonic() < max(self._watch_due, self._history_due)
+        """Call `diagnose_and_record`, unless that was done recently. It stands in for the alerts on a node that has none."""
+        self._has_skipped_watch = time.monotonic() < max(self._watch_due, self.recorder.history_due)
         if self._has_skipped_watch:
             return
         started = time.monotonic()
-        self.diagnose(self.snapshot())
-        pause = max(_HISTORY_SECONDS, _WATCH_PAUSE_FACTOR * (time.monotonic() - started))
+        self.diagnose_and_record(self.snapshot())
+        pause = max(HISTORY_SECONDS, _WATCH_PAUSE_FACTOR * (time.monotonic() - started))
         self._watch_due = started + min(pause, _MAX_WATCH_PAUSE_SECONDS)
 
     def is_watch_behind(self) -> bool:
@@ -176,15 +143,15 @@ class Problems:
         """Return all problems in a form that a worker thread may read. A node that has not polled its host yet counts as unheard."""
         current = await self.current(including=including)
         rows = {kind: dict(by_id) for kind, by_id in current.rows.items()}
-        return with_problem_list(replace(current, rows=rows, reporters=self._polled_reporters(current), whole=None))
+        return with_problem_list(replace(current, rows=rows, reporters=self._polled_reporters(current), grouped=None))
 
     def verdict(self, whole: Evidence, diagnosis: ClusterDiagnosis) -> PluginStatus:
-        """Return the status that `pathmesh check` has for a snapshot. `diagnosis` is the result of `diagnose` for it."""
+        """Return the status that `pathmesh check` has for a snapshot. `diagnosis` is its result of `diagnose_and_record`."""
         if stale_view_reason(whole):
             return PluginStatus.UNKNOWN
         reporters = self._polled_reporters(whole)
         if reporters != whole.reporters:
-            return plugin_status(diagnose_current(replace(whole, reporters=reporters, whole=None)))
+            return plugin_status(diagnose_current(replace(whole, reporters=reporters, grouped=None)))
         return plugin_status(diagnose_current(whole, diagnosis))
 
     def _polled_reporters(self, whole: Evidence) -> dict[str, Freshness]:
@@ -215,7 +182,9 @@ class Problems:
             contributed=(*weaknesses, *found.without_row),
         )
         # The IDs are always those of the status, which omits a node in maintenance. No other ID could be shown or accepted.
-        return replace(whole, whole=self.snapshot().whole) if including in self.view.maintenance() else with_problem_list(whole)
+        if including in self.view.maintenance():
+            return replace(whole, grouped=self.snapshot().grouped)
+        return with_problem_list(whole)
 
     def of_resources(self) -> Evidence:
         """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""
@@ -228,7 +197,8 @@ class Problems:
     def rows(self, *, including: str = "") -> RowProblems:
         """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often.
 
-        This also updates the matrix, unless `including` is in maintenance. A separate step would have to run every source again.
+        This also writes the sources' findings into the matrix, which can change the states of its rows, unless `including` is in
+        maintenance. A separate step would have to run every source again.
         """
         view = self.view
         in_maintenance = set(view.maintenance())
@@ -287,15 +257,6 @@ class Problems:
 def stale_view_reason(whole: Evidence) -> str:
     """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
     return next((f"{item.message} ({item.code})" for item in whole.own if item.code in OUTDATES_VIEW), "")
-
-
-def _problems_to_log(listed: ProblemList, diagnosis: ClusterDiagnosis) -> Iterator[LoggedProblem]:
-    """Yield all problems except those that only explain an unknown state, such as a late heartbeat."""
-    diagnosed = {item.code for item in diagnosis.findings}
-    for rank, problem in enumerate(listed.problems):
-        if problem.severity is not Severity.INFO or problem.outage is not None or problem.code in diagnosed:
-            message = problem.message if rank < limit("past_problems") else ""  # the history has built only these
-            yield LoggedProblem(problem.id, problem.severity, problem.code, message, recovering=bool(message) and problem.is_recovering)
 
 
 def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:

@@ -2,8 +2,9 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from itertools import product
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -11,7 +12,7 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.reasons.connect import connect_caveats, connect_commands
-from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths
+from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.steps import describe
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.removed_paths import is_on_links
@@ -36,10 +37,22 @@ _ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
 _MAY_HAVE_A_REASON = ("failed", "suspect", "lost", "flapping")
 
 
+class _UnwellPath(NamedTuple):
+    node: str
+    id: str
+    state: str
+
+
+class _FailedPart(NamedTuple):
+    id: str
+    reason: str
+    links: Collection[tuple[str, str, str]]
+
+
 def problems_including(evidence: Evidence, in_maintenance: str) -> list[Problem]:
     """Return the problems of the status, with those of a node in maintenance that the evidence includes, if one is named."""
     problems = {problem.id: problem for problem in problem_list(evidence).problems}
-    for problem in ProblemList(replace(evidence, whole=None)).problems if in_maintenance else ():
+    for problem in ProblemList(replace(evidence, grouped=None)).problems if in_maintenance else ():
         if in_maintenance in problem.nodes:
             problem.is_passing = True  # the paths may return after the maintenance, and `pathmesh accept` leaves the node out
             problems[problem.id] = problem
@@ -67,7 +80,7 @@ def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJs
 def problem_since(problem: Problem, source: Problems) -> StateSince:
     """Return the start by the wall clock. The time since which a LUN is down outlasts a restart, so it replaces an inexact start."""
     now = time.monotonic()
-    start = source.starts.of(problem, now)
+    start = source.recorder.starts.of(problem, now)
     since = StateSince(time.time() - (now - start.at), start.before)
     if not start.before:
         return since
@@ -81,46 +94,59 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
     """Return the paths that do not work well. A part of the SAN has only those that lead through it."""
     if problem.outage is None and _ABOUT_PATHS.isdisjoint(problem.codes):
         return []
-    view, luns = source.view, defaultdict[tuple[str, str, str], set[str]](set)
+    view = source.view
+    luns_by_path = _luns_by_path(problem, view)
+    label = path_labeller(view)
+    reasons = current_reasons(view, view.fresh_nodes())
+    other_parts = _parts_with_other_reasons(problem)
+    entries = []
+    for path, luns in sorted(luns_by_path.items()):
+        link = Link(path.node, *path_ends(path.id))
+        by_reason = reasons.of_link(link, luns) if path.state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, luns, UNKNOWN)]
+        for explained in by_reason:
+            entries.append(_path_json(path, label(path.id), explained, reasons, other_parts, view))
+    return entries
+
+
+def _luns_by_path(problem: Problem, view: ClusterView) -> dict[_UnwellPath, set[str]]:
+    """Return the problem's paths that do not work well, each with the LUNs and subsystems that have it in this state."""
     own_links = problem.outage.links if problem.outage is not None and problem.outage.parts else None
+    luns = defaultdict(set)
     for node, names in problem.places_of_paths.items():
-        for row in (row for kind in KINDS_WITH_PATHS for name in names if (row := view.matrix.rows(kind).get(name))):
-            cell = row.nodes[node].cell if node in row.nodes else None
-            for path, state in _unwell_paths(cell.read(MapDetail)) if cell is not None else ():
+        for kind, name in product(KINDS_WITH_PATHS, names):
+            row = view.matrix.rows(kind).get(name)
+            cell = row.nodes[node].cell if row is not None and node in row.nodes else None
+            if cell is None:
+                continue
+            for path, state in _unwell_paths(cell.read(MapDetail)):
                 if own_links is None or _leads_over(own_links, node, path):
-                    luns[node, path, state].add(row.id)
-    label, reasons, paths = path_labeller(view), current_reasons(view, view.fresh_nodes()), list[ProblemPathJson]()
-    others = _parts_with_other_reasons(problem)
-    for (node, path, state), ids in sorted(luns.items()):
-        link = Link(node, *path_ends(path))
-        for item in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
-            _, covered, entry = item
-            lost = reasons.lost_connections(item)
-            # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
-            shown = UNKNOWN if state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates) else entry
-            owner = next((other.id for other in others if other.reason == shown.reason and _leads_over(other.links, node, path)), "")
-            paths.append(
-                {
-                    "node": node,
-                    "id": path,
-                    "name": label(path),
-                    "state": state,
-                    "luns": sum(_disk_count(view, node, name) for name in covered),
-                    "reason": shown.reason or None,
-                    "candidates": list(shown.candidates),
-                    "why": describe(shown) + (f" (this belongs to problem {owner})" if owner else ""),
-                    "evidence": list(shown.evidence),
-                    "commands": [command for settings in lost for command in connect_commands(settings)],
-                    "caveats": {command: text for settings in lost for command, text in connect_caveats(settings)},
-                }
-            )
-    return paths
+                    luns[_UnwellPath(node, path, state)].add(name)
+    return luns
 
 
-class _FailedPart(NamedTuple):
-    id: str
-    reason: str
-    links: Collection[tuple[str, str, str]]
+def _path_json(
+    path: _UnwellPath, name: str, explained: ExplainedPaths, reasons: Reasons, other_parts: Sequence[_FailedPart], view: ClusterView
+) -> ProblemPathJson:
+    """Return the entry of a path, for those of its LUNs that share one reason."""
+    _, luns, entry = explained
+    if path.state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates):
+        entry = UNKNOWN  # the other reasons concern the LUNs whose path is down at the moment, which are listed as failed
+    owners = (part.id for part in other_parts if part.reason == entry.reason and _leads_over(part.links, path.node, path.id))
+    owner = next(owners, "")
+    lost = reasons.lost_connections(explained)
+    return {
+        "node": path.node,
+        "id": path.id,
+        "name": name,
+        "state": path.state,
+        "luns": sum(_disk_count(view, path.node, lun) for lun in luns),
+        "reason": entry.reason or None,
+        "candidates": list(entry.candidates),
+        "why": describe(entry) + (f" (this belongs to problem {owner})" if owner else ""),
+        "evidence": list(entry.evidence),
+        "commands": [command for settings in lost for command in connect_commands(settings)],
+        "caveats": {command: text for settings in lost for command, text in connect_caveats(settings)},
+    }
 
 
 def _parts_with_other_reasons(problem: Problem) -> list[_FailedPart]:

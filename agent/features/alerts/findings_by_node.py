@@ -68,8 +68,9 @@ class ProblemCollector:
             self._row_problems(evidence, row)
             if count % self._view.matrix.rows_per_batch == 0:
                 await asyncio.sleep(0)
-        evidence = replace(await self._problems.current(), whole=None)  # only an alert that is sent needs the IDs in the hints
-        diagnosis, epochs = self._problems.diagnose(evidence), self._boot_epochs()
+        evidence = replace(await self._problems.current(), grouped=None)  # only an alert that is sent needs the IDs in the hints
+        diagnosis = self._problems.diagnose_and_record(evidence)
+        epochs = self._boot_epochs()
         if in_setup := self._problems.storages_in_setup(evidence.rows):
             storages = {name: row for name, row in evidence.rows[STORAGE].items() if name not in in_setup}
             evidence = replace(evidence, rows={**evidence.rows, STORAGE: storages})

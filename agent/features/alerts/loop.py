@@ -234,10 +234,11 @@ class Alerts:
 
     def _remember(self, evidence: Evidence, alerted: Sequence[ClusterProblemJson]) -> None:
         """Make sure that `pathmesh status ID` knows each ID of an alert, even if its problem ends a moment later."""
-        self._problems.record_history(problem_list(evidence), evidence.reporters)
+        recorder = self._problems.recorder
+        recorder.record_history(problem_list(evidence), evidence.reporters)
         for problem in alerted:
             places = dict.fromkeys(problem["nodes"], problem["ids"])
-            self._problems.history.add_alerted(problem["id"], Sighting(problem["message"], problem["code"], problem["nodes"], places))
+            recorder.history.add_alerted(problem["id"], Sighting(problem["message"], problem["code"], problem["nodes"], places))
 
     def _origin(self, evidence: Evidence) -> Origin:
         identity, view = self._identity, self._view

@@ -100,7 +100,7 @@ class San:
                 self._schedule.record_success(due, self._now, self._now)
                 view = self.n1.view
                 origin = Origin("san", "n1", outages=view.outages(), label_paths=path_labeller(view), impact_of=self._impact_of)
-                sent.append(compose(due, origin._replace(problems=self.n1.shown().problems.snapshot().whole), 0))
+                sent.append(compose(due, origin._replace(problems=self.n1.shown().problems.snapshot().grouped), 0))
         return sent
 
     def _impact_of(self, wwid: str, node: str) -> Any:

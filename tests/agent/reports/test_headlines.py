@@ -54,7 +54,7 @@ async def test_a_problem_keeps_its_start(memory_cluster: Any) -> None:
     node = san.n1.shown()
     await headlines_json(node)
     [problem] = problem_list(node.problems.snapshot()).problems
-    assert node.problems.starts.of(problem, math.inf).at < math.inf
+    assert node.problems.recorder.starts.of(problem, math.inf).at < math.inf
 
 
 async def test_problems_beyond_the_limit_are_counted(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,7 +34,7 @@ def critical(result: Any) -> Any:
 def ids_of_this_node(snapshot: Any) -> Any:
     def mutant(problems: Any, **options: Any) -> Any:
         evidence = snapshot(problems, **options)
-        for group in evidence.whole._groups if problems.view.own_name == "n3" else ():
+        for group in evidence.grouped._groups if problems.view.own_name == "n3" else ():
             group.id = group.id[::-1]
         return evidence
 
@@ -97,7 +97,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("cluster.problems.collector.Problems.snapshot", ids_of_this_node, PATH, "IDs differ between nodes"),
     (
         "cluster.diagnosis.nagios.problems_in",
-        lambda original: lambda part: original(replace(part, whole=None)),
+        lambda original: lambda part: original(replace(part, grouped=None)),
         PATH,
         "check has other IDs",
     ),

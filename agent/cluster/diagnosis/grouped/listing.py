@@ -215,13 +215,13 @@ def _with_cause_within(group: Group, nodes: Set[str], ids: Set[str] | None = Non
 
 
 def with_problem_list(evidence: Evidence) -> Evidence:
-    """Return the evidence with its own list as the `whole`."""
-    return replace(evidence, whole=ProblemList(evidence))
+    """Return the evidence with its own list in `grouped`."""
+    return replace(evidence, grouped=ProblemList(evidence))
 
 
 def problem_list(evidence: Evidence) -> ProblemList:
     """Return the list of which the evidence is a part."""
-    return evidence.whole if isinstance(evidence.whole, ProblemList) else ProblemList(evidence)
+    return evidence.grouped if isinstance(evidence.grouped, ProblemList) else ProblemList(evidence)
 
 
 def problems_in(part: Evidence) -> list[Problem]:

@@ -119,7 +119,7 @@ def test_problems_that_differ_only_in_their_words_have_different_ids():
 
 def test_a_part_of_the_cluster_has_the_ids_of_the_whole():
     whole = with_problem_list(evidence(degraded_lun("a", 3, 3), degraded_lun("b", 3, 3)))
-    [part], [problem] = problems_in(scope_to_node(whole, "n2")), whole.whole.problems
+    [part], [problem] = problems_in(scope_to_node(whole, "n2")), whole.grouped.problems
     assert (part.id, part.nodes, problem.nodes) == (problem.id, ["n2"], ["n1", "n2"])
 
 
@@ -129,7 +129,7 @@ ACCEPT = Step("Run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)
 def test_a_hint_that_offers_an_acceptance_has_the_id_of_its_problem():
     offers = [of_lun(PATH_LOST, wwid, "n1", "n2")._replace(advice=Advice.of(ACCEPT)) for wwid in "ab"]
     whole = with_problem_list(Evidence(NO_ROWS, {"n1": Freshness.FRESH, "n2": Freshness.FRESH}, contributed=offers))
-    [problem], [shown] = whole.whole.problems, diagnose_cluster(scope_to_node(whole, "n2")).findings
+    [problem], [shown] = whole.grouped.problems, diagnose_cluster(scope_to_node(whole, "n2")).findings
     assert problem.next_step == shown.instructions() == f"Run `pathmesh accept {problem.id} --reason TEXT`"
 
 
