@@ -13,8 +13,9 @@ from agent.edits.writer import ExpectedDigests
 from agent.reports.used_names import NO_REPORT, OLD_REPORT, findings_for, used_name_warnings
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.map_names import MapNameFacts
 from scripts.cluster.nodes import wait_for
-from store.health.cells import MULTIPATH_MAP, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from tests.agent.features.audit.commands import checks, run
 from tests.support.nodes import LiveNode, make_settings
 
@@ -89,6 +90,16 @@ def test_a_take_over_reports_only_the_nodes_on_which_the_name_changes():
     nodes["n3"] = [map_of(A, "mpathb"), using("mpatha", "mpatha")]
     [finding] = findings({}, {A: {"alias": "files"}}, nodes)
     assert finding.code == LOST and finding.message.endswith("VM 150 on n2")
+
+
+def test_a_monitoring_node_keeps_its_own_alias_and_has_no_apply_to_fail():
+    own_files = facts_cell(MapNameFacts.SUBJECT, MapNameFacts(local_aliases={A: "files"}, generated={B: "/etc/multipath.conf, line 2"}))
+    monitoring = Cell(NODE_FACTS, "node", "healthy", (), {"mode": "monitor"})
+    cells = GivenCells({"n1": [monitoring, own_files, map_of(A, "files")], "n2": [own_files, map_of(A, "files")]})
+    renames = find_renames({}, {f"wwid/{A}": {}, f"wwid/{B}": {}}, cells).with_local_names(cells)
+    with_alias, with_generated_name = renames.changes
+    assert renames.leaves_all_names(with_alias)
+    assert [node for node in ("n1", "n2") if renames.fails_on(with_generated_name, node)] == ["n2"]
 
 
 def test_a_write_that_changes_no_name_reports_nothing():
