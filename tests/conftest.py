@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 import structlog
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.constants_ast import Constants
 
 import apply.files.render
 from scripts.cluster import nodes
@@ -88,6 +89,15 @@ def agents_are_forked() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch, contextlib.closing(ForkingLauncher.server):
         patch.setattr(nodes, "LAUNCHER_CLASS", ForkingLauncher)
         patch.setattr("agent.demo.nodes.START_SECONDS", patient(nodes.START_SECONDS))  # the deadline of a simulated host's start
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def fixed_examples_ignore_imports() -> Iterator[None]:
+    """Keep the literals of the imported modules out of Hypothesis's fixed examples. The imports depend on a worker's earlier tests."""
+    with pytest.MonkeyPatch.context() as patch:
+        if settings().derandomize:
+            patch.setattr("hypothesis.internal.conjecture.providers._get_local_constants", Constants)
         yield
 
 
