@@ -166,13 +166,19 @@ def test_an_unreadable_configuration_is_reported_as_that_and_hides_no_failed_pat
     node, server = proxied
     server.corrupt = only("show config local", framed(b"defaults {\n\0"))
     device = node.ask_host('show paths raw format "%w %d"').partition(LUN_A)[2].split()[0]
+
+    def status_with_both_faults():
+        """A single status is not enough, because any poll or apply can exceed the short query timeout."""
+        text = " ".join(node.run("status").stdout.split())
+        return "the configuration that multipathd reports cannot be read" in text and "a path has failed" in text and text
+
     with contextlib.ExitStack() as stack:
         stack.callback(node.ask_host, f"reinstate path {device}")
         stack.callback(server.restore)
         node.run("apply", "--now", check=False)
         node.ask_host(f"fail path {device}")
         wait_for("the failed path is shown", lambda: cell(node)["state"] == "degraded", 30)
-        text = " ".join(node.run("status").stdout.split())
-    assert "the configuration that multipathd reports cannot be read" in text and "not set" not in text
-    assert "a path has failed" in text
-    node.run("apply", "--now")
+        text = wait_for("the status has both faults", status_with_both_faults, 30)
+    assert "not set" not in text
+    node.run("apply", "--now", check=False)
+    wait_for("it is in sync", lambda: node.get("/v1/apply")["apply"]["state"] == "in-sync", 60)

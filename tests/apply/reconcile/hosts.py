@@ -10,6 +10,7 @@ from typing import Self
 from apply.files.host_paths import HostPaths
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.patience import patient
 
 
 class SimulatedHost:
@@ -26,7 +27,7 @@ class SimulatedHost:
         self.etc = root / "multipath"
         self.luns = root / "luns.toml"
         self.program = root / "multipathd"
-        self.client = MultipathdClient(str(root / "sock"), self.program, 2.0)
+        self.client = MultipathdClient(str(root / "sock"), self.program, patient(2))
         self.points: list[str] = []
         self.asked: list[str] = []
 

@@ -15,6 +15,7 @@ import pytest
 from click.testing import Result
 
 from agent.cli.root import root
+from scripts.cluster.patience import patient
 from tests.support.command_line import runner
 
 Run = Callable[..., Result]
@@ -63,8 +64,9 @@ def test_the_disk_that_keeps_the_agent_from_starting_is_reported(tmp_path: Path,
 
 
 @pytest.fixture
-def hanging_agent(tmp_path):
+def hanging_agent(tmp_path, monkeypatch):
     """Hold a node's socket and lock without answering, and return a function that returns the findings of `doctor` by code."""
+    monkeypatch.setattr("agent.cli.commands.doctor.FILE_CHECK_SECONDS", patient(20))
     config = tmp_path / "pathmesh.toml"
     config.write_text(f'[node]\nstate_dir = "{tmp_path}"\nkeys_dir = "{tmp_path}/keys"\n[api]\nsocket = "{tmp_path}/api.sock"\n')
 
@@ -95,7 +97,7 @@ def test_a_hanging_agent_gets_the_command_that_restarts_it(hanging_agent, tmp_pa
 def test_no_restart_is_offered_while_the_files_hang_too(hanging_agent):
     disk_returns = threading.Event()
     with (
-        patch("agent.reports.own_node.offline_doctor.check_offline", lambda _: disk_returns.wait(30) or []),
+        patch("agent.reports.own_node.offline_doctor.check_offline", lambda _: disk_returns.wait(patient(30)) or []),
         patch("agent.cli.commands.doctor.FILE_CHECK_SECONDS", 0.1),
     ):
         findings = hanging_agent()

@@ -64,7 +64,9 @@ def test_a_full_disk_gives_one_line_and_a_failing_status(start, full_disk, line,
 
 
 @pytest.mark.parametrize("unbuffered", ["", "1"])
-def test_a_short_write_fails(start, tmp_path, unbuffered):
+def test_a_short_write_fails(start, tmp_path, monkeypatch, unbuffered):
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")  # Python 3.11 would cache truncated bytecode, and break every later import
+
     def limit_size():
         resource.setrlimit(resource.RLIMIT_FSIZE, (20, 20))
 

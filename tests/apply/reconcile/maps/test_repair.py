@@ -40,7 +40,7 @@ class Host:
         (root / "multipath" / "conf.d" / "10-local.conf").write_text(GROUPED)
         (root / "multipath" / "wwids").write_text(f"/{BOOT}/\n")
         self.records = MemoryRecords()
-        self.client = MultipathdClient(str(root / "sock"), root / "multipathd", 2.0)
+        self.client = MultipathdClient(str(root / "sock"), root / "multipathd", patient(2))
         self.asked: list[str] = []
         self.refuses = ""
         self.used = False
