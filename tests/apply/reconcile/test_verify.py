@@ -245,3 +245,9 @@ def test_fpin_awaits_a_restart_unless_a_file_overrides_it() -> None:
     assert (codes(result.errors), codes(result.notes)) == ([], ["restart-required"])
     result = verify_host(WantedState(main, {}, local_files={"conf.d/99.conf": off}), snapshot(config=off))
     assert (codes(result.errors), codes(result.notes)) == (["overridden-locally"], [])
+
+
+@pytest.mark.parametrize(("name", "expected"), [("mpatha", []), ("362", ["reconfigure-failed"])])
+def test_an_unmanaged_map_must_keep_its_name(name, expected):
+    findings = verify_host(WantedState(MAIN, {}, others={"362": "mpatha"}), snapshot(a_map("362", name)))
+    assert codes(findings.errors) == expected

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from gossip.events import Connect, Disconnect, Send
 from gossip.peers.connections import DEPARTURE_GRACE_MS, RETIRED_GRACE_MS
-from gossip.peers.retirement_notice import MAX_PROOF_EDITS, removal_proof
+from gossip.peers.retirement_notice import MAX_PROOF_EDITS, RetirementNotices, removal_proof
 from gossip.wire.codec import encode_message
 from gossip.wire.messages import Delta, Hello
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
@@ -215,3 +215,16 @@ def test_arbitrary_bytes_in_a_notice_are_harmless(world: Make, raws: list[bytes]
     engine = w.nodes["n1"].engine
     mine = engine.identity.actor.hex().encode()
     assert not engine._retirement.accept_notice([mine + raw for raw in raws])
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_damaged_proof_is_not_sent(parts, is_damaged):
+    p = parts("n2")
+    retirement = Scribe.registration("n1", Scribe.member("n2", state=MemberState.RETIRED), p.clock)
+    p.commit(retirement)
+    p.mesh.peers.clear()
+    p.state.damaged = frozenset({retirement.dot} if is_damaged else ())
+    notices = RetirementNotices(p.state, p.mesh)
+    for now_ms in (p.now, p.now + 2 * RETIRED_GRACE_MS):
+        notices.on_key_refused(p.members["n2"].curve_key, now_ms)
+    assert any(isinstance(effect, Connect) for effect in p.effects()) != is_damaged

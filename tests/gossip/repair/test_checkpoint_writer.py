@@ -7,13 +7,16 @@ import pytest
 
 from gossip.causal_stability import clock_hash
 from gossip.events import InstallCheckpoint, Send
+from gossip.peers.peer import SESSION_TAKEOVER_MS
 from gossip.repair.compactor import COMPACTION_CHECK_MS
 from gossip.repair.divergence_monitor import DAMAGE_CHECK_MS, REPAIR_EVERY_MS
 from gossip.repair.snapshot_install import SNAPSHOT_BACKOFF_MS
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
 from store.codes.finding import Finding
+from store.replica.auth.members import retirement_value
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import LATE, SignedEdit, decode_edit
+from store.replica.feature_level import LEVEL_KEY, TRUST_LEVEL, level_value
 from store.replica.snapshot import make_snapshot
 from tests.support.edits import Scribe
 
@@ -375,3 +378,27 @@ def test_a_node_that_agrees_with_another_peer_does_not_freeze(parts: Make) -> No
     p.divergence.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
     assert compare_states(p, other) == ["diverged"]
     assert not p.divergence.frozen and p.divergence.diverged == {"n2"} and not p.divergence.in_doubt
+
+
+@pytest.mark.parametrize("evicted", [False, True])
+def test_an_eviction_is_not_compacted_while_a_clone_may_contradict_it(parts, evicted):
+    p = parts("n2", "n3")
+    for changes in ({LEVEL_KEY: level_value(TRUST_LEVEL)}, {"member/n3": retirement_value(p.members["n3"], evicted=evicted)}):
+        p.commit(Scribe.edit("n1", changes, dict(p.state.clocks.own)))
+    commit_edits(p, 4)
+    all_have_it(p)
+    p.state.clone_seen_ms = p.now + COMPACTION_CHECK_MS
+    assert bool(check_compaction(p)) != evicted
+    p.now += SESSION_TAKEOVER_MS
+    assert bool(check_compaction(p)) == evicted
+
+
+def test_a_repair_drops_a_deletion_that_it_cannot_verify(parts):
+    p = parts("n2")
+    deletion = Scribe.edit("n2", {KEY: None}, p.clock)
+    p.commit(deletion)
+    forged = Scribe.edit("n2", {KEY: None}, p.clock, signer="stranger")
+    for signed in (forged, deletion):
+        p.divergence._readmit = {KEY: signed}
+        p.divergence.start_pending()
+        assert bool(checkpoint_requests(p)) == (signed is deletion)

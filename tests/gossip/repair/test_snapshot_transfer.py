@@ -421,3 +421,13 @@ def test_no_peer_makes_the_server_fail_or_grow(fetches: list[tuple[str, Fetch, i
         if chunk.data:
             assert chunk.data == image(3 * STEP)[chunk.offset : chunk.offset + STEP]
     assert sent + made[0] * 3 * STEP <= RATE // 4 + RATE * now // 1_000 + 4 * STEP
+
+
+def test_a_chunk_that_arrives_twice_counts_once():
+    data = image(2 * STEP)
+    server, counters = serving(data)
+    client = SnapshotClient(counters)
+    first = server.answer("n1", client.start("n2", 0), 0)
+    (fetch,) = client.on_chunk("n2", first, 0)
+    assert not client.on_chunk("n2", first, 0)
+    assert client.on_chunk("n2", server.answer("n1", fetch, 1_000), 1_000) == data

@@ -4,13 +4,16 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from gossip.events import Accepted, Commit, CommitFailed, LocalEdit, Rejected
 from gossip.sync.actor_choice import Continuity
 from gossip.wire.messages import Delta
 from store.codes.finding import Finding
 from store.limits import limit
+from store.replica.auth.key_rotation import curve_key_of, possession_message, rotation_value, successor_actor
 from store.replica.auth.members import MemberState
+from store.replica.feature_level import LEVEL_KEY, TRUST_LEVEL, level_value
 from tests.support.edits import Scribe
 
 Make = Callable[..., Any]
@@ -91,3 +94,15 @@ def test_a_dry_run_changes_nothing(parts: Make) -> None:
     assert p.commits.refusal([edit] * limit("pending_local_edits"), Continuity.UNPROVEN) is None
     assert p.commits.refusal([edit] * (limit("pending_local_edits") + 1), Continuity.UNPROVEN)[0] == "busy"
     assert (p.state.random.getstate(), p.authoring.actor) == (state, actor) and not p.holdback.waiting and not p.effects()
+
+
+def test_a_key_rotation_with_an_invalid_proof_is_not_written(parts):
+    p = parts("n2")
+    p.commit(Scribe.edit("n1", {LEVEL_KEY: level_value(TRUST_LEVEL)}, p.clock))
+    key, former = Scribe.signing_key("new"), Scribe.actor("n1")
+    curve = curve_key_of(key)
+    successor = replace(Scribe.member("n1"), actor=successor_actor("n1", key, curve), curve_key=curve, signing_key=key)
+    for signer, codes in (("stranger", ["forbidden"]), ("new", [])):
+        proof = key + Scribe.sign(signer, possession_message(former, successor.actor))
+        p.commits.write(LocalEdit(1, {"member/n1": rotation_value(successor, former, proof, [])}, 1.0), Continuity.SURE)
+        assert [rejected.code for rejected in effects_of(p, Rejected)] == codes

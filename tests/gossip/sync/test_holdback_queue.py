@@ -250,3 +250,14 @@ def test_a_failed_commit_drops_the_own_edits_queued_behind_it(bench: Bench) -> N
     assert bench.holdback.on_failed() == (second,)
     assert bench.holdback.own_pending.total() == 0
     assert bench.commit() == (other,), "independent edits are not affected"
+
+
+def test_an_early_edit_is_accepted_only_if_it_can_be_committed_now():
+    bench, signer = Bench(), Scribe.signing_key("n2")
+    first, second = bench.chain(2)
+    concurrent = Scribe.edit("n2", {"defaults": {}}, bench.clock, life="other")
+    assert not bench.holdback.accept_early(second, signer, lambda _: True), "its predecessor is missing"
+    assert not bench.holdback.accept_early(first, signer, lambda _: False), "it exceeds the quota"
+    assert bench.holdback.accept_early(first, signer, lambda _: True)
+    assert not bench.holdback.accept_early(concurrent, signer, lambda _: True), "a commit is in flight"
+    assert bench.holdback.in_flight == (first,)

@@ -12,9 +12,10 @@ from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot, Vector, covers, dominates, join_clocks, meet_clocks
+from store.replica.compaction import live_edits_at
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
 from store.replica.replica import Admission, Replica
-from tests.support.edits import Scribe
+from tests.support.edits import Scribe, Story
 
 KEYS = ("defaults", "storage/san", "wwid/1", "wwid/2")
 VALUES: st.SearchStrategy[Options | None] = st.none() | st.sampled_from(["1", "2"]).map(lambda v: {"x": v})
@@ -381,3 +382,16 @@ CompactionMachine.TestCase.settings = settings(
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much],
 )
 TestCompaction = CompactionMachine.TestCase
+
+
+def test_a_replaced_value_does_not_return_when_the_edit_that_replaced_it_is_compacted():
+    """The first edit stays in the log for its other key. The resolution replaces only the second edit, which is then removed."""
+    story = Story()
+    first = story.write("f", {"wwid/1": {"x": "old"}, "wwid/2": {}})
+    second = story.write("f", {"wwid/1": {"x": "new"}}, first)
+    resolution = story.write("f", {"wwid/1": {"x": "chosen"}}, second, kind=RESOLVE, covers={"wwid/1": [second.dot]})
+    replica = Scribe.replica(*story.log)
+    replica.apply_compaction(replica.plan_compaction(replica.registers.clock))
+    assert replica.raw(first.dot) and not replica.raw(second.dot)
+    live = live_edits_at(replica.registers.clock, ["wwid/1"], replica.checkpoint, replica._log, ())
+    assert live == {"wwid/1": [resolution.edit]}

@@ -662,3 +662,21 @@ def test_one_of_many_members_is_changed_quickly() -> None:
         replica.commit(Scribe.registration("n1", member, replica.registers.clock))
     assert (time.process_time() - began) / 20 < 0.02
     assert len(replica.registry.active) == limit("members") - 20
+
+
+def test_a_log_that_repeats_an_edit_is_refused():
+    founding = Scribe.founding("n1")
+    change = Scribe.edit("n1", {"defaults": {}}, {Scribe.actor("n1"): 1})
+    with pytest.raises(ValueError, match="already in the log"):
+        Scribe.replica(founding, change, change)
+
+
+def test_a_compacted_log_without_the_admission_of_a_member_is_refused():
+    replica = Scribe.replica(Scribe.founding("n1"))
+    admission = Scribe.registration("n1", Scribe.member("n2"), dict(replica.registers.clock))
+    replica.commit(admission)
+    for changes in ({"member/n2": member_value(Scribe.member("n2")) | {"endpoint": "tcp://moved:7946"}}, {"defaults": None}):
+        replica.commit(Scribe.edit("n1", changes, dict(replica.registers.clock)))
+    replica.apply_compaction(replica.plan_compaction(replica.registers.clock))
+    with pytest.raises(ValueError, match="added a node is missing"):
+        replica.rebuild([signed for signed in replica.edits() if signed != admission], replica.checkpoint)

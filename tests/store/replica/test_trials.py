@@ -126,3 +126,12 @@ def test_an_abort_yields_to_a_concurrent_retirement(story, record, task, winner)
     story.write("b", {LUN: BEFORE} | ({TRIAL_KEY: {"aborted": "t1"}} if record else {}), started)
     registers = Scribe.replica(*story.log).registers
     assert registers.in_conflict(LUN) and registers.value(LUN) == winner
+
+
+@pytest.mark.parametrize(("aborted_changes", "reverted"), [({LUN: BEFORE}, {LUN}), ({}, set())])
+def test_a_disputed_trial_counts_a_key_as_reverted_only_if_the_abort_has_written_it(story, aborted_changes, reverted):
+    started = start(story)
+    story.write("a", {TRIAL_KEY: {"aborted": "t1"}} | aborted_changes, started)
+    story.write("b", {TRIAL_KEY: {"continued": "t1"}}, started)
+    (trial,) = Scribe.replica(*story.log).hold.trials
+    assert (trial.disputed, trial.reverted) == (True, reverted)

@@ -26,3 +26,9 @@ def test_a_path_failure_during_a_reload_does_not_count_as_an_attempt() -> None:
     assert after_load(again, view("ab")) is None
     unhelped = after_load(again, view("b", "a"))
     assert unhelped is not None and next_repair_action(unhelped, view("b", "a")) is RepairAction.WAIT
+
+
+def test_a_map_that_has_gone_or_has_a_new_path_is_not_repaired():
+    owed = PendingRepair(before=table_of(view("ab")), left=table_of(view("a", "b")), queueing="-")
+    assert after_load(owed, None) is None
+    assert next_repair_action(owed, view("a", "bc", failed="c")) is RepairAction.FORGET

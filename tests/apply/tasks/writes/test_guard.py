@@ -2,6 +2,7 @@
 
 import ast
 import contextlib
+import dataclasses
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -14,6 +15,7 @@ from apply.tasks.task import Operation
 from apply.tasks.writes import guard as guard_module
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.lvm import Lvm
+from store.codes.storages import STORAGE_TOOLS_OFF
 from store.errors import PathmeshError
 from tests.apply.tasks.grown_lun import GROWTH, NEW, OLD, OTHER, SHARED, WWID, host_with_grown_lun, install_proxmox, resize
 
@@ -210,3 +212,26 @@ async def test_nvme_paths_pass_with_a_warning(host):
 def test_an_answer_that_equals_the_kernels_cache_can_still_be_another_disk(wwid, answer, expected):
     device = ScsiDevice("sda", "1:0:0:1", "", frozenset(answer), 1, "running", ())
     assert verdict_before_change(wwid, device, Identity(Answer.IDENTIFIED, frozenset(answer))) is expected
+
+
+async def test_nothing_is_written_if_the_map_has_gone_since_the_check(host):
+    write = await checked_resize(host)
+    del host.maps[WWID]
+    with pytest.raises(PathmeshError) as refused:
+        await write.run()
+    assert (refused.value.code, host.lvm.resized) == ("device-missing", [])
+
+
+async def test_a_disk_of_the_group_that_is_no_map_passes_with_a_warning(host):
+    host.lvm.add_volume("/dev/mapper/secret", "CRYPT-1")
+    host.lvm.rows[-1].update(pv_uuid="second")
+    [warning] = (await checked_resize(host)).warnings
+    assert "/dev/mapper/secret was not verified" in warning
+
+
+async def test_no_group_is_created_on_a_lun_whose_contents_cannot_be_probed(host):
+    without_programs = dataclasses.replace(host.task_host(), programs=None)
+    guard = WriteGuard(host=without_programs, wwid=WWID, name="pool", inspect_everywhere=host.inspect_everywhere)
+    with pytest.raises(PathmeshError) as refused:
+        await guard.create_group(Lvm(host.lvm, host.root), "new", "/dev/mapper/pool", autoactivate=False, overwrite_unknown_data=True)
+    assert refused.value.code == STORAGE_TOOLS_OFF

@@ -150,3 +150,8 @@ async def test_the_refusal_names_the_node_that_has_the_guest(host, users_in, own
     with pytest.raises(LunInUse) as caught:
         check_users({"n1": users_in(WWID, await host.inspect())}, lun="old", writer="n1", ignored=())
     assert caught.value.code == code and f"disk on {owner}: " in caught.value.message
+
+
+def test_a_node_without_an_answer_may_use_the_contents():
+    users = all_users(WWID, "it is unreachable")
+    assert (users.known, users.unknown) == (False, ["it is unreachable"])

@@ -5,7 +5,15 @@ import pytest
 
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
-from store.replica.auth.key_rotation import ballot, curve_key_of, possession_message, replacement_value, rotation_value, successor_actor
+from store.replica.auth.key_rotation import (
+    CURVE_PROOF,
+    ballot,
+    curve_key_of,
+    possession_message,
+    replacement_value,
+    rotation_value,
+    successor_actor,
+)
 from store.replica.auth.members import Role
 from store.replica.replica import Admission
 from tests.support.edits import Scribe, Story
@@ -108,3 +116,10 @@ def test_electing_an_admin_needs_a_majority_of_at_least_three_members(members, v
     s = Story(**dict.fromkeys(members[1:], "observer"))
     verdict = s.replica().admit(s.write("o", rotation("o", Role.ADMIN, voters=voters, members=asked)[1]))
     assert verdict is (Admission.READY if taken else Admission.REFUSED)
+
+
+def test_a_proof_that_is_not_hexadecimal_is_refused():
+    s = Story(e="editor")
+    _, changes = rotation("e", Role.EDITOR)
+    changes["member/e"][CURVE_PROOF] = "no number"
+    assert s.replica().admit(s.write("e", changes)) is Admission.REFUSED

@@ -6,6 +6,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
+from store.replica.auth.authorization import proven_removal
+from store.replica.auth.key_rotation import replacement_value
 from store.replica.auth.members import MemberState, Role, member_value, retirement_value
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
 from store.replica.feature_level import LEVEL_KEY, level_value
@@ -171,3 +173,32 @@ def test_revocation_is_independent_of_order_and_compaction(random):
         waiting.remove(signed)
     restarted = collecting.rebuild(collecting.edits(), collecting.checkpoint)
     assert s.shown(Scribe.replica(*s.log)) == s.shown(collecting) == s.shown(restarted) == s.shown(s.by_snapshot(collecting))
+
+
+def test_replacing_a_key_that_was_never_admitted_revokes_nothing():
+    s = Story(t="editor")
+    s.write("f", {"member/n": replacement_value(Scribe.member("n"), Scribe.actor("stranger"))})
+    s.write("t", {LUN: GOOD})
+    assert (active(s.replica()), s.replica().registers.value(LUN)) == ("fnt", GOOD)
+
+
+def test_a_member_cannot_make_its_own_retirement_too_large():
+    for size, is_kept in ((1, True), (limit("registration_bytes") + 1, False)):
+        member = msgspec.structs.replace(Scribe.member("t"), more=(("pad", "x" * size),))
+        assert ("pad" in retirement_value(member, evicted=True)) == is_kept
+
+
+def test_a_member_that_has_left_cannot_fill_the_log_by_leaving_again():
+    s = Story(2, t="editor")
+    left = {"member/t": member_value(Scribe.member("t", Role.EDITOR, MemberState.LEFT))}
+    first = s.write("t", left)
+    s.write("t", left, first)
+    assert [revocation.edit.dot for revocation in s.replica().authors_copy().revocations_of(Scribe.actor("t"))] == [first.dot]
+
+
+@pytest.mark.parametrize(("author", "signer", "is_proven"), [("f", "f", True), ("f", "e", False), ("e", "e", False), ("x", "x", False)])
+def test_only_the_signature_of_an_admin_proves_a_removal(author, signer, is_proven):
+    s = Story(e="editor", t="editor")
+    table = s.replica().authors_copy()
+    eviction = s.write(author, {"member/t": retirement_value(Scribe.member("t"), evicted=True)}, signer=signer)
+    assert (proven_removal(table, [eviction], Scribe.actor("t"), Scribe.verify) is not None) == is_proven

@@ -1,0 +1,209 @@
+"""Guards of an apply whose moments a simulated multipathd cannot produce reliably. Each part runs alone, with a scripted daemon."""
+
+import dataclasses
+from types import SimpleNamespace
+
+import pytest
+
+from apply.config.model import Lun
+from apply.files.host_paths import HostPaths
+from apply.multipathd.client import DaemonDown, DaemonTimeout
+from apply.multipathd.control import DaemonControl, DaemonTiming, ReconfigureFailed, ReconfigurePending
+from apply.multipathd.map_states import MapState, MapStates, PathState
+from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
+from apply.reconcile.attempt import Attempt
+from apply.reconcile.host import ReconcileHost
+from apply.reconcile.journal import Journal, JournalState
+from apply.reconcile.maps.missing import MissingMaps
+from apply.reconcile.maps.reconfigure_guard import MapGuard
+from apply.reconcile.maps.side_effects import side_effects
+from apply.reconcile.names.keeper import NameKeeper
+from apply.reconcile.plan import PlanHold, ReconcilePlan
+from apply.reconcile.preflight import preflight_errors
+from apply.reconcile.reconciler import Reconciler
+from apply.reconcile.steps import ReconcileSteps
+from apply.syntax.reader import read_conf
+from store.codes.finding import Finding
+from store.codes.host import MAP_AT_RISK
+from store.errors import MonitorModeError, UnavailableError
+from store.kv import MemoryRecords
+from tests.apply.reconcile.restartable_host import A, B, desired
+
+pytestmark = pytest.mark.anyio
+
+DATA = Lun(A, "data")
+QUEUEING_MAP = MapState("data", "dm-0", 1 << 20, "on", queues=True, active_paths=1, queued_seconds=0, read_only=False)
+PATHS = {A: {"sda": PathState(1 << 20)}}
+
+
+class ScriptedDaemon:
+    """A daemon that shows `live` and `states`, or raises `error`, and records the maps that it is to add."""
+
+    def __init__(self, live=None, states=None, error=None):
+        self.last = live
+        self.states = states
+        self.error = error
+        self.added = []
+
+    async def read(self):
+        if self.error:
+            raise self.error
+        return self.last
+
+    async def read_map_states(self):
+        await self.read()
+        return self.states
+
+    async def poll_until(self, check, _acceptable):
+        return check(await self.read())
+
+    async def add_map(self, wwid):
+        self.added.append(wwid)
+
+
+def snapshot(names, defaults=""):
+    """Return a snapshot with these maps, in which the LUN `A` has a path."""
+    maps = tuple(Map(uuid=wwid, name=name) for wwid, name in names.items())
+    paths = {A: LunPaths(A, {"sda": "0:0:0:1"}, A in names, "", "", None)}
+    return DaemonSnapshot(7, read_conf(f"defaults {{\n{defaults}\n}}\n"), Topology(maps), paths)
+
+
+def new_attempt(*luns, **progress):
+    plan = ReconcilePlan({}, (), (), (), {}, (), PlanHold.NOTHING)
+    names = {lun.wwid: lun.alias for lun in luns}
+    return dataclasses.replace(Attempt(desired(*luns), JournalState(), plan, names, {}, force=False), **progress)
+
+
+def steps_with(**parts):
+    unused = {field.name: None for field in dataclasses.fields(ReconcileSteps) if field.init}
+    return ReconcileSteps(**unused | parts)
+
+
+def map_guard(daemon, stale_paths=None):
+    return MapGuard(daemon, MemoryRecords(), None, None, lambda: 0.0, "n1", stale_paths)
+
+
+@pytest.fixture
+def paths(tmp_path):
+    return HostPaths(tmp_path / "multipath", tmp_path / "state", tmp_path / "mapper", tmp_path / "sys", tmp_path)
+
+
+# -- before the first write ---------------------------------------------------------------------------------------------
+
+
+async def test_the_reconciler_of_a_read_only_host_does_not_begin(paths, tmp_path):
+    host = ReconcileHost(in_use=None, read_only=True)
+    reconciler = Reconciler(paths, DaemonControl(None, DaemonTiming()), MemoryRecords(), host=host)
+    for write in (reconciler.recover, lambda: reconciler.converge(desired(DATA))):
+        with pytest.raises(MonitorModeError):
+            await write()
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("defaults", "fates"),
+    [
+        ("find_multipaths strict", []),
+        ("find_multipaths strict\nuser_friendly_names yes", ["renamed"]),
+        ("find_multipaths greedy", ["removed"]),
+    ],
+)
+async def test_an_unmanaged_map_that_the_files_do_not_preserve_forbids_the_write(paths, defaults, fates):
+    live = snapshot({A: "data", B: "mpathb"}, defaults)
+    errors = await preflight_errors(new_attempt(DATA), live, paths, None, accept_renames=False)
+    assert len(errors) == len(fates)
+    for error, fate in zip(errors, fates, strict=True):
+        assert error.code == "foreign-map-affected" and fate in error.message and "mpathb" in error.message
+
+
+def test_no_name_is_predicted_from_a_bindings_file_that_cannot_be_read(paths):
+    keeper = NameKeeper(paths, None, None, lambda: 0.0, accept_renames=False)
+    paths.conf_dir.mkdir(parents=True)
+    (paths.conf_dir / "local.conf").write_text("defaults {\nuser_friendly_names yes\n}\n")
+    live = snapshot({A: "mpatha"})
+    assert keeper._next_names(live, {}, live.names) == {A: ""}, "without the file, the next name is unknown"
+    paths.bindings.mkdir()
+    with pytest.raises(UnavailableError) as refused:
+        keeper._next_names(live, {}, live.names)
+    assert refused.value.code == "foreign-map-affected"
+
+
+# -- the files and the reconfigure ----------------------------------------------------------------------------------------
+
+
+async def test_a_daemon_that_is_too_slow_for_the_last_check_postpones_the_reconfigure():
+    with pytest.raises(ReconfigurePending):
+        await map_guard(ScriptedDaemon(error=DaemonTimeout("no reply"))).before(new_attempt(DATA))
+
+
+async def test_an_alias_moves_to_another_lun_only_after_its_map_has_released_it():
+    attempt = new_attempt(DATA, Lun(B, "other"), before=snapshot({A: "other", B: "data"}))
+    await steps_with(daemon=ScriptedDaemon(snapshot({A: A, B: B})))._wait_for_freed_names(attempt)
+    with pytest.raises(ReconfigureFailed):
+        await steps_with(daemon=ScriptedDaemon(attempt.before))._wait_for_freed_names(attempt)
+
+
+async def test_a_rollback_restores_the_files_although_the_daemon_has_ended():
+    restored = []
+    steps = steps_with(daemon=ScriptedDaemon(error=DaemonDown("gone")), dropins=SimpleNamespace(restore=restored.append))
+    attempt = new_attempt(DATA, saved=desired(Lun(A, "former")).rendered.files, has_reconfigured=True)
+
+    async def reload(_):
+        raise DaemonDown("gone")
+
+    steps.failpoint = lambda _: None
+    steps.reload = reload
+    with pytest.raises(DaemonDown):
+        await steps.restore(attempt)
+    assert restored == [attempt.saved]
+
+
+@pytest.mark.parametrize(
+    ("progress", "is_restored"),
+    [({}, True), ({"has_reconfigured": True}, False), ({"records": JournalState(Journal("interrupted", {}))}, False)],
+)
+async def test_new_names_are_withdrawn_only_if_the_daemon_cannot_have_read_them(progress, is_restored):
+    restored = []
+    await steps_with(dropins=SimpleNamespace(restore=restored.append)).withdraw_names(new_attempt(DATA, **progress))
+    assert bool(restored) == is_restored
+
+
+# -- afterwards -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("states", "is_stale", "added"),
+    [
+        (MapStates({}, PATHS), False, [A]),
+        (MapStates({}, PATHS), True, []),
+        (MapStates({A: QUEUEING_MAP}, PATHS), False, []),
+        (MapStates({}, {}), False, []),
+    ],
+    ids=["missing", "stale paths", "created meanwhile", "paths gone meanwhile"],
+)
+async def test_a_missing_map_is_created_only_on_paths_that_still_lead_to_its_lun(states, is_stale, added):
+    stale = {A: Finding(MAP_AT_RISK, "another disk answers")} if is_stale else {}
+
+    async def stale_paths(*_):
+        return stale
+
+    daemon = ScriptedDaemon(snapshot({}), states)
+    result = await MissingMaps(daemon, map_guard(daemon, stale_paths), None, "n1").create([A])
+    assert (daemon.added, result) == (added, (bool(added), stale))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "codes"),
+    [
+        ({}, {"read_only": True}, ["map-harmed"]),
+        ({"read_only": True}, {}, ["map-changed"]),
+        ({"queueing": "5 chk"}, {"queueing": "off", "queues": False}, ["map-harmed"]),
+        ({"queueing": "5 chk"}, {"queueing": "off", "queues": False, "active_paths": 0}, []),
+        ({"queueing": "off", "queues": False, "active_paths": 0}, {"queueing": "9 sec", "active_paths": 0}, ["map-changed"]),
+        ({"queueing": "off", "queues": False, "active_paths": 0}, {"queueing": "5 chk"}, []),
+    ],
+    ids=["read-only", "writable", "queueing lost", "retries ran out", "retries restarted", "a path returned"],
+)
+def test_a_change_of_access_or_queueing_is_reported_unless_the_paths_explain_it(before, after, codes):
+    snapshots = [MapStates({A: QUEUEING_MAP._replace(**fields)}, PATHS) for fields in (before, after)]
+    assert [note.code for note in side_effects(new_attempt(DATA), *snapshots)] == codes
