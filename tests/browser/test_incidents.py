@@ -120,20 +120,19 @@ def test_no_axis_label_is_clipped_when_the_screen_narrows(site: tuple[Cluster, S
 
 def test_the_pause_between_two_failures_is_not_filled(cluster: Cluster, visit: Any, accessible: Any) -> None:
     now = time.time()
-
-    def with_two_failures(route: Route) -> None:
-        times = [format_timestamp(now - 60 * minutes) for minutes in (50, 45, 20, 10)]
-        periods = [{"start": times[0], "end": times[1]}, {"start": times[2], "end": times[3]}]
-        line = detail_json(sample_incident(now - 3000, 2400, "controller CT0", {}), "n1") | {"failures": 2, "down_periods": periods}
-        route.fulfill(json=route.fetch().json() | {"incidents": [line], "unobserved": []})
-
+    times = [format_timestamp(now - 60 * minutes) for minutes in (50, 45, 20, 10)]
+    periods = [{"start": times[0], "end": times[1]}, {"start": times[2], "end": times[3]}]
+    line = detail_json(sample_incident(now - 3000, 2400, "controller CT0", {}), "n1") | {"failures": 2, "down_periods": periods}
     page = visit(cluster.nodes[0]).page
-    page.route("**/v1/incidents?*", with_two_failures)
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(json=route.fetch().json() | {"incidents": [line], "unobserved": []}))
     page.evaluate("location.hash = '#/incidents?range=hour'")
     bar = page.locator(".timeline-bar")
     expect(bar).to_have_css("background-color", "rgba(0, 0, 0, 0)")
-    whole = bar.bounding_box()
-    boxes = [segment.bounding_box() for segment in bar.locator(".timeline-failures > span").all()]
-    minutes = [round(40 * (x - whole["x"]) / whole["width"]) for box in boxes for x in (box["x"], box["x"] + box["width"])]
-    assert minutes == [0, 5, 30, 40]
+    # Each refresh replaces the segments, so all are measured in one call.
+    edges_in_minutes = """(bar) => {
+        const whole = bar.getBoundingClientRect();
+        const boxes = [...bar.querySelectorAll(".timeline-failures > span")].map((segment) => segment.getBoundingClientRect());
+        return boxes.flatMap(({ left, right }) => [left, right]).map((x) => Math.round((40 * (x - whole.left)) / whole.width));
+    }"""
+    assert bar.evaluate(edges_in_minutes) == [0, 5, 30, 40]
     accessible(page)
