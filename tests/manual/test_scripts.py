@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from scripts.cluster.nodes import Cluster, running, wait_for
+from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, write_luns
 from scripts.manual.pages import ROOT
@@ -23,6 +23,13 @@ PATHMESH = Path(sys.executable).with_name("pathmesh")
 LUN_ROUTE = f"/v1/config/wwids/{LUN_A}"
 
 
+def has_healthy_lun(viewer: Node) -> bool:
+    is_applied = viewer.get("/v1/rollout")["done"]
+    rows = viewer.get("/v1/matrix")["resources"]
+    states = [cell["state"] for row in rows if row["id"] == LUN_A for cell in row["nodes"].values()]
+    return is_applied and states == ["healthy", "healthy"]
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path_factory.mktemp("scripts"), 2)
@@ -30,6 +37,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         write_luns(node)
     with running(cluster):
         cluster.nodes[0].run("lun", "add", LUN_A, "--alias", "vmpool-a")
+        # The check is already OK before the nodes apply the change.
+        wait_for("both nodes have applied the change and report the LUN", lambda: has_healthy_lun(cluster.nodes[0]))
         yield cluster
 
 
@@ -80,12 +89,7 @@ def test_a_sound_cluster_passes(shell: Shell) -> None:
     assert shell.run(AGREE) == (0, "All nodes have the same changes.\n")
 
 
-def test_the_query_names_each_lun_on_each_node(cluster: Cluster, shell: Shell) -> None:
-    def states():
-        rows = cluster.nodes[0].get("/v1/matrix")["resources"]
-        return [cell["state"] for row in rows if row["id"] == LUN_A for cell in row["nodes"].values()]
-
-    wait_for("both nodes have reported the LUN", lambda: states() == ["healthy", "healthy"])
+def test_the_query_names_each_lun_on_each_node(shell: Shell) -> None:
     status, lines = shell.run(QUERY)
     assert status == 0
     assert {"vmpool-a n1 healthy", "vmpool-a n2 healthy"} <= set(lines.splitlines())
