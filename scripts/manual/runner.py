@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from scripts.cluster.patience import patient
 from scripts.manual.output import matches, matches_in_any_order, refreshed
 from scripts.manual.pages import Excerpt, PageError, Step
 
@@ -18,10 +19,13 @@ RETRY_INTERVAL_SECONDS = 1.0
 def run_page(excerpt: Excerpt, run: Run, *, retry_seconds: float = 30.0) -> None:
     """Run all steps of a page or of a part of it. Raises PageError at the first step with the wrong exit status or output.
 
-    A command that only reads is repeated for up to `retry_seconds`, because the reader also waits for the cluster.
+    A command that only reads is repeated for up to `retry_seconds`, because the reader also waits for the cluster. That time is
+    multiplied by the patience, except in a refresh, where it runs out for each outdated output.
     """
     page = excerpt.path
     refresh = bool(os.environ.get(REFRESH_VARIABLE))
+    if not refresh:
+        retry_seconds = patient(retry_seconds)
     placeholders: dict[str, str] = {}
     outdated: list[tuple[Step, str]] = []
     try:

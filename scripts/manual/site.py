@@ -10,6 +10,7 @@ import subprocess
 from pathlib import Path
 
 from scripts.cluster.nodes import PATHMESH, Node
+from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B, write_luns
 from scripts.manual.pages import LOCAL
 
@@ -76,7 +77,7 @@ class Site:
             stderr=subprocess.STDOUT,
             text=True,
             env=_ENVIRONMENT,
-            timeout=COMMAND_SECONDS,
+            timeout=patient(COMMAND_SECONDS),
             process_group=self._switch.pid,
             check=False,
         )

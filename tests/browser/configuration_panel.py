@@ -6,6 +6,7 @@ from typing import Any
 from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Node
+from scripts.cluster.patience import patient
 
 STALE = r"status of 412"
 DEVICE = 'devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "FlashArray"\n\t\tno_path_retry 7\n\t}\n}\n'
@@ -54,7 +55,7 @@ class Held:
 
     def wait(self) -> None:
         expect(self.page.locator(".save-bar button[type=submit]")).to_have_text("Saving …")
-        for _ in range(100):
+        for _ in range(round(patient(100))):
             if self.routes:
                 return
             self.page.wait_for_timeout(50)
