@@ -223,11 +223,6 @@ class LunFile:
         return True
 
 
-def parse_luns(content: bytes, file: Path) -> tuple[LunSpec, ...]:
-    """Return the LUNs that the file's content describes. See `parse_host`."""
-    return parse_host(content, file)[0]
-
-
 def parse_host(content: bytes, file: Path) -> tuple[tuple[LunSpec, ...], ReleaseQuirks, tuple[HostPortSpec, ...]]:
     """Parse and validate the file. A `UsageError` names the file and the field, such as `lun[0].path[1].state`."""
     try:

@@ -19,22 +19,21 @@ from dataclasses import dataclass, field
 import msgspec
 
 from gossip.engine import Engine
-from gossip.events import EngineEffect, EngineEvent, RandomSource
-from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
+from gossip.events import EngineEvent, RandomSource
+from gossip.recording.encoding import RecordedHealth, event_to_record
 from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import MessageReceived, PeerUp
-from store.health.storage_format import decode_stream, encode_stream
+from store.health.storage_format import encode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.auth.members import Member
-from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
-from store.replica.edits import Verify, decode_edit
+from store.replica.checkpoint import encode_checkpoint
 from store.replica.replica import Replica
 
 RECORDING_VERSION = 1
-_MAGIC = "pathmesh-recording"
+RECORDING_MAGIC = "pathmesh-recording"
 _INPUT_BYTES = 200
 """Upper bound on the memory overhead of one input, in bytes."""
 _HEALTH_DIVISOR = 8
@@ -42,10 +41,6 @@ _HEALTH_DIVISOR = 8
 _MIN_IMAGE_INTERVAL_MS = 10_000
 """Minimum interval between two images. During a flood of events, the segment ends early instead."""
 _TAG_BYTES = 12
-
-
-class RecordingError(ValueError):
-    """The bytes are not a recording that this version can read."""
 
 
 class EngineOptions(msgspec.Struct, frozen=True):
@@ -80,27 +75,6 @@ class EngineImage(msgspec.Struct, frozen=True):
     def sign(self, body: bytes) -> bytes:
         """Return the recorded 64-byte signature of the body, or an invalid one if the node never signed it."""
         return self.signatures.get(_tag(body)) or hashlib.sha512(body).digest()
-
-
-def start_from_image(image: EngineImage, random: RandomSource, verify: Verify) -> tuple[Engine, list[EngineEffect]]:
-    """Start an engine from an image, and return it with its initial effects. `random` is reset to the recorded state.
-
-    Raises RecordingError if the image is damaged.
-    """
-    random.setstate(image.random)
-    try:
-        base = decode_checkpoint(image.base) if image.base is not None else None
-        replica = Replica(image.cluster_id, verify, [decode_edit(raw) for raw in image.log], base)
-        streams = {name: decode_stream(row, image.now_ms) for name, row in image.streams.items()}
-    except ValueError as error:
-        raise RecordingError(f"the recorded initial state is damaged: {error}") from None
-    identity = EngineIdentity(image.name, image.actor, image.epoch, image.boot_nonce, image.sign, verify, image.bootstrap, image.restored)
-    options = image.options
-    engine = Engine(
-        identity, replica, streams, random, image.now_ms,
-        pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms, compact_after_edits=options.collect_edits,
-    )  # fmt: skip
-    return engine, engine.start(image.now_ms if image.start_ms is None else image.start_ms)
 
 
 def initial_image(
@@ -157,7 +131,9 @@ class _StoredSegment(msgspec.Struct, frozen=True, array_like=True):
     inputs: list[RecordedInput]
 
 
-class _File(msgspec.Struct, frozen=True, array_like=True):
+class RecordingFile(msgspec.Struct, frozen=True, array_like=True):
+    """A dumped recording. The agent never reads one: that is done by `scripts/simulation/recordings.py`."""
+
     magic: str
     version: int
     segments: list[_StoredSegment]
@@ -227,7 +203,7 @@ class Recording:
         return sign_and_record
 
     def dump(self) -> bytes:
-        """Serialize the recording in the format that `load_recording` reads."""
+        """Serialize the recording as a `RecordingFile`."""
         segments = [
             _StoredSegment(
                 msgspec.structs.replace(segment.image, signatures=segment.signatures, start_ms=segment.start_ms),
@@ -235,27 +211,9 @@ class Recording:
             )
             for segment in self._segments
         ]
-        return msgspec.msgpack.encode(_File(_MAGIC, RECORDING_VERSION, segments))
+        return msgspec.msgpack.encode(RecordingFile(RECORDING_MAGIC, RECORDING_VERSION, segments))
 
     def _append(self, segment: _Segment, event: EngineEvent, now_ms: int) -> None:
         record, size = event_to_record(event, segment.health, self._max_health_bytes)
         segment.inputs.append((now_ms, record))
         segment.bytes += size + _INPUT_BYTES
-
-
-def load_recording(data: bytes) -> list[tuple[EngineImage, list[tuple[int, EngineEvent]]]]:
-    """Return each segment's image and timestamped events, oldest first. Raises RecordingError if the data is not a valid recording."""
-    try:
-        file = msgspec.msgpack.decode(data, type=_File)
-        if (file.magic, file.version) != (_MAGIC, RECORDING_VERSION):
-            raise RecordingError(f"the file is not a recording of version {RECORDING_VERSION}")
-        return [(segment.image, _decode_events(segment.inputs)) for segment in file.segments]
-    except RecordingError:
-        raise
-    except (msgspec.MsgspecError, ValueError, KeyError, TypeError, RecursionError) as error:
-        raise RecordingError(f"not a recording: {error}") from None
-
-
-def _decode_events(inputs: Iterable[RecordedInput]) -> list[tuple[int, EngineEvent]]:
-    health: RecordedHealth = {}
-    return [(recorded.at_ms, record_to_event(recorded.kind, recorded.body, health)) for recorded in inputs]

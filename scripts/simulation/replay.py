@@ -24,8 +24,9 @@ from gossip.events import (
     Send,
     SetEpoch,
 )
-from gossip.recording.recorder import EngineImage, RecordingError, load_recording, start_from_image
+from gossip.recording.recorder import EngineImage
 from gossip.wire.ed25519 import verify_signature
+from scripts.simulation.recordings import RecordingError, load_recording, start_from_image
 from scripts.simulation.world.trace import LEGEND, RunTrace, describe_traced_event
 from store.codes.finding import Finding
 from store.replica.edits import Verify

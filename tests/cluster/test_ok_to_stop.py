@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from apply.simulated.lun_file import parse_luns
+from apply.simulated.lun_file import parse_host
 from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.san import SimulatedSan
 
@@ -44,7 +44,7 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
 
             # No periodic scan is due, so only the request can reveal this user.
             original, header = n2.luns.read_text(), f'wwid = "{san.wwids["vm-01"]}"\n'
-            dev = parse_luns(original.encode(), n2.luns)[0].paths[0].dev
+            dev = parse_host(original.encode(), n2.luns)[0][0].paths[0].dev
             n2.luns.write_text(original.replace(header, f'{header}direct = "{dev}"\nopen = true\n'))
             n2.ask_host("show daemon")  # the simulator reads its file at each command
             processes = Path(f"{n2.host_socket}.host/proc")

@@ -25,13 +25,14 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.recording.recorder import EngineImage, EngineOptions, Recording, initial_image, load_recording
+from gossip.recording.recorder import EngineImage, EngineOptions, Recording, initial_image
 from gossip.runner import aligned_delay, boottime_ms
 from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Ping, WireMessage
 from gossip.wire.transport import Frames, MessageReceived, PeerUp
 from scripts.cluster.patience import patient
+from scripts.simulation.recordings import load_recording
 from store.codes.finding import Finding
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell

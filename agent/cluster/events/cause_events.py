@@ -27,7 +27,9 @@ from store.codes.maps import RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, needs_action
 from store.health.matrix import CellState, RollUp
 
-BEGAN, CHANGED, ENDED = CAUSE_KINDS = ("cause-began", "cause-changed", "cause-ended")
+BEGAN = "cause-began"
+CHANGED = "cause-changed"
+ENDED = "cause-ended"
 SETTLE_SECONDS = 2.0
 """How long a cause must stay the same before it is logged. The nodes' reports of one fault do not arrive together."""
 RECOVERY_SECONDS = 60.0

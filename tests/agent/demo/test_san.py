@@ -14,7 +14,7 @@ from agent.demo.setups.catalogue import SETUPS
 from apply import simulated
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.simulated import lun_file
-from apply.simulated.lun_file import parse_luns
+from apply.simulated.lun_file import parse_host
 from apply.simulated.multipathd import config_files
 from scripts.cluster import demo, san_faults
 from store.errors import UsageError
@@ -34,7 +34,7 @@ def written(directory, setup, *faults):
 def working_paths(directory):
     """Return the number of working paths of n1's first LUN."""
     file = directory / "n1/luns.toml"
-    if luns := parse_luns(file.read_bytes(), file):
+    if luns := parse_host(file.read_bytes(), file)[0]:
         return sum(path.state.usable for path in luns[0].paths)
     (subsystem,) = NvmeSysfs(directory / "n1/multipathd.sock.host/sys").scan().subsystems
     return sum(controller.state == "live" for controller in subsystem.controllers)
@@ -50,7 +50,7 @@ def test_a_setup_has_the_paths_that_the_manual_lists(tmp_path, setup):
 def test_the_file_of_a_simulated_host_is_described():
     text = MANUAL.read_text()
     [example] = re.findall(r"(?s)```toml\n(.*?)```", text)
-    [lun] = parse_luns(example.encode(), MANUAL)
+    [lun] = parse_host(example.encode(), MANUAL)[0]
     assert [path.state.usable for path in lun.paths] == [True, False] and lun.users.guests[0].name == "db1"
     fields = {*lun_file._LUN_FIELDS, *lun_file._PATH_FIELDS, *lun_file._GUEST_FIELDS, *lun_file._PORT_FIELDS} - {"path", "guest"}
     assert {*fields, *lun_file.STATE_WORDS, *lun_file.FAULTS} <= set(re.findall(r"[\w-]+", simulated.__doc__))
@@ -101,7 +101,7 @@ def test_moving_ports_fail_and_then_return(tmp_path, monkeypatch):
 def test_the_agents_poll_in_each_phase_of_a_failure_and_a_return(tmp_path, monkeypatch):
     def poll(client):
         file = tmp_path / "n1/luns.toml"
-        polled.append(parse_luns(file.read_bytes(), file)[0].paths[0].phase.value)
+        polled.append(parse_host(file.read_bytes(), file)[0][0].paths[0].phase.value)
         return True
 
     written(tmp_path, "pure-fc")

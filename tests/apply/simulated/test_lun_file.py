@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, parse_luns
+from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, parse_host
 from store.errors import UsageError
 
 LUN = 'wwid = "w"\nvendor = "V"\nproduct = "P"\nrev = "1"\nsize_bytes = 1024\n'
@@ -133,15 +133,15 @@ def test_a_bad_content_is_reported_once(tmp_path: Path) -> None:
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 def test_windows_encodings_give_the_same_result(encoding: str) -> None:
     text = f"# Köln\n[[lun]]\n{LUN}"
-    assert parse_luns(text.replace("\n", "\r\n").encode(encoding), Path("f")) == parse_luns(text.encode(), Path("f"))
+    assert parse_host(text.replace("\n", "\r\n").encode(encoding), Path("f")) == parse_host(text.encode(), Path("f"))
     with pytest.raises(UsageError, match="f: line 2, column 9: byte 0xf6 is not UTF-8"):
-        parse_luns(b"[[lun]]\nwwid = '\xf6'\n", Path("f"))
+        parse_host(b"[[lun]]\nwwid = '\xf6'\n", Path("f"))
 
 
 @given(st.binary(max_size=200))
 def test_arbitrary_content_raises_only_a_usage_error(content: bytes) -> None:
     try:
-        parse_luns(content, Path("f"))
+        parse_host(content, Path("f"))
     except UsageError as error:
         assert "\n" not in error.message
 

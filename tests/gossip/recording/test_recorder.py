@@ -27,19 +27,11 @@ from gossip.events import (
     Tick,
 )
 from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
-from gossip.recording.recorder import (
-    EngineImage,
-    EngineOptions,
-    Recording,
-    RecordingError,
-    initial_image,
-    load_recording,
-    running_image,
-    start_from_image,
-)
+from gossip.recording.recorder import EngineImage, EngineOptions, Recording, initial_image, running_image
 from gossip.state import EngineIdentity
 from gossip.wire.messages import Delta, Digest, Hello, Ping
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
+from scripts.simulation.recordings import RecordingError, load_recording, start_from_image
 from store.health.cells import Cell
 from store.health.streams import HealthStream
 from store.limits import limit

@@ -6,9 +6,9 @@ from typing import Any
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
 from gossip.events import Committed, LocalEdit, LocalSnapshot
-from gossip.recording.recorder import load_recording, start_from_image
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
+from scripts.simulation.recordings import load_recording, start_from_image
 from store.health.cells import Cell
 
 

@@ -13,7 +13,7 @@ import pytest
 from agent.base.access.usernames import acting_for
 from agent.cluster.events import direct_use_events, pacing
 from agent.cluster.events import producer as event_sources
-from agent.cluster.events.cause_events import CAUSE_KINDS
+from agent.cluster.events.cause_events import BEGAN, CHANGED, ENDED
 from agent.cluster.events.flap_damping import FLAP_CHANGES
 from agent.cluster.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.cluster.events.log import EventLog
@@ -562,7 +562,7 @@ def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
         re.findall(r'"(late-edit)" if late else "(?:edit)"', source)
     )
     logged |= {"edit", *event_sources._MATRIX_KINDS, AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
-    assert logged.union(CAUSE_KINDS, TASK_KINDS) == set(EVENT_KINDS)
+    assert logged.union((BEGAN, CHANGED, ENDED), TASK_KINDS) == set(EVENT_KINDS)
 
 
 async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: Any) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from apply.host.io_counters import DiskStats, KernelIoCounters
-from apply.simulated.lun_file import parse_luns
+from apply.simulated.lun_file import parse_host
 from apply.simulated.tree.io_counters import IoCounters
 from store.errors import UsageError
 from tests.apply.health.maps.views import W
@@ -38,7 +38,7 @@ async def test_an_erring_path_is_named(tmp_path: Path, fields: str) -> None:
 def test_counters_stand_still_on_a_failed_path_and_restart_with_a_new_device(tmp_path: Path) -> None:
     tree, counters, seen = IoCounters(tmp_path / "io"), KernelIoCounters(tmp_path / "io"), []
     for step, fields in enumerate(["", 'state = "faulty"', "", None, ""]):
-        tree.update(parse_luns(lun_file(fields).encode(), tmp_path), {}, 10.0 * step)
+        tree.update(parse_host(lun_file(fields).encode(), tmp_path)[0], {}, 10.0 * step)
         table = counters.disk_stats()
         seen.append(table and table.get("sdb"))
     assert seen == [DiskStats(0, 0, 0, 0), DiskStats(500, 500, 0, 0, 4000), DiskStats(500, 500, 0, 0, 4000), None, DiskStats(0, 0, 0, 0)]
@@ -46,4 +46,4 @@ def test_counters_stand_still_on_a_failed_path_and_restart_with_a_new_device(tmp
 
 def test_an_invalid_latency_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"lun\[0\].path\[1\].latency_ms: must be an integer"):
-        parse_luns(lun_file("latency_ms = -1").encode(), tmp_path)
+        parse_host(lun_file("latency_ms = -1").encode(), tmp_path)
