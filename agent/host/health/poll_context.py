@@ -1,7 +1,7 @@
 """The inputs of a health poll that come from the rest of the agent: the configuration, the peers, the tasks and the users of maps."""
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from typing import Protocol
 
@@ -10,10 +10,10 @@ import msgspec
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.timers import boot_id
-from agent.host.health.needed_luns import needed_luns
 from agent.host.health.peer_path_counts import PeerPathCounts
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
+from apply.config.expected_nodes import ProxmoxUsers, storage_nodes
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
 from apply.health.collect import parse_acceptance
@@ -127,3 +127,20 @@ class PollContextBuilder:
                     acceptance = msgspec.structs.replace(acceptance, expires=period.expires)
                 acceptances[key.removeprefix(prefix)] = acceptance
         return acceptances
+
+
+def needed_luns(node: str, model: Model, proxmox: ProxmoxUsers, uses: Mapping[str, Collection[str]]) -> frozenset[str]:
+    """Return the WWIDs of the LUNs behind this node's storages, including those of Proxmox VE. `uses` are the maps' users by WWID.
+
+    The disappearance of such a LUN is never a clean detach, even if it is not configured.
+    """
+    needed = {wwid for wwid, storages in proxmox.items() if any(node in nodes.reporting for nodes in storages.values())}
+    groups = set()
+    for storage in model.storages.values():
+        if storage.enabled and storage_nodes(storage, model, (node,)):
+            needed.update(storage.wwids or (), storage.base[1:] if storage.base else ())
+            if "vgname" in storage.options:
+                groups.add(f"pv:{storage.options['vgname']}")
+    if groups:
+        needed.update(wwid for wwid, map_uses in uses.items() if not groups.isdisjoint(map_uses))
+    return frozenset(needed)

@@ -5,14 +5,17 @@ from dataclasses import replace
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.remote_usage import remote_volume_groups
+from agent.cluster.view.reported_cells import ReportedCells
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
-from agent.host.storage.volume_history import volume_history
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.mounts import NeededLunFacts
 from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
+from apply.volumes.boot.origins import PHYSICAL_VOLUME
 from apply.volumes.usage import HostUsage
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell
-from store.health.cells import Cell
+from store.health.cells import AUDIT_FACTS, Cell
 
 
 class VolumeGroups:
@@ -60,3 +63,20 @@ class VolumeGroups:
         if lvm_state.report is None or lvm_state.report.named(storage.options.get("vgname", "")):
             return {}
         return {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
+
+
+def volume_history(cells: ReportedCells, own_name: str) -> dict[str, VolumeHistory]:
+    """Return the history of each physical volume that is on several LUNs, by its UUID without dashes.
+
+    The last report of an unreachable node counts too.
+    """
+    histories: dict[str, VolumeHistory] = {}
+    for node in cells.node_names():
+        facts = read_facts(cells.cell(node, AUDIT_FACTS, NeededLunFacts.SUBJECT), NeededLunFacts).facts
+        for content in facts.returned.copies if facts is not None and facts.returned is not None else ():
+            kind, _, uuid = content.content.replace("-", "").partition(" ")
+            if kind == PHYSICAL_VOLUME:
+                known = histories.get(uuid, VolumeHistory())
+                original = content.original if node == own_name else known.original
+                histories[uuid] = VolumeHistory(original, known.used.union(content.used, content.strayed))
+    return histories

@@ -14,6 +14,7 @@ import msgspec
 import structlog
 
 from agent.base.debounce import wait_for_event
+from agent.cluster.san.ports import port_name
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.agentless_nodes import agentless_users
@@ -21,7 +22,6 @@ from agent.cluster.view.queries.proxmox_nodes import proxmox_nodes
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
-from agent.host.tasks.expected_links import expected_links
 from agent.host.tasks.found_luns import are_reported, blacklist_notes, wait_for_report
 from agent.host.tasks.gate import TaskGate
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
@@ -34,6 +34,7 @@ from agent.host.tasks.recency import answered_age, is_recent
 from agent.host.tasks.report import TaskReport, open_retirements
 from agent.host.tasks.rules import AGE_STEP_SECONDS, Clearance, known_age
 from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
+from apply.host.scsi.scan_scope import ExpectedLinks
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
 from apply.tasks.operations import OPERATIONS
@@ -338,7 +339,7 @@ class TaskLoop:
             inspect_everywhere=partial(self.inspect_before_write, task.wwid),
             proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
             nodes_without_agent=lambda: [node.name for node in agentless_users(self._view, task.wwid).certain],
-            expected_links=partial(expected_links, self._view),
+            expected_links=partial(_expected_links, self._view),
             is_recent=partial(self._is_recent, task.id),
             explain_found=partial(self._explain_found, task.id),
             booting=self._is_booting(),
@@ -383,3 +384,12 @@ def _must_follow(task: Task, earlier: Task) -> bool:
     """Return whether the passes of two tasks must not overlap. A scan during a retirement would bring its devices back."""
     operations = {task.operation, earlier.operation}
     return task.wwid == earlier.wwid or (Operation.RESCAN in operations and any(operation.retires for operation in operations))
+
+
+def _expected_links(view: ClusterView) -> ExpectedLinks:
+    """Return the links of this node's present and expected paths. By them, a scan tells a failed port from an unused one."""
+    node, maps = view.own_name, view.maps(view.own_name)
+    links = frozenset((port_name(link.host_port), port_name(link.array_port)) for link in view.san_index.snapshot_of(node).links)
+    if not maps.cells or not maps.complete:
+        return ExpectedLinks(links)
+    return ExpectedLinks(links, bool(maps.learned), any(key.startswith(f"ack/{node}/") for key in view.config.acks))

@@ -4,11 +4,11 @@ import os
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from agent.features.audit.facts.boot_sessions import sessions_to_restore
 from agent.features.audit.facts.shared_groups import SharedGroupReader
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import (
@@ -25,7 +25,7 @@ from apply.cells.audit.boot import (
     Uplink,
 )
 from apply.files.allow_list_file import WwidsError
-from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.names import host_names
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
@@ -75,7 +75,7 @@ class BootReader:
         """Return the current facts."""
         if self._kernel_options is None:
             self._kernel_options = await read_kernel_options(self._root, self._programs)
-        sessions = await run_in_thread(sessions_to_restore, self._root)
+        sessions = await run_in_thread(_sessions_to_restore, self._root)
         try:
             settings = await read_iscsi_settings(self._root, self._programs)
         except UnavailableError as error:
@@ -196,7 +196,7 @@ class BootLunReader:
     def _facts(self, snapshot: DaemonSnapshot) -> BootLunFacts:
         obstacles, unknown = self._obstacles(snapshot)
         seconds = queue_seconds(snapshot)
-        sessions = SpareSessions(sessions_to_restore(self._root))
+        sessions = SpareSessions(_sessions_to_restore(self._root))
         luns: dict[LunGroup, list[str]] = defaultdict(list)
         for wwid, mpath in sorted(snapshot.maps.items()):
             disks = [path.dev for _, path in mpath.paths()]
@@ -250,3 +250,14 @@ SOURCES: tuple[Source, ...] = (
     Source(BootLunFacts, BootLunReader),
     Source(SharedGroupFacts, SharedGroupReader),
 )
+
+
+def _sessions_to_restore(root: Path) -> list[SessionDetail]:
+    """Return the sessions that the next boot of the host below `root` must restore. This call blocks.
+
+    A simulated host takes its sessions from its LUN file. They depend on its configuration only if it was given an /etc/iscsi.
+    """
+    is_simulated = root != Path("/") and (root / "run/simulated").is_dir()
+    if is_simulated and not (root / "etc/iscsi").is_dir():
+        return []
+    return session_details(root / "sys", with_disks=True)

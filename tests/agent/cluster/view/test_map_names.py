@@ -8,7 +8,7 @@ import pytest
 from agent.cluster.view.queries.display_names import command_aliases, display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.edits.accept.paths import accept_paths
-from agent.host.health.needed_luns import needed_luns
+from agent.host.health.poll_context import needed_luns
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
 from apply.config.model import Model, Storage
 from store.errors import UsageError

@@ -12,7 +12,7 @@ from agent.features.audit.facts import needed
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from agent.host.storage.volume_history import volume_history
+from agent.host.storage.volume_groups import volume_history
 from apply.cells.audit.facts import facts_cell
 from scripts.cluster.sample import write_luns
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT

@@ -11,7 +11,7 @@ from agent.features.audit.facts import needed
 from agent.features.audit.model.check import Warn
 from agent.features.incidents.observation import Observation
 from agent.host.storage.proxmox_targets import Targets
-from agent.host.storage.volume_history import volume_history
+from agent.host.storage.volume_groups import volume_history
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.mounts import CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
