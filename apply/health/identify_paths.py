@@ -51,6 +51,12 @@ def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIde
     return PathIdentity(PathKind.OTHER, target=_location(path, facts, hcil))
 
 
+def scsi_protocols(paths: Iterable[DaemonPath]) -> tuple[str, ...]:
+    """Return the sorted SCSI protocols of the paths, as far as multipathd's data shows them. udev is not queried."""
+    protocols = {identify_path(path, NoFacts()).protocol for path in paths}
+    return tuple(sorted(protocol for protocol in protocols if protocol.startswith("scsi:")))
+
+
 def identify_map_paths(
     paths: Iterable[DaemonPath],
     facts: PathFacts | None = None,

@@ -20,6 +20,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
+from apply.syntax.effective_value import array_settings, effective_lun_settings
 from apply.syntax.reader import Statement
 from store.text_decoding import replace_unprintable
 
@@ -422,6 +423,10 @@ class DaemonSnapshot:
             return (*mpath.device, mpath.revision)
         lun = self.lun_paths.get(wwid)
         return (lun.vendor, lun.product, "") if lun else ("", "", "")
+
+    def loaded_settings(self, wwid: str) -> dict[str, str]:
+        """Return the settings that the loaded configuration gives a LUN, including those of its array and the defaults."""
+        return effective_lun_settings(self.config, array_settings(self.config, *self.array_of(wwid)), self.luns.get(wwid, {}))
 
     def name_mismatches(self, names: Mapping[str, str]) -> Mapping[str, str]:
         """Return the entries of `names` (by WWID) whose map exists under a different name."""

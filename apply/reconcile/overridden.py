@@ -10,7 +10,7 @@ from apply.files.render import FIND_MULTIPATHS, MAIN_DROP_IN, OVERRIDES_DROP_IN
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.setting_origins import Place, SettingOrigins
 from apply.reconcile.wanted_state import DEFAULT_ALLOW_LIST, WantedState
-from apply.syntax.effective_value import array_settings, device_entries, effective_lun_settings, printed_values, same_value
+from apply.syntax.effective_value import device_entries, printed_values, same_value
 from store.codes.finding import Finding
 from store.codes.host import OVERRIDDEN_LOCALLY
 from store.document import changed_keys
@@ -41,10 +41,7 @@ def awaits_restart(wanted: WantedState, live: DaemonSnapshot) -> bool:
 
 def has_friendly_name(live: DaemonSnapshot, wwid: str) -> bool:
     """Return whether multipathd generates the name of this map."""
-    mpath = live.maps[wwid]
-    own = live.luns.get(wwid, {})
-    settings = effective_lun_settings(live.config, array_settings(live.config, *mpath.device, mpath.revision), own)
-    return "alias" not in own and uses_friendly_names(settings)
+    return "alias" not in live.luns.get(wwid, {}) and uses_friendly_names(live.loaded_settings(wwid))
 
 
 def friendly_name_error(wwid: str, place: Place | None) -> Finding:

@@ -23,9 +23,8 @@ from apply.files import allow_list_file
 from apply.files.friendly_names import aliases_in, names_in_drop_in
 from apply.files.host_paths import HostPaths
 from apply.files.render import OVERRIDES_DROP_IN, RenderedFile, rendered_text
-from apply.health.identify_paths import identify_path
+from apply.health.identify_paths import scsi_protocols
 from apply.host.kernel.disks import dm_uuid
-from apply.host.path_facts import NoFacts
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.names.prediction import generated_names
@@ -150,13 +149,11 @@ def hidden_by_overrides(
 
 
 def _reported_lun(mpath: Map, lun: LunPaths | None) -> ReportedLun:
-    """Describe a map as this host's multipathd sees it. The transport names are not queried from udev."""
+    """Describe a map as this host's multipathd sees it."""
     paths = [path for _, path in mpath.paths()]
-    named = (identify_path(path, NoFacts()).protocol for path in paths)
     vendor, product = (lun.vendor, lun.product) if lun else mpath.device
     devnodes = {path.dev for path in paths if path.dev not in ("", "-")}.union(lun.hcil if lun else ())
-    protocols = {protocol for protocol in named if protocol.startswith("scsi:")}
-    return ReportedLun("", vendor, product, tuple(sorted(devnodes)), tuple(sorted(protocols)))
+    return ReportedLun("", vendor, product, tuple(sorted(devnodes)), scsi_protocols(paths))
 
 
 def _hidden_error(loss: BlacklistMatch) -> Finding:

@@ -76,6 +76,10 @@ class ReportedCells(Protocol):
             cells |= {name: cell for name, cell in disk_cells(subsystem).items() if supersedes(cell, cells.get(name))}
         return cells
 
+    def lun_ids(self, node: str) -> set[str]:
+        """Return the IDs of the node's maps and `namespaces`."""
+        return self.maps(node).cells.keys() | self.namespaces(node).keys()
+
     def node_facts(self, node: str) -> NodeFacts:
         """Return the facts that the node reports about itself. They include a note if this agent cannot read all of its maps."""
         cell = self.cell(node, NODE_FACTS, "node")

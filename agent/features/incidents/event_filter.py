@@ -84,7 +84,7 @@ class EventFilter:
             self._present_disks = []
             self._subsystems = {wwid: nqn for node in view.san().nodes.values() for wwid, nqn in node.subsystems.items()}
             for node in view.node_names():
-                disks, _ = guest_disks(view, node, view.maps(node).cells.keys() | view.namespaces(node).keys())
+                disks, _ = guest_disks(view, node, view.lun_ids(node))
                 self._present_disks += self._wanted(disks)
 
     def _matches(self, event: LoggedEvent) -> bool:

@@ -29,7 +29,6 @@ from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
-from apply.syntax.effective_value import array_settings, effective_lun_settings
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
@@ -125,8 +124,7 @@ class MapRepairer:
             mpath = live.maps.get(wwid)
             if mpath is None or not (repair.lags and repair.refused):
                 continue
-            loaded = effective_lun_settings(live.config, array_settings(live.config, *live.array_of(wwid)), live.luns.get(wwid, {}))
-            if difference := selector_drift(loaded.get("path_selector", ""), mpath):
+            if difference := selector_drift(live.loaded_settings(wwid).get("path_selector", ""), mpath):
                 message = f"map {mpath.name} cannot be reloaded, so its {difference}. After a reboot, the LUN may get no map"
                 hint = "If `dmesg` reports an unknown path selector, choose another one"
                 errors.append(Finding(RECONFIGURE_FAILED, message, hint, ids=(wwid,)))

@@ -10,9 +10,8 @@ from apply.config.host_facts import ReportedLun
 from apply.files.generated import correction_hint
 from apply.files.host_paths import HostPaths
 from apply.files.render import rendered_text
-from apply.health.identify_paths import identify_path
-from apply.host.path_facts import NoFacts
-from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.health.identify_paths import scsi_protocols
+from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.verify import truncate_errors
 from apply.syntax.incremental_reader import read_incrementally
@@ -51,16 +50,11 @@ def _hidden_maps(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> di
     filters = {path: PathFilter(statements, everything) for path, statements in unread.items()}
     hidden = {}
     for wwid, mpath in live.maps.items():
-        matches = [next(_matches(filters, report, wwid), None) for report in _paths_of(mpath)]
+        reports = [ReportedLun("", *mpath.device, (path.dev,), scsi_protocols([path])) for _, path in mpath.paths()]
+        matches = [next(_matches(filters, report, wwid), None) for report in reports]
         if matches and matches[0] is not None and all(matches):
             hidden[wwid] = matches[0]
     return hidden
-
-
-def _paths_of(mpath: Map) -> Iterator[ReportedLun]:
-    for _, path in mpath.paths():
-        protocol = identify_path(path, NoFacts()).protocol
-        yield ReportedLun("", *mpath.device, (path.dev,), (protocol,) if protocol.startswith("scsi:") else ())
 
 
 def _matches(filters: Mapping[str, PathFilter], report: ReportedLun, wwid: str) -> Iterator[tuple[str, FilterRule]]:

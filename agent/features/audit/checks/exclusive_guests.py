@@ -76,7 +76,7 @@ def _unknown_peers(evidence: AuditEvidence) -> dict[str, set[str]]:
         knows_boot = at_boot is not None and not (boot_error or at_boot.unknown)
         knows_running = now is not None and now.has_all_guests and not error
         if node not in evidence.nodes or not (knows_boot and knows_running):
-            luns[node] = {*evidence.cells.maps(node).cells, *evidence.cells.namespaces(node)}
+            luns[node] = evidence.cells.lun_ids(node)
     return luns
 
 

@@ -22,7 +22,7 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
             by_uuid[mount.uuid].append((node, mount))
     silent = [node for node, report in reports.items() if report is None or report.exclusive is None]
     incomplete = [node for node, report in reports.items() if report is not None and report.unknown]
-    luns_of = {node: {*evidence.cells.maps(node).cells, *evidence.cells.namespaces(node)} for node in (*silent, *incomplete)}
+    luns_of = {node: evidence.cells.lun_ids(node) for node in (*silent, *incomplete)}
     for node, facts in evidence.facts(MountFacts).items():
         if facts.exclusive is None:
             yield NotChecked(node, "the node runs an older version of Pathmesh", settle=steps.UPGRADE)

@@ -19,7 +19,7 @@ from apply.volumes.boot.network.interfaces_files import (
     describe_open_vswitch,
     exclusions,
     is_open_vswitch,
-    main_file,
+    main_file_name,
     service_setting,
 )
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true
@@ -50,7 +50,7 @@ class _Ifupdown:
     def __init__(self, host: NetworkHost, plan: Plan) -> None:
         self._host = host
         self._plan = plan
-        self._file = host.name_of(main_file(host.root, is_proxmox=host.is_proxmox))
+        self._file = main_file_name(host)
         self._commands: dict[str, Commands] = {}
         self._stanzas: dict[str, str] = {}
         """The name of each interface's stanza, which can differ from its own."""

@@ -20,7 +20,7 @@ from apply.volumes.boot.network.interfaces_files import (
     describe_open_vswitch,
     exclusions,
     is_open_vswitch,
-    main_file,
+    main_file_name,
     service_setting,
 )
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
@@ -59,7 +59,7 @@ class _Ifupdown2:
     def __init__(self, host: NetworkHost, plan: Plan) -> None:
         self._host = host
         self._plan = plan
-        self._file = host.name_of(main_file(host.root, is_proxmox=host.is_proxmox))
+        self._file = main_file_name(host)
         self._commands: list[Commands] = []
 
     def fill(self) -> None:

@@ -33,6 +33,11 @@ def main_file(root: Path, *, is_proxmox: bool) -> Path:
     return pending if is_proxmox and pending.exists() else root / _MAIN_FILE
 
 
+def main_file_name(host: NetworkHost) -> str:
+    """Return the name under which the host's programs find the main file."""
+    return host.name_of(main_file(host.root, is_proxmox=host.is_proxmox))
+
+
 def configuration(root: Path, *, is_proxmox: bool) -> list[Path]:
     """Return the main file, everything that it may include, and their directories."""
     files = [main_file(root, is_proxmox=is_proxmox)]
