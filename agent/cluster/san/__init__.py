@@ -9,6 +9,7 @@ Every question about the SAN is answered from one immutable snapshot, `San` (`ag
 3. `San` counts the paths of each link, and derives the parts from the links, the port facts and the labels (`agent/cluster/san/parts.py`).
 4. `agent/cluster/san/faults/search.py` finds the fewest parts that cover all down links. `agent/cluster/san/faults/overlaps.py`
    corrects that answer where faults share links, and `agent/cluster/san/faults/charges.py` decides which of them has an outage.
+   `agent/cluster/san/faults/lun_causes.py` names the LUNs whose paths are down on working links.
 
 `agent/cluster/san/checks/ok_to_stop.py` and `agent/features/audit/san/weaknesses.py` work on the same snapshot.
 `agent/cluster/san/checks/exposure.py` decides whether a link is known to avoid a part.
