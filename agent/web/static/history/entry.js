@@ -5,6 +5,7 @@ import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from ".
 import { createLoader } from "../loaders.js";
 import { formatTime, t, tOr } from "../strings.js";
 import { messageView } from "../widgets/command.js";
+import { Expandable } from "../widgets/expandable.js";
 import { diffView, optionLines } from "./diff.js";
 import { actionLabel, authorLabel, changeName, isRevertible, shortEditId, summarizeEdit, TRIAL } from "./labels.js";
 import { revert } from "./revert.js";
@@ -26,18 +27,17 @@ function optionsView({ key, options }) {
   ];
 }
 
-export class HistoryEntry {
+export class HistoryEntry extends Expandable {
   #app;
   #names;
   #entry;
   #fullEntry = null;
   #fingerprint = null;
-  #rollout = null;
-  #active = true;
   #load;
 
   /** `onToggle(edit, open)` is called when the user expands or collapses the entry. */
   constructor(app, names, entry, onToggle) {
+    super();
     this.#app = app;
     this.#names = names;
     this.#entry = entry;
@@ -60,41 +60,19 @@ export class HistoryEntry {
     this.#load = createLoader(async () => {
       this.#fullEntry = await get(`/v1/history/${segment(this.#entry.edit)}`);
       this.#paintOpen();
-    }, (error) => app.showError(error), () => this.open && this.#active);
+    }, (error) => app.showError(error), () => this.open && this.active);
   }
 
-  get open() {
-    return !this.detail.hidden;
+  createLiveView() {
+    const rollout = new Rollout(this.#app);
+    rollout.edit = this.#entry.edit;
+    this.rolloutSection.append(h("h2", {}, t("history.rollout.title")), rollout.element);
+    return rollout;
   }
 
-  set open(open) {
-    if (open === this.open) return;
-    this.detail.hidden = !open;
-    attr(this.opener, "aria-expanded", open ? "true" : "false");
-    if (open && this.#rollout === null) {
-      this.#rollout = new Rollout(this.#app);
-      this.#rollout.edit = this.#entry.edit;
-      this.rolloutSection.append(h("h2", {}, t("history.rollout.title")), this.#rollout.element);
-    }
-    if (open) {
-      this.#paintOpen();
-      this.#load();
-    }
-    this.#syncActive();
-  }
-
-  /** Whether the panel is visible. */
-  set active(active) {
-    this.#active = active;
-    this.#syncActive();
-  }
-
-  #syncActive() {
-    if (this.#rollout !== null) this.#rollout.active = this.open && this.#active;
-  }
-
-  close() {
-    this.#rollout?.close();
+  onOpen() {
+    this.#paintOpen();
+    this.#load();
   }
 
   /** Update the view from the agent's current version of the entry. */

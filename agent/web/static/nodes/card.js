@@ -6,6 +6,7 @@ import { CELL_STATES } from "../multipath/query.js";
 import { SEVERITY_STATES } from "../problems/text.js";
 import { codeMessage, codeSeverity, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
 import { commandText, messageText } from "../widgets/command.js";
+import { Expandable } from "../widgets/expandable.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
 import { NodeMaps } from "./maps.js";
 
@@ -13,17 +14,16 @@ const STALE_SECONDS = 5;
 const APPLY_STYLES = { "in-sync": "healthy", monitor: "healthy", held: "healthy", pending: "pending", failed: "failed", teardown: "pending", "not-applicable": "absent" };
 const DAEMON_STYLES = { running: "healthy", busy: "pending", "not-installed": "absent", unknown: "unknown" };
 
-export class NodeCard {
+export class NodeCard extends Expandable {
   #app;
   #name;
   #node = null;
   #member = null;
   #level = null;
-  #maps = null;
-  #active = true;
 
   /** `onToggle(name, open)` is called when the user expands or collapses the card. */
   constructor(app, name, onToggle) {
+    super();
     this.#app = app;
     this.#name = name;
     const id = uniqueId("node");
@@ -45,34 +45,14 @@ export class NodeCard {
     this.element = h("li", { class: "node", "data-node": name }, this.opener, this.detail);
   }
 
-  get open() {
-    return !this.detail.hidden;
+  createLiveView() {
+    const maps = new NodeMaps(this.#app, this.#name);
+    this.detail.append(maps.element);
+    return maps;
   }
 
-  set open(open) {
-    if (open === this.open) return;
-    this.detail.hidden = !open;
-    attr(this.opener, "aria-expanded", open ? "true" : "false");
-    if (open && this.#maps === null) {
-      this.#maps = new NodeMaps(this.#app, this.#name);
-      this.detail.append(this.#maps.element);
-    }
-    if (open) this.#paintOpen();
-    this.#syncActive();
-  }
-
-  /** Whether the panel is visible. */
-  set active(active) {
-    this.#active = active;
-    this.#syncActive();
-  }
-
-  #syncActive() {
-    if (this.#maps !== null) this.#maps.active = this.open && this.#active;
-  }
-
-  close() {
-    this.#maps?.close();
+  onOpen() {
+    this.#paintOpen();
   }
 
   /** `node` is an item of /v1/nodes and `member` an item of /v1/members. `member` and the feature `level` are null until they are known. */
