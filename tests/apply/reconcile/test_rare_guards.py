@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.config.model import Lun
 from apply.files.host_paths import HostPaths
 from apply.multipathd.client import DaemonDown, DaemonTimeout
@@ -16,15 +17,16 @@ from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import Journal, JournalState
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard
+from apply.reconcile.maps.retiring import with_retiring_luns
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.names.keeper import NameKeeper
 from apply.reconcile.plan import PlanHold, ReconcilePlan
-from apply.reconcile.preflight import preflight_errors
+from apply.reconcile.preflight import legacy_refusal, preflight_errors
 from apply.reconcile.reconciler import Reconciler
 from apply.reconcile.steps import ReconcileSteps
 from apply.syntax.reader import read_conf
 from store.codes.finding import Finding
-from store.codes.host import MAP_AT_RISK
+from store.codes.host import FOREIGN_MAP_AFFECTED, MAP_AT_RISK
 from store.errors import MonitorModeError, UnavailableError
 from store.kv import MemoryRecords
 from tests.apply.reconcile.restartable_host import A, B, desired
@@ -126,6 +128,20 @@ def test_no_name_is_predicted_from_a_bindings_file_that_cannot_be_read(paths):
     with pytest.raises(UnavailableError) as refused:
         keeper._next_names(live, {}, live.names)
     assert refused.value.code == "foreign-map-affected"
+
+
+def test_a_retiring_lun_that_the_verified_files_lack_changes_nothing():
+    wanted = dataclasses.replace(desired(DATA), retiring=frozenset({B}))
+    for verified in ({}, desired(DATA).rendered.files):
+        assert with_retiring_luns(wanted, verified) is wanted
+
+
+@pytest.mark.parametrize(("code", "still_applies"), [(FOREIGN_MAP_AFFECTED, True), (MAP_AT_RISK, False)])
+def test_only_a_refusal_for_names_outlasts_the_upgrade_from_the_first_release(code, still_applies):
+    attempt = new_attempt(DATA)
+    failed = ApplyOutcome(ApplyState.FAILED, attempt.desired.digest, errors=(ApplyError(code, "refused"),), keeps_names=False)
+    attempt.records = JournalState(outcome=failed)
+    assert (legacy_refusal(attempt) is not None) == still_applies
 
 
 # -- the files and the reconfigure ----------------------------------------------------------------------------------------
