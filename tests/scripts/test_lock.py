@@ -49,7 +49,7 @@ def test_the_standalone_builds_get_the_tested_versions_with_apprise():
     assert locked("requirements.txt").items() <= notify.items() <= locked("requirements-test.txt").items() and "apprise" in notify
 
 
-@pytest.mark.parametrize("file", ["requirements-docs.txt", "requirements-client.txt"])
+@pytest.mark.parametrize("file", ["requirements-docs.txt", "requirements-client.txt", "requirements-coverage.txt"])
 def test_an_extra_changes_no_tested_version(file):
     extra = locked(file)
     test = locked("requirements-test.txt")
@@ -61,3 +61,9 @@ def test_the_fuzzer_is_locked_separately_from_the_test_dependencies():
     versions = locked("requirements-fuzz.txt")
     assert versions.pop("atheris") and versions == locked("requirements.txt")
     assert "atheris" not in locked("requirements-test.txt")
+
+
+def test_the_other_runs_do_not_install_coverage():
+    assert [file.name for file in ROOT.glob("packaging/requirements*.txt") if "coverage" in locked(file.name)] == [
+        "requirements-coverage.txt"
+    ]
