@@ -27,7 +27,7 @@ def check_maps(case, problems):
         if wwid not in case.host.maps or case.dry_run.name(wwid) is None:
             yield Mistake("applied without a map", f"{wwid}: {case.obstacle(wwid)}")
             continue
-        yield from _check_lun(case, wwid)
+        yield from _check_lun(case, wwid, problems)
         yield from _check_own_options(case, wwid, problems)
 
 
@@ -43,7 +43,7 @@ def _has_effect(case, overridden):
     return overridden.keyword != "user_friendly_names" and (is_global or overridden.section in case.configuration.luns)
 
 
-def _check_lun(case, wwid):
+def _check_lun(case, wwid, problems):
     kernel = case.host.maps[wwid]
     if kernel.name != case.dry_run.name(wwid) or case.dry_run.gets_friendly_name(wwid):
         yield Mistake("applied with a wrong name", f"{wwid}: {kernel.name}")
@@ -54,9 +54,23 @@ def _check_lun(case, wwid):
         return
     reported = [note["message"] for note in case.write.apply["notes"] if note["code"] == "map-differs"]
     for keyword, actual, wanted in map_differences(case, wwid):
+        if keyword == "path_grouping_policy" and _reload_waits_for_a_path(case, wwid, problems):
+            continue
         # The kernel cannot change the queue mode of an existing map, so a report is all that Pathmesh can give.
         if not (keyword == "queue_mode" and (any(kernel.name in message for message in reported) or not _sets_queue_mode(case, wwid))):
             yield Mistake("the map has another value", f"{wwid}: {keyword} is {actual} instead of {wanted}")
+
+
+def _reload_waits_for_a_path(case, wwid, problems):
+    """Return whether 0.9.4 has only renamed a map, and the status says that none of its paths is known to work.
+
+    A reload could lose waiting I/O, so it follows when a path works. As in an outage, the groups are temporary until then.
+    """
+    name = case.host.maps[wwid].name
+    is_renamed = wwid in case.before and case.before[wwid].name != name
+    has_checked_path = any(path.state != "undef" for path in case.host.paths[wwid])
+    is_reported = any(problem["code"] == "paths-settling" and name in problem["message"] for problem in problems)
+    return case.configuration.release == OLD and is_renamed and not has_checked_path and is_reported
 
 
 def _sets_queue_mode(case, wwid):
