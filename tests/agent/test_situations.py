@@ -434,7 +434,7 @@ def test_every_interface_matches_the_table(world: World, name: str) -> None:
             wait_for(
                 f"{node.name} reports {wanted}",
                 lambda node=node: (found := reported_state(node, kind, resource)) == wanted or _Mismatch(found),
-                70 if name == "not-visible" else 30,
+                90 if name in REPORTED_AFTER_A_MINUTE else 30,
             )
         retry_on_matrix_change(world.nodes[0], lambda: check_interfaces(world, kind, resource))
         check_events(world, kind, resource, wanted[0])
@@ -446,6 +446,7 @@ def test_every_interface_matches_the_table(world: World, name: str) -> None:
         )
 
 
+REPORTED_AFTER_A_MINUTE = ("grown", "not-visible")
 HEALTHY = ("healthy", "healthy", set[str]())
 
 

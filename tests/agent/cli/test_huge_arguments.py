@@ -32,8 +32,9 @@ def command_lines(value, *, types):
             yield [*words, *line]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def cluster():
+    """A cluster for one test. While it runs, time is virtual, and would race ahead of the thread of `fake_agent`."""
     with running_night(nodes=1, luns=1) as night:
         yield night.cluster
 
