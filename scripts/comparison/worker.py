@@ -5,20 +5,17 @@ import fcntl
 import gc
 import random
 import shutil
-import sys
 import tempfile
 import traceback
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from unittest.mock import patch
 
-import zmq
-from zmq.utils import z85
-
 from scripts.comparison.helpers import MissingHelper
 from scripts.comparison.recording import Recorder, Recording
 from scripts.comparison.scenarios.catalogue import SCENARIOS
 from scripts.comparison.scenarios.scenario import Scenario
+from scripts.comparison.seeding import SeededRandomness
 
 
 def play_all(results: Path, scratch: Path, names: Sequence[str]) -> None:
@@ -33,8 +30,9 @@ def play_all(results: Path, scratch: Path, names: Sequence[str]) -> None:
 def play(scenario: Scenario, directory: Path) -> Recording:
     """Return the recording of a scenario. If the scenario raises an exception, that is among its failures."""
     recorder = Recorder(directory)
+    random.seed(0)
     try:
-        with _seeded(), patch.object(tempfile, "tempdir", str(directory)):
+        with SeededRandomness().installed(), patch.object(tempfile, "tempdir", str(directory)):
             scenario.play(recorder)
     except MissingHelper as error:
         recorder.recording.failures.insert(0, f"it cannot be set up: {error}")
@@ -54,27 +52,3 @@ def _taking_turns(directory: Path) -> Iterator[Path]:
         directory.mkdir()
         yield directory
         shutil.rmtree(directory, ignore_errors=True)
-
-
-@contextlib.contextmanager
-def _seeded() -> Iterator[None]:
-    """Make keys, identities and the timing of the gossip repeat.
-
-    Each calling function has a sequence of its own, so that a new use of randomness changes no other identity.
-    """
-    sequences: dict[str, random.Random] = {}
-
-    def random_bytes(count: int) -> bytes:
-        frame = sys._getframe(1)
-        while frame.f_back and frame.f_globals["__name__"] in (__name__, "random", "secrets"):
-            frame = frame.f_back
-        caller = frame.f_code.co_name.lstrip("_")  # a function becomes public when it moves to a module of its own
-        return sequences.setdefault(caller, random.Random(caller)).randbytes(count)
-
-    def curve_keypair() -> tuple[bytes, bytes]:
-        secret = z85.encode(random_bytes(32))
-        return zmq.curve_public(secret), secret
-
-    random.seed(0)
-    with patch("random._urandom", random_bytes), patch("zmq.curve_keypair", curve_keypair):
-        yield

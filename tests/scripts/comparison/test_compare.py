@@ -109,7 +109,7 @@ def test_a_crash_after_the_last_answer_is_a_failure(tmp_path):
     ("code", "reason"), [("raise SystemExit('no luck')", "status 1. no luck"), ("import signal; signal.pause()", "within")]
 )
 def test_a_worker_that_dies_or_hangs_fails_its_scenarios(code, reason, directory, monkeypatch):
-    (directory / "zmq.py").write_text(code)  # the worker imports it first
+    (directory / "scripts.py").write_text(code)  # the first module that the worker imports from the tree
     if reason == "within":
         monkeypatch.setattr(trees, "SCENARIO_SECONDS", 0.1)
     with trees.playing(directory, ["audit-host", "nodes"], directory / "results", directory) as worker:

@@ -1,6 +1,6 @@
 """Complete agents, their simulated hosts and the command line in one thread, in virtual time.
 
-Only the clocks and the network between the agents are replaced.
+Only the clocks, the source of randomness and the network between the agents are replaced, so that each run takes the same course.
 """
 
 import asyncio
@@ -27,6 +27,7 @@ from apply.simulated.server import serve_simulated_host
 from gossip.wire.failures import LinkReport
 from gossip.wire.zeromq import TransportCounters
 from scripts.cluster.seed_database import seed_database
+from scripts.comparison.seeding import SeededRandomness
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.database.sqlite import Database
 from store.replica.auth.members import Role
@@ -57,14 +58,16 @@ class VirtualCluster:
         self._mesh_keys: dict[str, str] = {}
         """The key of each agent's transport, by its endpoint."""
         self._failure_sinks: dict[str, Any] = {}
-        init_cluster(self._settings["n1"], "n1", "san")
-        for number in range(2, count + 1):
-            asyncio.run(self._join(f"n{number}"))
+        self._randomness = SeededRandomness()
+        with self._randomness.installed():
+            init_cluster(self._settings["n1"], "n1", "san")
+            for number in range(2, count + 1):
+                asyncio.run(self._join(f"n{number}"))
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         """Run the hosts and the agents. The LUN files must exist."""
-        with virtual_loop() as self._loop, capture_logs() as logs:
+        with self._randomness.installed(), virtual_loop() as self._loop, capture_logs() as logs:
             network, receive = MemoryNetwork(later=self._loop.call_later), _ResponseReader._receive
             self._network = network
 

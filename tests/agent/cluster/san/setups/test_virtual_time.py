@@ -6,6 +6,7 @@ import math
 from sqlalchemy import text
 
 from store.database.reader import DatabaseReader
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
 
 
@@ -32,3 +33,16 @@ def test_a_query_takes_no_time(tmp_path):
     reader = DatabaseReader(tmp_path / "database", 100)
     with virtual_loop() as loop:
         assert loop.run_until_complete(asyncio.wait_for(reader.rows(long_query), 30)) == [(100_000,)]
+
+
+def test_each_virtual_cluster_has_the_same_identities_and_the_same_random_choices():
+    def drawn_values():
+        with virtual_nodes(2) as cluster:
+            for node in cluster.nodes:
+                node.luns.touch()
+            with cluster.running():
+                nonces = [node.runner.engine.identity.boot_nonce for node in cluster._nodes.values()]
+                return [*nonces, *cluster._mesh_keys.values(), cluster._nodes["n1"].identity.actor]
+
+    first = drawn_values()
+    assert drawn_values() == first and len(set(first)) == 5

@@ -74,6 +74,7 @@ _CLOCKS = {
     time.monotonic: _clock(time.monotonic, float),
     # Loops pause for a multiple of their last run's duration, which must not depend on the speed of this machine.
     time.perf_counter: _clock(time.perf_counter, float),
+    time.thread_time: _clock(time.thread_time, lambda _: 0.0),
     time.time: _clock(time.time, lambda now: 1_800_000_000 + now),
     time.clock_gettime_ns: _clock(time.clock_gettime_ns, lambda now: int(now * 1e9)),
     time.sleep: _clock(time.sleep, float),  # returns immediately
@@ -105,6 +106,7 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
         stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
         stack.enter_context(patch.object(HostProgramRunner, "_run", _run_program_inline))
         stack.enter_context(patch.object(DatabaseReader, "_execute", _run_query_inline))
+        stack.enter_context(patch("agent.base.access.usernames.start_daemon", lambda _name, look_up, *arguments: look_up(*arguments)))
         stack.enter_context(patch("apply.host.confinement.runner.needs_launcher", return_value=False))
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
