@@ -15,6 +15,9 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.fibre_channel import commands as fc_commands
 from scripts.hostlab.fibre_channel.lab import FcLab
 from scripts.hostlab.lab import MAX_GUESTS, NAMESPACE, Lab, common_directory, found
+from scripts.hostlab.libvirt import commands as libvirt_commands
+from scripts.hostlab.libvirt import disk as libvirt_disk
+from scripts.hostlab.libvirt.lab import LibvirtLab
 from scripts.hostlab.mutation import commands as mutation_commands
 from scripts.hostlab.mutation import disks as mutation_disks
 from scripts.hostlab.mutation.lab import MutantLab
@@ -33,6 +36,7 @@ def main() -> int:
     only.add_argument("--qemu", "--nvme", action="store_true", help="build the QEMU image for Fibre Channel and NVMe instead")
     build.add_argument("--booting", action="store_true", help="also build the guests that boot like real hosts")
     build.add_argument("--mutants", action="store_true", help="build the booting guests for mutation testing instead")
+    build.add_argument("--libvirt", action="store_true", help="build the booting guest with libvirt, QEMU and os-brick instead")
     build.set_defaults(do=_build)
     up = commands.add_parser("up", help="boot guests 1 to N")
     up.add_argument("guests", type=int, metavar="N")
@@ -42,6 +46,7 @@ def main() -> int:
     kind.add_argument("--fc", action="store_true", help="boot Debian 13 under QEMU; the LUNs are on a Fibre Channel array in guest N+1")
     kind.add_argument("--booting", action="store_true", help="boot like real hosts; the LUNs are on an iSCSI target outside the guests")
     kind.add_argument("--nvme", action="store_true", help="boot like real hosts under QEMU, with namespaces on an NVMe/TCP array")
+    kind.add_argument("--libvirt", action="store_true", help="like --booting, with Debian 13, libvirt, QEMU and os-brick")
     up.set_defaults(do=_up)
     run = commands.add_parser("run", help="run a command in guest N; its output and exit status are passed on")
     run.add_argument("--timeout", type=float, default=120.0, metavar="SECONDS")
@@ -59,6 +64,7 @@ def main() -> int:
     booting_commands.add_commands(commands, _kind)
     fc_commands.add_commands(commands)
     nvme_commands.add_commands(commands)
+    libvirt_commands.add_commands(commands)
     mutation_commands.add_commands(commands)
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
@@ -84,9 +90,11 @@ def _build(args: argparse.Namespace) -> int:
         qemu.build(say)
     if args.mutants:
         mutation_disks.build(say)
+    if args.libvirt:
+        libvirt_disk.build(say)
     if args.booting:
         disk.build(releases, say)
-    elif not (args.qemu or args.mutants):
+    elif not (args.qemu or args.mutants or args.libvirt):
         image.build(releases, say)
     return 0
 
@@ -98,7 +106,8 @@ def _up(args: argparse.Namespace) -> int:
         raise LabError("the lab is up already", "./scripts/lab down")
     if (args.fc or args.nvme) and args.release not in ("", qemu.RELEASE):
         raise LabError(f"the QEMU guests have only the release {qemu.RELEASE}")
-    kind = FcLab if args.fc else NvmeLab if args.nvme else BootingLab if args.booting else Lab
+    options = {FcLab: args.fc, NvmeLab: args.nvme, LibvirtLab: args.libvirt, BootingLab: args.booting}
+    kind = next((kind for kind, is_chosen in options.items() if is_chosen), Lab)
     lab = kind(common_directory(), NAMESPACE, args.release)
     lab.up([f"n{number}" for number in range(1, args.guests + 1)], systemd=args.fc)
     if isinstance(lab, FcLab):
@@ -183,7 +192,7 @@ def _capture(args: argparse.Namespace) -> int:
 
 
 def _kind() -> type[Lab]:
-    return next((kind for kind in (FcLab, NvmeLab, MutantLab, BootingLab) if kind.is_in(common_directory())), Lab)
+    return next((kind for kind in (FcLab, NvmeLab, MutantLab, LibvirtLab, BootingLab) if kind.is_in(common_directory())), Lab)
 
 
 def _running_lab() -> Lab:

@@ -151,7 +151,12 @@ def bootstrap(of: str, tools: Path, root: Path, packages: Sequence[str]) -> None
 
 
 def install_dependencies(root: Path) -> None:
-    """Install the dependencies with the guest's Python, using this environment's pip and this machine's pip configuration.
+    """Install Pathmesh's dependencies in the root file system `root`."""
+    install_wheels(root, PYTHON_SITE, dependencies())
+
+
+def install_wheels(root: Path, site: str, requirements: Sequence[str]) -> None:
+    """Install packages in `root / site` with the guest's Python, this environment's pip and this machine's pip configuration.
 
     As a result, pip selects wheels that fit the guest and still finds this machine's indexes and certificates.
     """
@@ -159,7 +164,7 @@ def install_dependencies(root: Path) -> None:
 
     run_python(
         root, Path(pip.__file__).parent, "install",
-        "--quiet", "--disable-pip-version-check", "--no-cache-dir", "--only-binary=:all:", "--target", root / PYTHON_SITE, *dependencies(),
+        "--quiet", "--disable-pip-version-check", "--no-cache-dir", "--only-binary=:all:", "--target", root / site, *requirements,
     )  # fmt: skip
 
 

@@ -4,6 +4,7 @@ It keeps running while guests reboot. tgtd holds the list of targets, so any pro
 """
 
 import contextlib
+import hashlib
 import os
 import re
 import signal
@@ -52,21 +53,32 @@ class Target:
 
     name: str
     number: int
+    unique_wwids: bool = False
 
     @property
     def iqn(self) -> str:
         return IQN_PREFIX + self.name
 
     def wwid(self, lun: int = 1) -> str:
-        """Return a LUN's WWID, which tgt derives from the numbers of the target and the LUN."""
+        """Return a LUN's WWID. By default, tgt derives it from the numbers of the target and the LUN."""
+        if self.unique_wwids:
+            return f"360{self.scsi_id(lun)}"
         return f"360000000000000000e000000{self.number:04x}{lun:04x}"
+
+    def scsi_id(self, lun: int) -> str:
+        """Return the digits from which tgt derives a LUN's unique WWID."""
+        return hashlib.sha256(f"{self.iqn}/{lun}".encode()).hexdigest()[:30]
 
 
 class Array:
-    """The array of one lab. `directory` contains its disks, its log and its control socket."""
+    """The array of one lab. `directory` contains its disks, its log and its control socket.
 
-    def __init__(self, directory: Path, network: Network) -> None:
+    Without `unique_wwids`, the LUNs have tgt's default WWIDs, which Pathmesh does not trust to identify a disk.
+    """
+
+    def __init__(self, directory: Path, network: Network, *, unique_wwids: bool = False) -> None:
         self.directory = directory
+        self._unique_wwids = unique_wwids
         self._network = network
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -95,7 +107,7 @@ class Array:
     def targets(self) -> dict[str, Target]:
         """Return the targets by name."""
         listed = re.findall(rf"^Target (\d+): {re.escape(IQN_PREFIX)}(\S+)$", self._admin("target", "show"), re.MULTILINE)
-        return {name: Target(name, int(number)) for number, name in listed}
+        return {name: Target(name, int(number), self._unique_wwids) for number, name in listed}
 
     def add_target(self, name: str, luns: int = 1, *, chap: tuple[str, str] | None = None, initiators: Sequence[str] = ()) -> Target:
         """Create a target with the LUNs 1 to `luns`. Raises LabError if the name is invalid or in use.
@@ -105,7 +117,7 @@ class Array:
         existing = self.targets()
         if name in existing or not _NAME.fullmatch(name):
             raise LabError(f"cannot create the target {name!r}", "choose a new name of lower-case letters, digits and hyphens")
-        target = Target(name, len(existing) + 1)
+        target = Target(name, len(existing) + 1, self._unique_wwids)
         tid = f"--tid={target.number}"
         self._admin("target", "new", tid, f"--targetname={target.iqn}")
         for lun in range(1, luns + 1):
@@ -123,6 +135,8 @@ class Array:
         disk = self.directory / f"{target.wwid(lun)}.raw"
         run("truncate", f"--size=>{LUN_MIB}M", disk)
         self._admin("logicalunit", "new", f"--tid={target.number}", f"--lun={lun}", f"--backing-store={disk}")
+        if target.unique_wwids:
+            self._admin("logicalunit", "update", f"--tid={target.number}", f"--lun={lun}", f"--params=scsi_id={target.scsi_id(lun)}")
 
     def grow(self, target: Target, lun: int, mebibytes: int) -> None:
         """Grow a LUN. It is offline for a moment, because tgt reads a file's size only when it opens the file."""

@@ -81,13 +81,18 @@ def print_target(target: Target, luns: int) -> None:
         print(f"  LUN {lun}  {target.wwid(lun)}")
 
 
+def find_target(array: Array, name: str) -> Target:
+    """Return the target with this name. Raises LabError if there is none."""
+    targets = array.targets()
+    if name not in targets:
+        raise LabError(f"there is no target {name!r}", f"the targets are: {', '.join(targets) or 'none'}")
+    return targets[name]
+
+
 def _mapping(args: argparse.Namespace) -> int:
     array = _iscsi_array(args)
-    targets = array.targets()
-    if args.name not in targets:
-        raise LabError(f"there is no target {args.name!r}", f"the targets are: {', '.join(targets) or 'none'}")
     change = array.map if args.command == "map" else array.unmap
-    change(targets[args.name], args.lun)
+    change(find_target(array, args.name), args.lun)
     return 0
 
 

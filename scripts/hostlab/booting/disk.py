@@ -123,13 +123,14 @@ def build_package(of: str, out: Path) -> Path:
 def installed(of: str) -> image.Image:
     """Return the kernel and the disk with this source tree's package. Builds them if the code has changed. Raises LabError."""
     name = cache.entry_path(f"installed-{of}", _root_entry(of).name, SIZE_MIB, source_digest()).name
-    return image.Image(cache.build_entry(TREE / "build/lab" / name, partial(_make_disk, of, build_package)))
+    return image.Image(cache.build_entry(TREE / "build/lab" / name, partial(make_disk, of, root_of(of), build_package)))
 
 
 def installed_revision(of: str, revision: str) -> image.Image:
     """Return the kernel and the disk with the package of an earlier revision. Raises LabError, or OSError for an unknown revision."""
     name = cache.entry_path(f"earlier-{of}", _root_entry(of).name, SIZE_MIB, revision).name
-    return image.Image(cache.build_entry(TREE / "build/lab" / name, partial(_make_disk, of, partial(_build_earlier_package, revision))))
+    make = partial(make_disk, of, root_of(of), partial(_build_earlier_package, revision))
+    return image.Image(cache.build_entry(TREE / "build/lab" / name, make))
 
 
 def _build_earlier_package(revision: str, of: str, out: Path) -> Path:
@@ -149,13 +150,14 @@ def source_digest() -> str:
     return digest.hexdigest()
 
 
-def _make_disk(of: str, build_package: Callable[[str, Path], Path], directory: Path) -> None:
+def make_disk(of: str, base: Path, build_package: Callable[[str, Path], Path], directory: Path) -> None:
+    """Write the kernel and a disk to `directory`. The disk is a copy of the root file system `base` with the built package."""
     target = image.Image(directory)
     shutil.copy2(image.image(of).kernel, target.kernel)
     # In memory, the copy takes a second, and none of its files is ever written to a disk.
     with tempfile.TemporaryDirectory(prefix="pathmesh-disk-", dir=memory_directory(target.directory, SIZE_MIB // 4)) as work:
         root = Path(work) / "root"
-        run("cp", "-a", root_of(of), root)
+        run("cp", "-a", base, root)
         install(root, [build_package(of, Path(work))])
         write_disk(root, target)
 

@@ -32,6 +32,8 @@ class Boot(StrEnum):
 class BootingGuest(Guest):
     """A guest in which systemd starts all units. See `guest/start-host`."""
 
+    memory_mib = MEMORY_MIB
+
     def lab_arguments(self, *, multipathd: bool) -> list[str]:
         # Without the serial lines and the legacy terminals, udev has hundreds of devices fewer to process.
         return [*super().lab_arguments(multipathd=multipathd), "lab.host=on", "ssl=null", "pty.legacy_count=0", "systemd.show_status=1"]
@@ -53,7 +55,7 @@ class BootingGuest(Guest):
 
     def power_on(self) -> None:
         """Start the guest from the lab's disk, without waiting for it."""
-        self.boot(image_in(self.directory.parent), memory_mib=MEMORY_MIB)
+        self.boot(image_in(self.directory.parent), memory_mib=self.memory_mib)
 
     def wait_booted(self, seconds: float = BOOT_SECONDS) -> Boot:
         """Wait until systemd has no jobs left from the boot, and return the target that it has reached."""

@@ -18,6 +18,7 @@ class BootingLab(Lab):
     """Guests that boot like real hosts. When `up` returns, their boots have ended, and Pathmesh is installed but not configured."""
 
     guest_class = BootingGuest
+    host_class = Host
 
     def __init__(self, directory: Path, namespace: str, release: str = "", share: Path | None = None) -> None:
         super().__init__(directory, namespace, release or image.usual(), share)
@@ -36,7 +37,7 @@ class BootingLab(Lab):
 
     def host(self, number: int) -> Host:
         """Return the node of the guest with this number. Raises LabError if there is none."""
-        return self._hosts.setdefault(number, Host(self.guest(number)))
+        return self._hosts.setdefault(number, self.host_class(self.guest(number)))
 
     def up(self, names: "list[str]", *, multipathd: bool = True, systemd: bool = False) -> None:
         super().up(names)

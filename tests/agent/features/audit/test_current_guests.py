@@ -26,7 +26,7 @@ from store.codes.maps import NAMESPACE_LOST
 from store.health.cells import Cell
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.libvirt_files import PASSWORD, UUID, definition, disk, status
+from tests.agent.features.audit.libvirt_files import MIGRATIONS, PASSWORD, UUID, definition, disk, status
 from tests.agent.features.audit.mount_host import OTHER, WORKING, MountHost, verdict
 
 pytestmark = pytest.mark.anyio
@@ -116,6 +116,7 @@ def pair(tmp_path):
         ("paused/user", "", [False, True]),
         ("paused/ioerror", "", [False, True]),
         ("paused/starting up", "migration in", []),
+        ("paused/starting up", "start", []),
         ("paused/migration", "", []),
         ("paused/migration", "migration out", []),
         ("paused/post-copy", "migration out", []),
@@ -131,6 +132,20 @@ def pair(tmp_path):
 async def test_a_second_process_is_a_copy_unless_it_is_part_of_a_migration_or_has_ended(pair, state, job, copies):
     pair.n2.start(state, job=job)
     assert await pair.copies() == copies
+
+
+@pytest.mark.parametrize("migration", MIGRATIONS)
+async def test_no_moment_of_a_recorded_migration_looks_like_two_copies(pair, migration):
+    for moment in MIGRATIONS[migration]:
+        for host, (state, job) in zip((pair.n1, pair.n2), moment, strict=True):
+            if state:
+                host.start(state, job=job)
+            else:
+                host.change({STATE_FILE: None})
+        assert await pair.copies() == [], moment
+    pair.n1.start()
+    pair.n2.start()
+    assert await pair.copies() == [False, False]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,1 @@
+"""Booting guests with the real libvirt, QEMU and os-brick."""
