@@ -5,8 +5,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from apply.host.kernel.files import KernelFiles
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg
 from apply.tasks.inspection.boot_files import Reference, words_of
+from apply.volumes.inventory.processes import libvirt_pids
 
 PROXMOX_LINE = r"^(\[|(onboot|(ide|sata|scsi|virtio|efidisk|tpmstate|mp|dev)[0-9]+|rootfs) *:)"
 """The lines of a guest's configuration that `proxmox_boot_disks` needs. They contain no secrets."""
@@ -15,7 +17,7 @@ _GUEST_LINE = re.compile(r"/local/(qemu-server|lxc)/([0-9]+)\.conf:(.*)")
 
 def running_guests(root: Path) -> frozenset[str]:
     """Return the virtual machines that have a pid file, named as in a `Reference`. This call blocks."""
-    of_libvirt = (f"libvirt guest {file.stem}" for file in root.glob("run/libvirt/qemu/*.pid"))
+    of_libvirt = (f"libvirt guest {name}" for name in libvirt_pids(KernelFiles(root)))
     return frozenset({*of_libvirt, *(f"VM {file.stem}" for file in root.glob("run/qemu-server/*.pid"))})
 
 

@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 from apply.cells.guests import GuestType
 from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.model import Process
-from apply.volumes.inventory.processes import LIBVIRT_STATE
+from apply.volumes.inventory.processes import LIBVIRT_STATE, libvirt_pids
 from store.shell import shell_command
 
 _LIBVIRT_SCOPE = re.compile(r"machine-(?P<driver>qemu|lxc)-(?P<id>[0-9]+)-")
@@ -35,7 +35,7 @@ def _libvirt_commands(process: Process, name: str, files: KernelFiles, is_dead: 
     if scope and scope["driver"] == "lxc":
         return [shell_command("virsh", "--connect", "lxc:///system", "destroy", scope["id"])]
     # The name in a scope is shortened, so it may be that of another guest.
-    if scope and files.text(f"{LIBVIRT_STATE}/{name}.pid") != str(process.pid):
+    if scope and libvirt_pids(files).get(name) != str(process.pid):
         return [shell_command("virsh", "shutdown", scope["id"])]
     domain = _running_domain(name, files)
     if name.isdecimal() or name.startswith("-"):  # virsh would take it for an ID or an option

@@ -4,6 +4,7 @@ It avoids /proc files that need access to a process's memory, such as `cmdline`,
 """
 
 import errno
+import html
 import os
 import re
 import stat
@@ -202,12 +203,17 @@ class Processes:
     @cached_property
     def _libvirt_domains(self) -> dict[str, str]:
         """The names that virsh uses, by process ID. The name in a scope is shortened, and lacks characters such as `_`."""
-        names = (name for name in self._names.names(LIBVIRT_STATE) if name.endswith(".pid") and name != "driver.pid")
-        return {self._names.text(f"{LIBVIRT_STATE}/{name}"): name.removesuffix(".pid") for name in names}
+        return {pid: name for name, pid in libvirt_pids(self._names).items()}
 
     @cached_property
     def _udev_pids(self) -> set[str]:
         return {pid for group in (_UDEV_GROUP, f"{_UDEV_GROUP}/udev") for pid in self._names.text(f"{group}/cgroup.procs").split()}
+
+
+def libvirt_pids(files: KernelFiles) -> dict[str, str]:
+    """Return the process ID of each started domain, by the name that virsh uses. libvirt escapes a pid file's name as for XML."""
+    names = (name for name in files.names(LIBVIRT_STATE) if name.endswith(".pid") and name != "driver.pid")
+    return {html.unescape(name.removesuffix(".pid")): files.text(f"{LIBVIRT_STATE}/{name}") for name in names}
 
 
 def _scope_and_guest(program: str, cgroups: str) -> tuple[str, Guest | None]:

@@ -98,11 +98,12 @@ def test_a_guest_is_found_anywhere_in_the_cgroup_tree(host: DiskHost, program: s
     assert host.scanner.scan({}).disks[0].guests == Guests((guest,), 0, True)
 
 
-def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: DiskHost) -> None:
+@pytest.mark.parametrize(("pid_file", "name"), [("db_1", "db_1"), ("R&amp;D&apos;s &amp;lt;", "R&D's &lt;")])
+def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: DiskHost, pid_file: str, name: str) -> None:
     host.disks("sda")
     host.process(7, "qemu-kvm", "sda", cgroup=r"0::/machine.slice/machine-qemu\x2d1\x2ddb1.scope")
-    host.write("run/libvirt/qemu/db_1.pid", "7")
-    assert host.scanner.scan({}).disks[0].guests == Guests((Guest("libvirt", None, "db_1"),), 0, True)
+    host.write(f"run/libvirt/qemu/{pid_file}.pid", "7")
+    assert host.scanner.scan({}).disks[0].guests == Guests((Guest("libvirt", None, name),), 0, True)
 
 
 @pytest.mark.parametrize("parent", [FC, SAS])

@@ -16,7 +16,7 @@ class Noun(NamedTuple):
 NOUNS: Mapping[str, Noun] = {
     "mount": Noun("mount", "Mount"),
     "swap": Noun("swap area", "Swap", "the"),
-    "guest": Noun("guest", "Gast"),
+    "guest": Noun("guest", "Gast", ""),
     "storage": Noun("storage", "Storage"),
     "device-name": Noun("device name", "Gerätename", "the name"),
     "zfs-pool": Noun("ZFS pool", "ZFS-Pool"),

@@ -29,7 +29,7 @@ def disk(target: str, path: str, bus: str = "virtio", more: str = "", device: st
 
 def start_domain(host: LunHost, disks: str, *opened: str, name: str = "db_1") -> None:
     host.process(7, "qemu-system-x86", *opened, cgroup=QEMU_SCOPE)
-    host.write(f"run/libvirt/qemu/{name}.pid", "7")
+    host.write(f"run/libvirt/qemu/{name.replace('&', '&amp;')}.pid", "7")
     host.write(f"run/libvirt/qemu/{name}.xml", f"<domstatus><domain><uuid>f00d</uuid><devices>{disks}</devices></domain></domstatus>")
 
 
@@ -60,6 +60,11 @@ def test_a_libvirt_guest_gets_the_mildest_command_that_works(host: LunHost, disk
 def test_a_name_that_virsh_would_misread_is_not_used(host: LunHost, name: str) -> None:
     start_domain(host, disk("vda", DEAD), "dm-0", name=name)
     assert commands(host) == ["virsh destroy f00d"]
+
+
+def test_a_name_that_libvirt_escapes_is_used_as_virsh_shows_it(host: LunHost) -> None:
+    start_domain(host, disk("vda", DEAD), "dm-0", name="R&D")
+    assert commands(host) == ["virsh destroy 'R&D'"]
 
 
 def test_the_shortened_name_of_a_scope_is_not_used(host: LunHost) -> None:

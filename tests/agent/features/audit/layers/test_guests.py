@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.features.audit.facts import layers as layer_readers
+from apply.tasks.inspection.boot_guests import running_guests
 from apply.volumes.boot.last_boot import LastBoot
 from store.health.cells import STORAGE, Cell
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
@@ -72,6 +73,17 @@ async def test_a_running_guest_must_get_its_disks_again(host, stored, changes, e
     add_guest(host, stored)
     host.change(changes)
     assert await host.faults() == expected
+
+
+async def test_a_running_guest_is_named_as_virsh_does_and_called_a_guest_once(host):
+    host.use("", "")
+    definition = "<domain><disk><source dev='/dev/disk/by-id/wwn-absent'/></disk></domain>"
+    host.change({"etc/libvirt/qemu/R&D.xml": definition, "run/libvirt/qemu/R&amp;D.pid": "7"})
+    host.change({"run/libvirt/qemu/R&D.xml": running_with("/dev/mapper/data")["run/libvirt/qemu/db.xml"]})
+    host.enable("libvirtd.service", AFTER_MOUNTS)
+    evidence = [warning["evidence"] for check in (await host.report())["checks"] for warning in check["warnings"]]
+    assert "libvirt guest R&D: it runs with the disk /dev/mapper/data, which its stored configuration lacks" in evidence
+    assert running_guests(host.root) == {"libvirt guest R&D"}
 
 
 async def test_a_transient_guest_needs_only_its_disks(host):
