@@ -163,7 +163,7 @@ def test_the_state_of_an_older_agents_guest_is_unknown_and_no_error(cluster, cod
         return {guest["node"]: guest["state"] for guest in guests if guest["name"] == "shop"}
 
     kvm_nodes.describe(mixed.old, "running/booted")
-    kvm_nodes.describe(mixed.new, "paused/migration")
+    kvm_nodes.describe(mixed.new, "paused/migration", job="migration in")
     wait_for("the guest on the older node is listed", lambda: "n1" in states_of_shop(), SECONDS, 1)
     assert states_of_shop()["n1"] == "unknown"
     assert problems(mixed.old) == problems(mixed.new) == []

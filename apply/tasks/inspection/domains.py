@@ -8,11 +8,13 @@ libvirt replaces a running domain's state file after each change. Its pair of st
     running, for any reason                           any              RUNNING
     paused: user, ioerror                             none             PAUSED
     paused: user, ioerror                             in or out        OTHER
-    paused: starting up, migration, post-copy, ...    any              OTHER
+    paused: migration, from snapshot                  no job at all    PAUSED
+    paused: starting up, migration, post-copy, ...    any other        OTHER
     shutdown, crashed, pmsuspended                    any              OTHER
 
 The source of a migration pauses before the destination runs, also with post-copy. A guest that was paused before its migration keeps its
 reason at the source, and gets the reason `user` at the destination. Only the job distinguishes that from two copies.
+A guest that was saved while it was paused keeps the reason `migration` after its restore, and waits for an admin.
 """
 
 from collections.abc import Iterator, Sequence
@@ -99,9 +101,13 @@ def _entries(directory: Path) -> list[Path]:
 def _run_state(status: Element) -> RunState:
     if status.get("state") == "running":
         return RunState.RUNNING
-    is_paused = status.get("state") == "paused" and status.get("reason") in ("user", "ioerror")
-    is_migrating = any(job.get("async", "").startswith("migration") for job in status.iterfind("job"))
-    return RunState.PAUSED if is_paused and not is_migrating else RunState.OTHER
+    reason = status.get("reason") if status.get("state") == "paused" else ""
+    jobs = {job.get("async", "none") for job in status.iterfind("job")} - {"none"}
+    if reason in ("user", "ioerror") and not any(job.startswith("migration") for job in jobs):
+        return RunState.PAUSED
+    # The QEMU driver writes its jobs beside `monitor`. Without that part of the file, a missing job proves nothing.
+    is_idle = not jobs and status.find("monitor") is not None
+    return RunState.PAUSED if reason in ("migration", "from snapshot") and is_idle else RunState.OTHER
 
 
 def _exclusive_disks(definition: Element, root: Path) -> Iterator[str]:

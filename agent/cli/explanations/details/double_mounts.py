@@ -20,14 +20,14 @@ DETAILS: Mapping[str, str] = {
     "guest-running-twice": (
         "Two libvirt guests are copies if they have the same name or UUID, and both have the same LUN, partition, logical volume or image "
         "file on a LUN open. Shareable, read-only and transient disks do not count, nor does an image that is named through a symbolic "
-        "link. One copy must run. The other may be paused by a user or an I/O error, unless it is migrating. Each node reads the state "
-        "file and checks the process again before it confirms. The error then lasts until a copy stops, even if you pause both. Guests "
-        "of Proxmox VE, and of nodes with older agents, are not compared."
+        "link. One copy must run. The other may be paused by a user or an I/O error, or restored in a paused state, unless it is "
+        "migrating. Each node reads the state file and checks the process again before it confirms. The error then lasts until a copy "
+        "stops, even if you pause both. Guests of Proxmox VE, and of nodes with older agents, are not compared."
     ),
     "guest-paused": (
         "libvirt's state file gives an I/O error as the reason, and the guest has a device or an image file on a LUN open. The file does "
         "not say which disk has failed. While such a LUN serves no I/O, the guest is part of that problem. The error ends when the guest "
-        "runs or stops. A migration ends it too, because the destination reports a pause by the user. For the libvirt guests of an older "
-        "agent, `pathmesh guest ls` shows the state `unknown`."
+        "runs or stops. A migration or a save ends it too, although the guest stays paused, because libvirt then forgets the reason. "
+        "For the libvirt guests of an older agent, `pathmesh guest ls` shows the state `unknown`."
     ),
 }

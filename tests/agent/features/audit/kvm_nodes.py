@@ -16,7 +16,7 @@ def write(node, name, text):
     file.write_text(text)
 
 
-def describe(node, shop="", phase="mapped"):
+def describe(node, shop="", phase="mapped", job=""):
     """Describe a LUN with two guests. `shop` is the state of one of them, and the other runs on n1."""
     lines = ["[[lun]]", f'wwid = "{WWID}"', "size_bytes = 67108864", 'vendor = "ACME"', 'product = "X"', 'volume_group = "san"']
     for number, (name, runs) in enumerate({"neighbour": node.name == "n1", "shop": bool(shop)}.items(), 1):
@@ -31,4 +31,4 @@ def describe(node, shop="", phase="mapped"):
     (root_of(node) / "run/libvirt/qemu/shop.xml").unlink(missing_ok=True)
     if shop:
         [pid] = [file.parent.name for file in root_of(node).glob("proc/*/cgroup") if "shop" in file.read_text()]
-        write(node, "run/libvirt/qemu/shop.xml", status("shop", DISKS, pid, shop))
+        write(node, "run/libvirt/qemu/shop.xml", status("shop", DISKS, pid, shop, job=job))

@@ -56,4 +56,5 @@ def status(name, disks, pid, state="running/booted", *, job="", uuid=UUID, numbe
     phase = {OUT: " phase='perform3'", IN: " phase='prepare'"}.get(job, "")
     job = f"<job type='none' async='{job}'{phase} flags='0x9' asyncStarted='1799103842485'/>" if job else ""
     domain = definition(name, disks, uuid, f" id='{number}'")
-    return f"<domstatus state='{state}' reason='{reason}' pid='{pid}'>\n{job}\n{domain}\n</domstatus>\n"
+    monitor = f"<monitor path='/var/lib/libvirt/qemu/domain-{number}/monitor.sock' type='unix'/>"
+    return f"<domstatus state='{state}' reason='{reason}' pid='{pid}'>\n{monitor}\n{job}\n{domain}\n</domstatus>\n"

@@ -117,7 +117,10 @@ def pair(tmp_path):
         ("paused/ioerror", "", [False, True]),
         ("paused/starting up", "migration in", []),
         ("paused/starting up", "start", []),
-        ("paused/migration", "", []),
+        ("paused/migration", "", [False, True]),  # saved while it was paused, and restored
+        ("paused/from snapshot", "", [False, True]),
+        ("paused/migration", "start", []),
+        ("paused/migration", "migration in", []),
         ("paused/migration", "migration out", []),
         ("paused/post-copy", "migration out", []),
         ("paused/post-copy failed", "migration out", []),
@@ -132,6 +135,12 @@ def pair(tmp_path):
 async def test_a_second_process_is_a_copy_unless_it_is_part_of_a_migration_or_has_ended(pair, state, job, copies):
     pair.n2.start(state, job=job)
     assert await pair.copies() == copies
+
+
+async def test_a_file_without_the_part_for_jobs_does_not_rule_out_a_migration(pair):
+    pair.n2.start()
+    pair.n2.change({STATE_FILE: f"<domstatus state='paused' reason='migration' pid='70'>{definition('shop', DATA)}</domstatus>"})
+    assert await pair.copies() == []
 
 
 @pytest.mark.parametrize("migration", MIGRATIONS)
@@ -178,7 +187,7 @@ async def test_on_a_cluster_file_system_only_the_same_image_counts(pair, image, 
     assert bool(await pair.copies()) == is_copy
 
 
-@pytest.mark.parametrize("change", [KvmHost.kill, lambda host: host.start("paused/migration")])
+@pytest.mark.parametrize("change", [KvmHost.kill, lambda host: host.start("paused/migration", job="migration out")])
 async def test_a_confirmation_reads_the_state_and_checks_the_process_again(pair, change):
     await pair.copies()
     with patch(f"{__name__}.domains_stamp", return_value=domains_stamp(pair.n1.root)):

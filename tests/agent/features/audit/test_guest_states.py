@@ -11,7 +11,7 @@ from agent.features.audit.facts.current_mounts import CurrentMountReader
 from tests.agent.cluster.san.setups.nodes import VirtualNodes
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.kvm_nodes import DISKS, describe, root_of, write
-from tests.agent.features.audit.libvirt_files import definition
+from tests.agent.features.audit.libvirt_files import IN, OUT, definition
 
 pytestmark = pytest.mark.slow
 
@@ -112,8 +112,8 @@ def test_after_a_migration_the_audit_refuses_the_reboot_of_the_source_until_an_a
     (root_of(n1) / "etc/libvirt/qemu/autostart/shop.xml").symlink_to(Path("../shop.xml"))
     phases = [("running/booted", "paused/migration"), ("paused/post-copy", "running/post-copy"), ("", "running/migrated")]
     for source, destination in phases:
-        describe(n1, source)
-        describe(n2, destination)
+        describe(n1, source, job=OUT)
+        describe(n2, destination, job=IN if source else "")
         for _ in range(10):
             cluster.wait(3)
             assert not problems(cluster)
