@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from itertools import product
 
 from agent.cluster.diagnosis.impact.interrupted_io import RESUME_STEP, check_step, combined_guests, may_have_guests
 from agent.features.alerts.interruptions import Interruption
@@ -12,15 +13,15 @@ from store.codes.table import lookup_condition
 
 
 def follow_ups(due: DueAlert, name_of: Callable[[str], str]) -> dict[str, list[str]]:
-    """Return each step with the names of its LUNs. While a LUN has a problem with the same follow-up, that problem's step comes first.
+    """Return each step with the names of its LUNs or guests. While one has a problem with the same follow-up, that step comes first.
 
-    A step has no names unless all are known, because a partial list would clear the other LUNs.
+    A step has no names unless all are known, because a partial list would clear the others.
     """
-    lasting = _luns_by_step(due.problems)
+    lasting = _subjects_by_step(due.problems)
     steps = {}
-    for step, luns in _luns_by_step([*due.changes.better, *due.transient]).items():
-        if ended := luns.difference(lasting.get(step, ())):
-            steps[step] = sorted(map(name_of, ended))
+    for step, subjects in _subjects_by_step([*due.changes.better, *due.transient]).items():
+        if ended := subjects.difference(lasting.get(step, ())):
+            steps[step] = sorted({f"VM {guest}" if guest else name_of(lun) for lun, guest in ended})
     for key in due.changes.unknown_keys:
         step = _step(key.partition(" ")[2])
         if step and key not in due.marks and step not in lasting:
@@ -53,12 +54,13 @@ def _guests_by_node(interruptions: Sequence[Interruption]) -> dict[str, GuestsJs
     return {node: combined_guests(of_node) for node, of_node in reports.items()}
 
 
-def _luns_by_step(problems: Iterable[AlertProblem]) -> dict[str, set[str]]:
-    luns: dict[str, set[str]] = defaultdict(set)
+def _subjects_by_step(problems: Iterable[AlertProblem]) -> dict[str, set[tuple[str, str]]]:
+    """Return pairs of a LUN and a doubled guest. The guest is empty if the step is about the whole LUN."""
+    subjects: dict[str, set[tuple[str, str]]] = defaultdict(set)
     for problem in problems:
         if step := _step(problem.finding.code):
-            luns[step].update(problem.finding.ids)
-    return luns
+            subjects[step].update(product(problem.finding.ids, problem.doubled_guests or [""]))
+    return subjects
 
 
 def _step(code: str) -> str:

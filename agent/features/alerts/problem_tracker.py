@@ -13,6 +13,7 @@ from agent.features.alerts.delivery_state import Fingerprints
 from agent.responses.cells import GuestsJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding
+from store.codes.guests import GUEST_RUNNING_TWICE
 from store.codes.host import AGENT_CRASHING
 from store.codes.maps import (
     CONTROLLER_LOST,
@@ -54,7 +55,7 @@ _UNLISTED = "unlisted"
 ProblemLocation = tuple[str, tuple[str, ...]]
 """A node, and the LUNs or storages that a problem is about."""
 ProblemId = tuple[str, tuple[str, ...]]
-"""A problem's key, and the LUNs or storages that it is about."""
+"""A problem's key, and the LUNs, storages or doubled guests that it is about."""
 
 
 class PathSummary(NamedTuple):
@@ -112,7 +113,12 @@ class AlertProblem(NamedTuple):
     @property
     def id(self) -> ProblemId:
         """The identity of the problem, which stays the same while it gets better or worse."""
-        return self.key, self.finding.ids
+        return self.key, (*self.finding.ids, *self.doubled_guests)
+
+    @property
+    def doubled_guests(self) -> list[str]:
+        """The names of the copies, if the problem is a guest that runs twice. One LUN can have several such problems."""
+        return sorted({name for _, name in self.finding.guests}) if self.finding.code == GUEST_RUNNING_TWICE else []
 
     @property
     def location(self) -> ProblemLocation:

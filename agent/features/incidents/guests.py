@@ -3,9 +3,12 @@
 from collections.abc import Set
 
 from agent.cluster.diagnosis.impact.collect import bounded_guests
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.incidents.model import GuestDisk
+from apply.cells.guests import GuestType
 from apply.cells.situations import split_cell
+from store.codes.guests import GUEST_RUNNING_TWICE
 
 
 def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
@@ -24,3 +27,14 @@ def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[Gues
                 GuestDisk("" if guest.id is None else str(guest.id), guest.name or "", guest.type, node, lun) for guest in guests.running
             ]
     return disks, is_complete
+
+
+def doubled_guests(rows: LunRows, node: str, luns: Set[str]) -> list[GuestDisk]:
+    """Return a node's copies of the guests that run twice on these LUNs."""
+    return [
+        GuestDisk("", name, GuestType.LIBVIRT.value, node, lun)
+        for lun in luns & rows.by_wwid.keys()
+        for item in rows.by_wwid[lun].findings
+        for place, name in item.guests
+        if item.code == GUEST_RUNNING_TWICE and place == node
+    ]

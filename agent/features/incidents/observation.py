@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.grouped.group import restricted_to
-from agent.cluster.diagnosis.impact.namespaces import namespace_rows
+from agent.cluster.diagnosis.impact.namespaces import LunRows, namespace_rows
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
@@ -25,7 +25,7 @@ from agent.cluster.san.ports import normalize_port, port_name
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.san.reasons import current_reasons
 from agent.features.incidents.faults import NO_LINKS, Fault, code_description, code_weight, links_of_down_paths, problem_fault
-from agent.features.incidents.guests import guest_disks
+from agent.features.incidents.guests import doubled_guests, guest_disks
 from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level
 from agent.features.incidents.part_faults import PartFaults, links_of_subject, not_working
 from apply.cells.situations import Situation, split_cell
@@ -34,6 +34,7 @@ from apply.health.nvme.luns import disk_cells
 from store.codes import maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import decode_note
+from store.codes.guests import GUEST_RUNNING_TWICE
 from store.codes.host import DAEMON_CODES
 from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition
 from store.errors import abbreviate_list
@@ -172,7 +173,9 @@ class Observation:
         """Add the current names of these LUNs, and their guests on one node, to the incident. Return the result of `guest_disks`."""
         names = display_names(self._view)
         incident.luns.update({lun: names.short(lun) for lun in sorted(luns - incident.luns.keys())})
-        disks, is_complete = guest_disks(self._view, node, luns)
+        # A doubled guest does not harm the other guests on its LUN.
+        copies = doubled_guests(LunRows(self._rows), node, luns) if incident.headline.code == GUEST_RUNNING_TWICE else []
+        disks, is_complete = (copies, True) if copies else guest_disks(self._view, node, luns)
         incident.guests.update(disks)
         omits_maps = self._view.node_facts(node).omits_maps
         incident.guests_complete &= is_complete and not omits_maps

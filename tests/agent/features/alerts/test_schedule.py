@@ -12,6 +12,7 @@ from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.features.alerts.short_message import short_body
 from scripts.golden.alerts import alert_files
 from store.codes.finding import Subject, finding
+from store.codes.guests import GUEST_RUNNING_TWICE
 from store.codes.host import DAEMON_DOWN, WRITE_FAILED
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -341,6 +342,19 @@ def test_an_alert_from_the_future_delays_no_other_after_a_restart(world: World, 
         world.nodes[name][1].merge_sent(sent, age, world.now)
     assert world.run(25, first) + world.run(100, first, second) == expected
     assert world.run(80_000, first, second, step=1000) == [], "the reminder is not due yet"
+
+
+def test_each_doubled_guest_on_a_lun_gets_its_own_alert_and_is_named_when_it_ends(world: World) -> None:
+    double = finding(GUEST_RUNNING_TWICE, about=Subject.LUN, ids=["a"], nodes=["n3"])
+    shop, wiki = (AlertProblem(double._replace(guests=(("n3", name),))) for name in ("shop", "wiki"))
+    world.run(400, shop, step=10)
+    assert world.run(10, shop, wiki) == [(2, "n1", "change")]
+    world.run(400, shop, wiki, step=10)
+    for remaining, ended in (([shop], "VM wiki"), ([], "VM shop")):
+        assert world.run(400, *remaining, step=10)
+        [step] = world.last["follow_up"]
+        assert step.startswith(f"{ended}: A guest ran on several nodes")
+    assert "check the data on VM shop" in world.last["subject"]
 
 
 @pytest.mark.parametrize("others", [(), (lun("b"),)])

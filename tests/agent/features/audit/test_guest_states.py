@@ -102,7 +102,10 @@ def test_a_doubled_guest_is_an_error_and_its_paused_copy_is_never_to_be_resumed(
     assert "resum" not in remainder["hint"].lower()
     describe(n2)
     cluster.wait_for("the last alert", lambda: alerts(cluster)[-1]["kind"] == "resolved", 300, 10)
-    assert any("check the guest's data" in str(alert["follow_up"]) for alert in alerts(cluster))
+    [step] = [step for alert in alerts(cluster) for step in alert["follow_up"] if "check the guest's data" in step]
+    assert step.startswith("VM shop: ")
+    [incident] = json.loads(cluster.run("incidents", "-o", "json").stdout)["incidents"]
+    assert [guest["name"] for guest in incident["guests"]["running"]] == ["shop"]
 
 
 def test_after_a_migration_the_audit_refuses_the_reboot_of_the_source_until_an_admin_accepts(cluster):
