@@ -17,13 +17,13 @@ tracks this for itself. One that has missed an outage knows only its keys in the
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.impact.interrupted_io import LONG_WAIT_SECONDS, combined_guests
+from agent.cluster.diagnosis.impact.interrupted_io import LONG_WAIT_SECONDS, combined_guests, forbids_resuming
 from agent.features.alerts.delivery_state import Fingerprints
 from agent.features.alerts.problem_tracker import AlertProblem, ProblemLocation, ProblemSnapshot
 from agent.responses.cells import GuestsJson
 from store.codes.audit.usable import IO_FAILING
 from store.codes.maps import DIRECT_PATH_DOWN, NAMESPACE_REPLACED
-from store.codes.table import HANGS_IO, LACKS_DEVICE, RISKS_DATA, STOPS_IO
+from store.codes.table import HANGS_IO, LACKS_DEVICE, STOPS_IO
 
 _ALWAYS_FAILS = (STOPS_IO & LACKS_DEVICE) | {DIRECT_PATH_DOWN, IO_FAILING, NAMESPACE_REPLACED}
 INTERRUPTS_IO = STOPS_IO | HANGS_IO | _ALWAYS_FAILS
@@ -120,8 +120,10 @@ class Interruptions:
         period.is_harmful |= problem.io_fails or problem.finding.code in _ALWAYS_FAILS
 
     def _mark_risks(self, snapshot: ProblemSnapshot) -> None:
-        risky_keys = (key for key in snapshot.problems if key.partition(" ")[2] in RISKS_DATA)
-        at_risk = {lun for key in risky_keys for problem in snapshot.problems[key] for lun in (*problem.finding.ids, *problem.namespaces)}
+        if not self._periods and not self._missed:  # saves a pass over the problems of a fabric failure
+            return
+        risks = (problem for problems in snapshot.problems.values() for problem in problems if forbids_resuming(problem.finding))
+        at_risk = {lun for problem in risks for lun in (*problem.finding.ids, *problem.namespaces)}
         if not at_risk:
             return
         for (_, luns), period in self._periods.items():

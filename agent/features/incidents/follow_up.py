@@ -4,11 +4,17 @@ from collections import defaultdict
 from collections.abc import Iterable
 
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.impact.interrupted_io import LONG_WAIT_SECONDS, RESUME_STEP, check_step, combined_guests, may_have_guests
+from agent.cluster.diagnosis.impact.interrupted_io import (
+    LONG_WAIT_SECONDS,
+    RESUME_STEP,
+    check_step,
+    combined_guests,
+    forbids_resuming,
+    may_have_guests,
+)
 from agent.features.incidents.model import Incident, StoppedIo
 from agent.responses.cells import GuestJson
 from agent.responses.incidents import IncidentDetailJson
-from store.codes.table import RISKS_DATA
 
 
 def follow_up(incident: Incident) -> list[str]:
@@ -44,7 +50,7 @@ def follow_up(incident: Incident) -> list[str]:
 
 def safe_steps(incident: IncidentDetailJson, problems: Iterable[Problem]) -> list[str]:
     """Return the incident's steps, without that to resume while a current problem puts the data on one of its LUNs at risk."""
-    at_risk = {lun for problem in problems for item in problem.findings if item.code in RISKS_DATA for lun in (*item.ids, *item.luns)}
+    at_risk = {lun for problem in problems for item in problem.findings if forbids_resuming(item) for lun in (*item.ids, *item.luns)}
     is_safe = at_risk.isdisjoint(lun["id"] for lun in incident["luns"])
     return [step for step in incident.get("follow_up", ()) if is_safe or step != RESUME_STEP]
 

@@ -8,6 +8,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from agent.cluster.diagnosis.impact.collect import has_guests
 from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_guests
 from agent.responses.cells import GuestJson, GuestsJson
+from store.codes.finding import Finding
+from store.codes.guests import STOP_OUTDATED_COPY
+from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
 
 LONG_WAIT_SECONDS = 30
@@ -15,6 +18,11 @@ LONG_WAIT_SECONDS = 30
 RESUME_STEP = "If a guest is paused, first make sure that it runs nowhere else and has not run elsewhere since, and then resume it"
 _INTERRUPTED = f"I/O has failed or waited for more than {LONG_WAIT_SECONDS} s"
 _MAX_NAMES = 8
+
+
+def forbids_resuming(item: Finding) -> bool:
+    """Return whether resuming a guest on the finding's LUNs could damage data, so that `RESUME_STEP` must be left out."""
+    return item.code in RISKS_DATA or item.advice == STOP_OUTDATED_COPY
 
 
 def combined_guests(reports: Iterable[GuestsJson | None]) -> GuestsJson:

@@ -108,6 +108,24 @@ def test_a_doubled_guest_is_an_error_and_its_paused_copy_is_never_to_be_resumed(
     assert [guest["name"] for guest in incident["guests"]["running"]] == ["shop"]
 
 
+def test_after_an_outage_no_step_resumes_a_copy_that_must_stay_paused(cluster):
+    n1, n2 = cluster.nodes
+    describe(n2, "running/booted")
+    wait_for_codes(cluster, "guest-running-twice")
+    describe(n1)
+    cluster.wait_for("the last alert", lambda: alerts(cluster)[-1]["kind"] == "resolved", 300, 10)
+    describe(n2, "paused/ioerror", "failed")
+    cluster.wait(50)
+    describe(n2, "paused/ioerror")
+    [problem] = wait_for_codes(cluster, "guest-paused")
+    assert "Leave it paused" in problem["hint"]
+    cluster.wait_for("the alert after the outage", lambda: "I/O has failed" in str(alerts(cluster)[-1]["follow_up"]), 600, 10)
+    assert "resum" not in alerts(cluster)[-1]["text"]
+    incidents = json.loads(cluster.run("incidents", "-o", "json").stdout)["incidents"]
+    [step] = [step for item in incidents for step in cluster.get(f"/v1/incidents/{item['id']}").get("follow_up", ())]
+    assert "VM shop" in step and "resum" not in step
+
+
 def test_after_a_migration_the_audit_refuses_the_reboot_of_the_source_until_an_admin_accepts(cluster):
     n1, n2 = cluster.nodes
     write(n1, "etc/libvirt/qemu/shop.xml", definition("shop", DISKS))
