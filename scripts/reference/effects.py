@@ -12,7 +12,8 @@ _INTRODUCTION = """\
 
 A warning that `refutes` one of the [two answers](../how-to/audit.md#the-two-answers) gives a no, and one that `doubts` it gives "cannot
 tell". A `needed` check refutes it too, and must have been made for a yes. `large-frames-lost` refutes failover if another path to the array
-passes, and a stale initramfs only casts doubt. A problem whose code only a newer node knows casts doubt on both answers.
+passes, and a stale initramfs or a guest's absent disk only casts doubt. A problem whose code only a newer node knows casts doubt on both
+answers.
 """
 _HEADER = "| effect on failover | effect on reboot | checks | problems under `host-problem` |\n|--|--|--|--|\n"
 _NO_EFFECTS = (Effect.NONE, Effect.NONE)

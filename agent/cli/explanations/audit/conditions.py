@@ -171,8 +171,9 @@ CHECK_CONDITIONS: Mapping[str, str] = {
     ),
     "guest-on-several-nodes": (
         "A libvirt guest has an autostart link on one node, and runs or has such a link on another, with the same writable disk on a LUN. "
-        "Guests and disks are compared as for `guest-running-twice`. The check is not made if a device in the definition does not exist "
-        "now, or if a node with the LUN does not report its guests. That does not fail `--strict`."
+        "Guests and disks are compared as for `guest-running-twice`. If a device in a definition does not exist now, such as an "
+        "inactive logical volume, the warning only casts doubt on a reboot. The check is not made if a node with the LUN does not report "
+        "its guests. That does not fail `--strict`."
     ),
     "guest-disk-unstable": ("The check covers guests that start at boot. /dev/dm-3 is an example of a name that does not last."),
     "vg-hidden": (

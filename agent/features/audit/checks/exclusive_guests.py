@@ -16,6 +16,10 @@ from store.codes.audit.mounts import GUEST_ON_SEVERAL_NODES
 from store.codes.entry import Effect
 from store.errors import abbreviate_list
 
+_CHECK_DISKS = (
+    "If the two guests share a disk, turn off the autostart on each node that does not own the guest. Otherwise accept this warning"
+)
+
 
 class _Copy(NamedTuple):
     """A guest that a node runs now, or starts at boot."""
@@ -39,14 +43,15 @@ def _second_copies(evidence: AuditEvidence) -> Iterator[Result]:
 def _check_guest(node: str, guest: AutostartGuest, namesakes: Sequence[_Copy], unknown_peers: Mapping[str, set[str]]) -> Iterator[Result]:
     volumes = set(guest.volumes)
     luns = sorted({lun for lun, _ in volumes})
-    by_hand = f"Check that only one node runs or starts VM {guest.name}"
     if rivals := [copy for copy in namesakes if not volumes.isdisjoint(copy.guest.volumes)]:
         running = sorted({copy.node for copy in rivals if not copy.at_boot})
         others = running or sorted({copy.node for copy in rivals})
         use = "runs" if running else "also starts at boot"
         yield Warn(node, f"the boot starts VM {guest.name}, which {use} on {abbreviate_list(others, 3)}", luns=luns, key=guest.name)
     elif doubtful := [copy.node for copy in namesakes if guest.lacks_device or copy.guest.lacks_device]:
-        yield NotChecked(node, f"{doubtful[0]} has VM {guest.name} too, and one of its disks does not exist now", luns, settle=by_hand)
+        # On shared LVM, this is the usual state after a migration, and the boot activates the volume again.
+        text = f"the boot starts VM {guest.name}, which {doubtful[0]} has too, and one of its disks cannot be compared because it is absent"
+        yield Warn(node, text, _CHECK_DISKS, luns, guest.name, reboot=Effect.DOUBTS, faults="absent-disk")
     elif peers := [peer for peer, of_peer in unknown_peers.items() if peer != node and not of_peer.isdisjoint(luns)]:
         step = f"If {peers[0]} runs an older version of Pathmesh, upgrade it. Otherwise check that it neither runs nor starts these guests"
         yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report all of its guests", luns, settle=step)

@@ -13,6 +13,7 @@ from agent.features.audit.checks.exclusive_guests import CHECK
 from agent.features.audit.facts.autostart_guests import AutostartReader
 from agent.features.audit.facts.current_guests import CurrentGuests, read_guests
 from agent.features.audit.facts.current_mounts import decode_mounts
+from agent.features.audit.model.check import Warn
 from agent.features.audit.model.rival_mounts import Compared, MountReports, Peers, double_mounts
 from apply.cells.audit.autostart_guests import AutostartFacts
 from apply.cells.audit.current_mounts import CurrentMountFacts
@@ -20,6 +21,7 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.volumes.inventory.domain_stamps import domains_stamp
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.current_mounts import AUTOSTART, GUEST_STATES
+from store.codes.entry import Effect
 from store.codes.finding import Subject, finding
 from store.codes.guests import GUEST_PAUSED
 from store.codes.maps import NAMESPACE_LOST
@@ -291,13 +293,22 @@ async def test_the_audit_warns_on_the_node_whose_boot_would_start_a_copy(pair, l
         (DATA, "Warn"),
         (disk("/dev/mapper/other"), "passed"),
         (disk("/dev/mapper/data", "<shareable/>"), ""),
-        (disk("/dev/vg/inactive"), "NotChecked"),
+        (disk("/dev/vg/inactive"), "Warn"),
         ("<disk", "NotChecked"),
     ],
 )
 async def test_the_warning_needs_the_same_writable_disk(pair, disks, expected):
     pair.n2.autostart(disks)
     assert verdict(await pair.audit()) == expected
+
+
+async def test_a_disk_that_only_the_boot_may_activate_casts_doubt_on_the_reboot(pair):
+    pair.n2.autostart(disk("/dev/vg/inactive"))
+    [doubt] = [item for item in await pair.audit() if isinstance(item, Warn)]
+    assert (doubt.node, doubt.reboot) == ("n2", Effect.DOUBTS)
+    pair.n2.autostart()
+    [certain] = [item for item in await pair.audit() if isinstance(item, Warn)]
+    assert certain.reboot is None and certain.faults != doubt.faults, "an acceptance of the doubt must not cover a proven copy"
 
 
 async def test_an_older_peer_is_no_pass(pair):
