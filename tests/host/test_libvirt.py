@@ -1,6 +1,6 @@
 """The real libvirt, QEMU and os-brick on two booting guests. Their routine work is quiet, and a harmed guest gets no all-clear.
 
-The steps share one boot and one alert program. The alerts of the last two steps therefore show that the earlier ones could have alerted.
+The steps share one boot and one alert program. The alerts of the last steps therefore show that the earlier ones could have alerted.
 """
 
 import json
@@ -216,6 +216,21 @@ def start_a_second_copy(site):
     assert site.autostart_warnings()[0] == []
 
 
+def restore_a_paused_copy(site):
+    n1 = site.n1
+    n1.virsh("start", "--paused", "shop")
+    n1.virsh("managedsave", "shop")
+    site.wait_for_guests({("shop", "n2"): "healthy"})
+    site.wait_for_codes()
+    n1.virsh("start", "shop")
+    assert n1.virsh("domstate", "--reason", "shop") == "paused (migrating)"
+    [problem] = site.wait_for_codes("guest-running-twice")
+    assert "n1 (paused), n2" in problem["message"]
+
+
+STEPS = (set_up, start_guests, attach_and_detach, migrate, interrupt_the_storage, start_a_second_copy, restore_a_paused_copy)
+
+
 @pytest.mark.nightly  # Every CI run tests these rules on simulated hosts, in `test_guest_states.py` and `test_routine_work.py`.
 @pytest.mark.parametrize("release", [disk.RELEASE])
 def test_routine_work_is_quiet_and_doubled_and_paused_guests_are_errors(booting):
@@ -224,7 +239,7 @@ def test_routine_work_is_quiet_and_doubled_and_paused_guests_are_errors(booting)
         lab.array.add_target("data", luns=2)
         site = Site(lab)
         try:
-            for step in (set_up, start_guests, attach_and_detach, migrate, interrupt_the_storage, start_a_second_copy):
+            for step in STEPS:
                 began = time.monotonic()
                 step(site)
                 print(f"{step.__name__}: {time.monotonic() - began:.0f} s")
