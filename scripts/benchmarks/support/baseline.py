@@ -18,7 +18,7 @@ from unittest.mock import patch
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.revisions import extract_revision
 
-DEFAULT_REVISION = "2a28081c"
+DEFAULT_REVISION = "9425090d"
 NO_REGRESSION = Target(Statistic.BASELINE, 1.15)
 """The target that guards a time against a regression. Smaller differences can be noise."""
 
