@@ -53,6 +53,8 @@ class Advice(NamedTuple):
     """Whether the advice only guesses at the fault, so that a known reason may replace it."""
     default_of: str = ""
     """The code whose entry in the table has this advice. For a finding with that code it counts as general too."""
+    forbids_resuming: bool = False
+    """Whether a guest must stay paused, so that no other step may advise resuming it."""
 
     @staticmethod
     def of(*parts: "Advice | Step | str", key: str = "", is_general: bool = False) -> "Advice":

@@ -29,5 +29,5 @@ GUEST_PAUSED = GUEST_CODES.error(
 STOP_OUTDATED_COPY = Advice.of(
     "Another copy of the guest has used the same disk, so this copy would damage the data. Leave it paused, and take a snapshot on the "
     "array. Then stop it, and check the guest's data"
-)
+)._replace(forbids_resuming=True)
 """The advice for `guest-paused` if the guest has run twice."""

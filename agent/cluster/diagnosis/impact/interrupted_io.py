@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from agent.cluster.diagnosis.impact.collect import has_guests
 from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_guests
 from agent.responses.cells import GuestJson, GuestsJson
+from store.codes.advice import Advice
 from store.codes.finding import Finding
-from store.codes.guests import STOP_OUTDATED_COPY
 from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
 
@@ -22,7 +22,7 @@ _MAX_NAMES = 8
 
 def forbids_resuming(item: Finding) -> bool:
     """Return whether resuming a guest on the finding's LUNs could damage data, so that `RESUME_STEP` must be left out."""
-    return item.code in RISKS_DATA or item.advice == STOP_OUTDATED_COPY
+    return item.code in RISKS_DATA or (isinstance(item.advice, Advice) and item.advice.forbids_resuming)
 
 
 def combined_guests(reports: Iterable[GuestsJson | None]) -> GuestsJson:
