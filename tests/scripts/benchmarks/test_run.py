@@ -32,5 +32,5 @@ def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Pat
     for scenario in ("2 x 4", "4 x 4, replayed"):
         assert rows[f"fabric {scenario}: CPU of an agent for the failure"]["median"] > 0
     assert rows["replay 4 x 4: CPU of the agent for the failure"]["median"] > 0
-    assert "growth: memory of an agent after 75 changes" in rows
+    assert "growth: memory of an agent after 75 changes" in rows and "growth: per change after the first 25" in rows
     assert all(name in done.stdout for name in rows)
