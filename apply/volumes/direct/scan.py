@@ -185,11 +185,11 @@ class DirectDiskScanner:
     def _scan_processes(self, numbers: frozenset[str], own_pids: Collection[int], *, fresh: bool) -> OpenFiles:
         if not numbers:
             return OpenFiles()
-        scan, openers = self._open_files.read(fresh=fresh), {}
+        scan, openers = self._open_files.read(fresh=fresh, images_on=numbers), {}
         for number in numbers & scan.openers.keys():
             if users := tuple(process for process in scan.openers[number] if not process.is_probe and process.pid not in own_pids):
                 openers[number] = users
-        images = {number: scan.images[number] for number in numbers & scan.images.keys()}
+        images = {number: scan.images[number] for number in numbers if scan.images.get(number)}
         return OpenFiles(openers, numbers & scan.mounted, scan.unread, images)
 
 

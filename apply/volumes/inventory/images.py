@@ -8,7 +8,7 @@ ZFS and network file systems have no block device in the mount table, so their i
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from apply.cells.guests import Guest
@@ -28,20 +28,21 @@ class ImageUser(NamedTuple):
     witness: str
 
 
-def image_users(inventory: Inventory) -> dict[str, frozenset[ImageUser]]:
-    """Return the guests with an image on each block device, by device number. This call blocks.
+def image_users(inventory: Inventory, numbers: Collection[str]) -> dict[str, frozenset[ImageUser]]:
+    """Return the guests with an image on each of these block devices, by device number. This call blocks.
 
     The result may lack guests, so unreadable files are not recorded.
     """
     files = KernelFiles(inventory.root)
+    places = {mount.where for mount in inventory.processes.mounts if mount.number in numbers or mount.kind == "btrfs"}
     users_by_mount: dict[Mount, set[ImageUser]] = {}
-    for user, mount in (*_virtual_machines(inventory, files), *_containers(inventory, files)):
+    for user, mount in (*_virtual_machines(inventory, files, places), *_containers(inventory, files)):
         if mount is not None:
             users_by_mount.setdefault(mount, set()).add(user)
-    users_by_number: dict[str, frozenset[ImageUser]] = {}
+    users_by_number: dict[str, frozenset[ImageUser]] = dict.fromkeys(numbers, frozenset())
     for mount, users in users_by_mount.items():
-        for number in _device_numbers(inventory, mount):
-            users_by_number[number] = users_by_number.get(number, frozenset()) | users
+        for number in users_by_number.keys() & _device_numbers(inventory, mount):
+            users_by_number[number] |= users
     return users_by_number
 
 
@@ -52,14 +53,18 @@ def possible_disks(inventory: Inventory, pid: str) -> list[str]:
     return [path for descriptor, path in paths if path.startswith("/dev/") or not _is_log(files.text(f"proc/{pid}/fdinfo/{descriptor}"))]
 
 
-def _virtual_machines(inventory: Inventory, files: KernelFiles) -> Iterator[tuple[ImageUser, Mount | None]]:
-    for process, paths in inventory.processes.files_of_virtual_machines():
+def _virtual_machines(inventory: Inventory, files: KernelFiles, places: Collection[str]) -> Iterator[tuple[ImageUser, Mount | None]]:
+    """Yield the mount of each image at or below these mount points. Only those files cost a read of their `fdinfo`."""
+    prefixes = tuple(f"{where.rstrip('/')}/" for where in places)
+    for process, paths in inventory.processes.files_of_virtual_machines() if places else ():
         if process.guest is None:
             continue
         user = ImageUser(process.guest, f"proc/{process.pid}")
         # libvirt gives each guest its own mount namespace, in which the mounts have other IDs.
         table = inventory.processes.mount_table(process.pid) or files.text("proc/self/mountinfo")
         for descriptor, path in paths.items():
+            if not f"{path}/".startswith(prefixes):
+                continue
             details = files.text(f"proc/{process.pid}/fdinfo/{descriptor}")
             if not _is_log(details):
                 yield user, _mount_of_open_file(table, details, path)

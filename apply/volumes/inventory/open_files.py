@@ -27,6 +27,7 @@ class OpenFiles(NamedTuple):
     mounted: frozenset[str] = frozenset()
     unread: tuple[str, ...] = ()
     images: Mapping[str, frozenset[ImageUser]] = {}
+    """It has an entry for each device that was searched."""
 
 
 class OpenFileScanner:
@@ -39,6 +40,7 @@ class OpenFileScanner:
         self._monotonic = monotonic
         self._cpu_time = cpu_time
         self._last = OpenFiles()
+        self._image_devices: frozenset[str] = frozenset()
         self._due = -math.inf
 
     def expire(self) -> None:
@@ -53,18 +55,23 @@ class OpenFileScanner:
         last = self._last.images
         witnesses = {user.witness for number in numbers for user in last.get(number, ())}
         has_stopped = not all(os.path.lexists(self._root / witness) for witness in witnesses)
-        images = self.read(fresh=has_stopped).images
-        return {number: {user.guest for user in images[number]} for number in numbers if number in images}
+        images = self.read(fresh=has_stopped, images_on=numbers).images
+        return {number: {user.guest for user in images[number]} for number in numbers if images.get(number)}
 
-    def read(self, *, fresh: bool) -> OpenFiles:
-        """Return the result of a new scan if `fresh` is set or the pause has ended, and otherwise the last one. This call blocks."""
-        if not fresh and self._monotonic() < self._due:
+    def read(self, *, fresh: bool, images_on: Collection[str] = ()) -> OpenFiles:
+        """Return the result of a new scan if `fresh` is set or the pause has ended, and otherwise the last one. This call blocks.
+
+        Only the devices that some caller has named in `images_on` are searched for images. A new one ends the pause.
+        """
+        searched = self._image_devices = self._image_devices.union(images_on)
+        if not fresh and self._monotonic() < self._due and all(number in self._last.images for number in images_on):
             return self._last
         started, inventory = self._cpu_time(), Inventory(self._root)
         processes = inventory.processes
         openers = {number: tuple(processes.openers(number)) for number in processes.open_devices}
         # If the agent's own mounts were kept, they would appear as foreign mounts after an unmount.
-        result = self._last = OpenFiles(openers, processes.mounted - inventory.mounted, inventory.unread, image_users(inventory))
+        mounted = processes.mounted - inventory.mounted
+        result = self._last = OpenFiles(openers, mounted, inventory.unread, image_users(inventory, searched))
         pause = PAUSE_FACTOR * (self._cpu_time() - started)
         self._due = self._monotonic() + min(max(pause, MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS)
         return result

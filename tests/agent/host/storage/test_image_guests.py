@@ -115,6 +115,51 @@ async def test_the_image_and_its_file_system_are_never_accessed(host, monkeypatc
     assert touched == []
 
 
+@pytest.mark.parametrize(
+    ("lun", "expected"), [pytest.param(IMAGES, {"3"}, id="an image"), pytest.param("guest = [{id = 104}]", set(), id="no file system")]
+)
+async def test_only_descriptors_below_a_mount_of_a_lun_are_examined(host, monkeypatch, lun, expected):
+    host.describe(a=lun)
+    (host.root / "proc/1000/fd/77").symlink_to("/srv/guest images.log")
+    examined, real_open = set(), os.open
+
+    def watched_open(path, *arguments, **options):
+        examined.update(str(path).split("/fdinfo/")[1:])
+        return real_open(path, *arguments, **options)
+
+    monkeypatch.setattr(os, "open", watched_open)
+    await host.settled()
+    assert examined == expected
+
+
+async def test_an_image_that_is_itself_a_mount_point_names_its_guest(host):
+    host.describe(a=IMAGES)
+    image = (host.root / "proc/1000/fd/3").readlink()
+    rewrite(host, "proc/*/mountinfo", "/srv/guest\\040images ", str(image).replace(" ", "\\040") + " ")
+    assert (await host.settled())["a"] == WITH_SHOP
+
+
+async def test_a_guest_may_see_the_file_system_at_another_place(host):
+    host.describe(a=IMAGES)
+    rewrite(host, "proc/self/mountinfo", "/srv/guest", "/mnt/guest")
+    assert (await host.settled())["a"] == WITH_SHOP
+
+
+def test_a_scan_that_did_not_search_a_file_system_is_repeated_for_it(host):
+    host.describe(a=IMAGES)
+    host.open_files.read(fresh=True)
+    number = number_of(host, "a")
+    assert host.open_files.read_images({number}) == {number: {SHOP}}
+
+
+def test_callers_with_different_devices_share_a_scan(host):
+    host.describe(a=IMAGES, b="")
+    one, other = ({number_of(host, name)} for name in "ab")
+    host.open_files.read(fresh=False, images_on=one)
+    scan = host.open_files.read(fresh=False, images_on=other)
+    assert host.open_files.read(fresh=False, images_on=one) is scan
+
+
 def test_the_details_of_a_real_descriptor_are_understood(tmp_path):
     table = Path("/proc/self/mountinfo").read_text()
     with (tmp_path / "log").open("a") as log, (tmp_path / "image").open("w+") as image:
