@@ -336,6 +336,17 @@ async def test_a_bug_in_a_commit_ends_the_loop(bench: Bench) -> None:
         await waiting
 
 
+async def test_a_bug_in_the_write_of_an_epoch_ends_the_loop(bench: Bench) -> None:
+    await bench.start()
+    asking = StubHandler(bench, SetEpoch(7))
+    bench.log.fault = RuntimeError("a bug")
+    bench.runner.dispatch(Tick())
+    assert bench.task is not None
+    with pytest.raises(RuntimeError, match="a bug"):
+        await asyncio.wait_for(bench.task, patient(5))
+    assert EpochSet(7) not in asking.events
+
+
 async def test_a_refused_send_is_reported_to_the_engine_and_retried(bench: Bench) -> None:
     await bench.start()
     bench.connect_peer()

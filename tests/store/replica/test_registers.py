@@ -383,3 +383,13 @@ def test_a_deletion_counts_as_one_value() -> None:
 
     assert not conflict() and not conflict(None, None) and not conflict({"a": "1", "b": "2"}, {"b": "2", "a": "1"})
     assert conflict(None, {}) and conflict({"a": "1"}, {})
+
+
+def test_the_winners_are_right_after_more_keys_have_changed_than_remain() -> None:
+    register_map = RegisterMap()
+    register_map.apply(edit(A, 1, {"wwid/1": {"x": "1"}, "wwid/2": {"x": "1"}}))
+    assert len(register_map.winners().document) == 2
+    register_map.apply(edit(A, 2, {"wwid/1": None}))
+    register_map.drop_tombstone("wwid/1")
+    register_map.apply(edit(A, 3, {"wwid/2": {"x": "2"}}))
+    assert register_map.winners().document == {"wwid/2": {"x": "2"}}
