@@ -85,6 +85,12 @@ class Attempt:
         return self.journal
 
     @property
+    def snapshot(self) -> DaemonSnapshot:
+        """The daemon's state before the attempt, for the steps that run only after it was read."""
+        assert self.before is not None
+        return self.before
+
+    @property
     def main(self) -> RenderedFile | None:
         """The wanted main file."""
         return self.desired.rendered.files.get(MAIN_DROP_IN)

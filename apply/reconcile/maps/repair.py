@@ -75,10 +75,8 @@ class MapRepairer:
 
     async def record_tables(self, attempt: Attempt) -> None:
         """Durably record the map tables that the upcoming `reconfigure` may degrade."""
-        if attempt.before is None:
-            return
         pending = await self._load()
-        views = await self._views(attempt.before)
+        views = await self._views(attempt.snapshot)
         self._before = self._before or views
         in_order = self._in_order_cache(views)
         degraded = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}

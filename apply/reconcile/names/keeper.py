@@ -92,9 +92,8 @@ class NameKeeper:
 
     async def last_check(self, attempt: Attempt, names: Mapping[str, str], installed: Mapping[str, RenderedFile]) -> list[Finding]:
         """Return why `reconfigure` must not run with the `installed` files. `names` are those that the maps have now, by WWID."""
-        assert attempt.before is not None
         self._log.observe(names)
-        next_names = await run_in_thread(self._next_names, attempt.before, installed, names)
+        next_names = await run_in_thread(self._next_names, attempt.snapshot, installed, names)
         planned = {wwid: item for wwid, item in attempt.renames.items() if names.get(wwid) == item.old != next_names[wwid]}
         renames = [planned.get(item.wwid, item._replace(is_quick=True)) for item in _renames(names, next_names)]
         verdicts = await self._check.verdicts(renames)
