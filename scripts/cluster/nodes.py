@@ -16,7 +16,7 @@ from agent.demo.nodes import wait_for as wait_at_most
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
-from scripts.cluster.relay import Relays, process_of_port
+from scripts.cluster.relay import Relays, process_of_connection
 
 __all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "running", "together", "wait_at_most", "wait_for"]
 
@@ -137,7 +137,7 @@ class Cluster(demo.Cluster):
         pids = list(side_of_pid)
 
         def admits(source: int, listen: int) -> bool:
-            pid = process_of_port(source, pids)
+            pid = process_of_connection(source, listen, pids)
             return pid is not None and side_of_pid[pid] == side_of_port[listen]
 
         self.relays.set_filter(admits)

@@ -7,16 +7,18 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-Admits = Callable[[int], bool]
-"""A predicate that allows or rejects a connection by its source port, which identifies the process."""
+from scripts.cluster.patience import patient
 
 
-def process_of_port(port: int, pids: list[int]) -> int | None:
-    """Return the process in `pids` that owns the loopback connection with this local port. See net/tcp and fd in proc(5)."""
+def process_of_connection(source: int, target: int, pids: list[int]) -> int | None:
+    """Return the process in `pids` that has connected from one loopback port to another. See net/tcp and fd in proc(5).
+
+    The source alone is ambiguous, because the kernel may choose the same port for connections to different targets.
+    """
     inode = None
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
-        if int(fields[1].rpartition(":")[2], 16) == port and int(fields[2].rpartition(":")[2], 16) != 0:
+        if int(fields[1].rpartition(":")[2], 16) == source and int(fields[2].rpartition(":")[2], 16) == target:
             inode = fields[9]
             break
     if inode is None:
@@ -45,30 +47,30 @@ class Relays:
 
     def start(self, listen: int, target: int) -> None:
         """Relay from one loopback port to another."""
-        asyncio.run_coroutine_threadsafe(self._listen(listen, target), self._loop).result(5)
+        asyncio.run_coroutine_threadsafe(self._listen(listen, target), self._loop).result(patient(5))
 
     def set_filter(self, admits: Callable[[int, int], bool]) -> None:
-        """Allow only connections for which `admits(source port, listening port)` is true, and close the others immediately."""
-        asyncio.run_coroutine_threadsafe(self._set_filter(admits), self._loop).result(5)
+        """Allow only connections for which `admits(source port, listening port)` is true, and wait until the others are closed."""
+        asyncio.run_coroutine_threadsafe(self._set_filter(admits), self._loop).result(patient(5))
 
     def stop(self) -> None:
         """Close all connections and stop the relay thread."""
-        asyncio.run_coroutine_threadsafe(self._shutdown(), self._loop).result(5)
+        asyncio.run_coroutine_threadsafe(self._shutdown(), self._loop).result(patient(5))
         self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join(5)
+        self._thread.join(patient(5))
         self._loop.close()
 
     async def _shutdown(self) -> None:
         for server in self._servers:
             server.close()
         await self._set_filter(lambda _source, _target: False)
-        await asyncio.gather(*(task for _, task in self._connections), return_exceptions=True)
 
     async def _set_filter(self, admits: Callable[[int, int], bool]) -> None:
         self._admits = admits
-        for (listen, task), source in list(self._connections.items()):
-            if not admits(source, listen):
-                task.cancel()
+        refused = [task for (listen, task), source in self._connections.items() if not admits(source, listen)]
+        for task in refused:
+            task.cancel()
+        await asyncio.gather(*refused, return_exceptions=True)
 
     async def _listen(self, listen: int, target: int) -> None:
         async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -33,6 +33,10 @@ def conflicts(node: Node) -> dict[str, Any]:
     return {each["key"]: each for each in node.get("/v1/conflicts")["conflicts"]}
 
 
+def newest_edits(node: Node, count: int) -> set[str]:
+    return {each["edit"] for each in node.get(f"/v1/history?limit={count}")["edits"]}
+
+
 def options_of(node: Node, wwid: str) -> Any:
     return node.get(f"/v1/config/wwids/{wwid}")["options"]
 
@@ -68,10 +72,11 @@ def create_conflict(partitionable: Cluster) -> Iterator[Callable[..., list[Node]
 
     def write(left: Callable[[Node], None], right: Callable[[Node], None], keys: set[str]) -> list[Node]:
         wait_for("one state everywhere, in effect", in_effect, 40)
-        partitionable.partition([first], others)
+        partitionable.partition(*([node] for node in partitionable.nodes))  # so that no third node can pass an edit on
         try:
             left(first)
             right(others[0])
+            assert newest_edits(first, 1).isdisjoint(newest_edits(others[0], 2)), "an edit has crossed the partition"
         finally:
             partitionable.heal()
         wait_for("the conflict everywhere", lambda: all(conflicts(n).keys() == keys for n in partitionable.nodes), 40)

@@ -1,6 +1,6 @@
 """Drills with network partitions."""
 
-from scripts.cluster.relay import process_of_port
+from scripts.cluster.relay import process_of_connection
 from scripts.cluster.sample import LUN_A
 from scripts.drills.acknowledged_edits import send_edit
 from scripts.drills.drill import drill
@@ -30,7 +30,7 @@ def partition(rig: DrillHarness) -> str:
 def one_way_cut(rig: DrillHarness) -> str:
     n1, _, n3 = rig.start("editor", "editor", relayed=True)
     assert rig.cluster.relays is not None
-    rig.cluster.relays.set_filter(lambda source, port: port != n3.ports[1] or process_of_port(source, [pid(n1)]) is None)
+    rig.cluster.relays.set_filter(lambda source, port: port != n3.ports[1] or process_of_connection(source, port, [pid(n1)]) is None)
     message = "n1 cannot connect to n3"
     until("the partition is reported", lambda: message in str(n1.get("/v1/members/reach")))
     for node in (n1, n3):
