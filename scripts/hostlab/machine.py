@@ -64,7 +64,7 @@ class Guest:
     started: int = 0
     """The process start time in kernel ticks, which guards against PID reuse."""
     process: "subprocess.Popen[bytes] | None" = None
-    """Set only if this process started the guest."""
+    """Set only if this process started the guest, and has not killed it yet."""
     systemd: bool = False
     """Whether systemd is the first process and runs the agent with the shipped unit. See `guest/start-systemd`."""
 
@@ -155,7 +155,8 @@ class Guest:
 
     def kill(self) -> None:
         """Stop the guest immediately, like a power failure."""
-        if self.alive():
+        # A kernel that has crashed leaves its other processes, and one of them may keep a core busy.
+        if self.alive() or (self.process is not None and not start_time(self.pid)):
             deadline = time.monotonic() + 10
             with contextlib.suppress(ProcessLookupError):  # The group contains the kernel's process and those of the guest's programs.
                 os.killpg(self.pid, signal.SIGKILL)
@@ -163,6 +164,7 @@ class Guest:
                     self.alive()
                     os.killpg(self.pid, 0)
                     time.sleep(0.02)
+        self.process = None
         self.network.unplug(self.number)
         shutil.rmtree(self.directory / "uml", ignore_errors=True)
 
