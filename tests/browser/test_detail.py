@@ -116,7 +116,9 @@ def test_flags_and_path_states_are_shown_in_words(cluster: Any, visit: Any, alte
     def odd(nodes: dict[str, Any]) -> None:
         nodes["n1"]["flags"] = ["single-failure-domain", "of-another-version", "merged-luns"]
         nodes["n2"] |= {"state": "failed", "reasons": ["io-hangs"], "flags": ["io-hangs"], "queueing": "retry"}
-        [first], [second] = (group["paths"] for group in nodes["n2"]["path_groups"])
+        [group] = nodes["n2"]["path_groups"]
+        first, second = group["paths"]
+        nodes["n2"]["path_groups"] = [group | {"paths": [first]}, group | {"group": 2, "paths": [second]}]
         first |= {"class": "failed", "chk": "i/o pending", "dm": "failed", "dev_state": "transport-offline"}
         second |= {"class": "failed", "chk": "of another version", "dm": "active", "dev_state": "running"}
         nodes["n3"] |= {"state": "unknown", "reasons": ["daemon-down"], "flags": ["merged-luns"]}
