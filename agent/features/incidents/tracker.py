@@ -26,6 +26,7 @@ from collections.abc import Callable, Sequence, Set
 
 from msgspec.structs import replace
 
+from agent.cluster.san.parts import Link
 from agent.features.incidents.course import Course
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.gaps import GapTracker
@@ -212,16 +213,23 @@ class Tracker:
             for incident in (*self.state.recent, *(episode.incident for episode in self.state.episodes)):
                 if incident.headline.family == ACCESS and (incident.failures > 1 or incident.seconds < JOIN_SECONDS):
                     rest.difference_update(incident.luns)
-        for episode in family:
+        # Slow parts share their LUNs. Only the links show to which of them a problem belongs.
+        explained = {episode: fault.links & self._links_of_part(episode) for episode in family} if fault.headline.family == SICK else {}
+        unexplained = fault.links.difference(*explained.values())
+        for episode in sorted(family, key=lambda episode: not explained.get(episode)):
             owned = _owned(episode, fault, rest)
             if fault.headline.family == SICK:
                 owned |= rest & set().union(*(other.resources for other in self._assigned.get(episode, ())))
             elif fault.headline.level is Level.UNUSABLE and self._level(episode) is Level.UNUSABLE:
                 owned |= rest & self._resources(episode)  # its headline may not have followed this observation yet
             if owned:
-                self._assigned[episode].append(_restricted(fault, owned))
+                self._assigned[episode].append(_restricted(fault, owned)._replace(links=unexplained.union(explained.get(episode, ()))))
                 rest -= owned
         return _restricted(fault, rest)
+
+    def _links_of_part(self, episode: Episode) -> set[Link]:
+        """Return the links for which this observation blames the episode's part."""
+        return {link for fault in self._assigned.get(episode, ()) if fault.headline.level is Level.PART for link in fault.links}
 
     def _begin(self, fault: Fault, now: float) -> Episode:
         before = [Step(at - now, kind, message) for at, kind, message in self._changes if 0 <= now - at <= BEFORE_SECONDS]
