@@ -93,7 +93,8 @@ class ApplyTransaction:
         This applies to a map that Pathmesh's own `reconfigure` rejected, once the sizes agree, unless the managed file sets its
         queueing and the map has that value. In a forced apply, it also applies to any configured map with the wrong queueing.
         """
-        main, rejected = attempt.desired.rendered.main, [wwid for wwid in await self.map_guard.rejected() if wwid in attempt.snapshot.maps]
+        main = attempt.desired.rendered.main
+        rejected = [wwid for wwid in await self.map_guard.rejected() if wwid in attempt.snapshot.maps]
         unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
         if not unverifiable and not wrong_queueing(main, attempt.snapshot, attempt.names if attempt.force else rejected):
             return False
@@ -101,7 +102,8 @@ class ApplyTransaction:
 
     async def _queued_io_errors(self, attempt: Attempt) -> list[Finding]:
         """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
-        main, names = attempt.desired.rendered.main, attempt.snapshot.names
+        main = attempt.desired.rendered.main
+        names = attempt.snapshot.names
         at_risk = queued_io_at_risk(main, main, attempt.snapshot, writes=True)
         return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self.in_use.reason(wwid, names[wwid])})
 

@@ -18,13 +18,13 @@ def connect(source, target):
 
 
 def test_connections_with_the_same_source_port_are_told_apart():
-    source, ours, theirs = free_ports(3)
+    source, own_target, child_target = free_ports(3)
     with contextlib.ExitStack() as stack:
-        for port in (ours, theirs):
+        for port in (own_target, child_target):
             stack.enter_context(socket.create_server(("127.0.0.1", port)))
-        stack.enter_context(connect(source, ours))
-        with connect(source, theirs) as handed_over:
+        stack.enter_context(connect(source, own_target))
+        with connect(source, child_target) as handed_over:
             child = stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[handed_over.fileno()]))
         pids = [os.getpid(), child.pid]
-        assert [process_of_connection(source, port, pids) for port in (ours, theirs)] == pids
-        assert process_of_connection(source, theirs, [os.getpid()]) is None
+        assert [process_of_connection(source, port, pids) for port in (own_target, child_target)] == pids
+        assert process_of_connection(source, child_target, [os.getpid()]) is None
