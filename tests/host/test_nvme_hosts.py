@@ -25,7 +25,6 @@ from tests.host.requirements import skip_or_fail
 pytestmark = pytest.mark.nightly
 
 SECONDS = 90
-"""The longest time for the status. A request that waits for LVM takes much longer."""
 DIRECT_USE_SECONDS = 150
 """The longest time until the use of a path device is reported. Two scans must find it, and they are 50 seconds apart."""
 IDENTITY, TIMEOUTS = "*/address */hostnqn */hostid", "*/ctrl_loss_tmo */reconnect_delay"
