@@ -9,6 +9,13 @@ from store.codes.entry import Code
 from store.health.detail import Detail
 
 
+class VolumeList(Detail, frozen=True):
+    """A value for a host's `auto_activation_volume_list`. `replaces` means that the host has such a list already."""
+
+    entries: Sequence[str] = ()
+    replaces: bool = False
+
+
 class StorageDetail(Detail, frozen=True):
     """A storage of which only the type is known."""
 

@@ -16,6 +16,7 @@ from apply.tasks.context import TaskContext, TaskHost
 from apply.tasks.inspection.stack import read_stack
 from apply.tasks.storage_lock import StorageLock, read_storage_lock
 from apply.tasks.writes.users import disk_users, is_guest_disk
+from apply.volumes.activation.volume_list import online_groups
 from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
@@ -42,7 +43,7 @@ class ActiveVolumes(msgspec.Struct, frozen=True):
 async def read_active_volumes(host: TaskHost) -> ActiveVolumes:
     """Return the state with which `activation_notes` compares."""
     volumes = await run_in_thread(_volumes_by_lun, host.root, await host.devices.disks())
-    return ActiveVolumes(tuple(sorted({name for _, name in volumes})), await run_in_thread(_online_groups, host.root))
+    return ActiveVolumes(tuple(sorted({name for _, name in volumes})), await run_in_thread(online_groups, host.root))
 
 
 async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: Collection[str]) -> list[str]:
@@ -51,7 +52,7 @@ async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: C
     finished = await _wait_for_activation(host)
     volumes = await run_in_thread(_volumes_by_lun, host.root, await host.devices.disks())
     # A group that spans several LUNs may have all its volumes on the other ones.
-    groups = set(await run_in_thread(_online_groups, host.root)).difference(before.online_groups)
+    groups = set(await run_in_thread(online_groups, host.root)).difference(before.online_groups)
     groups |= groups_of(name for wwid, name in volumes if wwid in wwids)
     activated = sorted({name for _, name in volumes}.difference(before.volumes))
     affected = sorted(groups & groups_of(activated))
@@ -64,7 +65,7 @@ async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: C
 
 async def groups_at_risk(programs: ProgramRunner, root: Path, wwid: str, inactive: Collection[str]) -> list[str]:
     """Return the groups in which a resize of the LUN's map can activate one of the `inactive` volumes. Raises UnavailableError."""
-    offline = groups_of(inactive).difference(await run_in_thread(_online_groups, root))
+    offline = groups_of(inactive).difference(await run_in_thread(online_groups, root))
     if not offline:
         return []
     usage = await run_in_thread(scan_usage, root)
@@ -112,10 +113,6 @@ def _volumes_by_lun(root: Path, disks: Sequence[ScsiDevice]) -> set[tuple[str, s
             stacked += [(disk.wwid, device) for device in read_stack(disk.wwid, [disk.name], root).above]
     visible = {name for names in usage.active.values() for name in names}
     return {(wwid, f"{vg_in_dm_name(device.name)}/{device.volume}") for wwid, device in stacked if device.volume in visible}
-
-
-def _online_groups(root: Path) -> tuple[str, ...]:
-    return tuple(sorted(marker.name for marker in root.glob("run/lvm/vgs_online/*")))
 
 
 async def _wait_for_activation(host: TaskHost) -> bool:

@@ -100,11 +100,11 @@ class Lvm:
         if not any(await self._volumes(group, "lv_autoactivation" if await self.supports_autoactivation_flag() else "lv_name")):
             return False
         # Assume that an admin who configured this list has considered the group.
-        return await self._setting("activation/auto_activation_volume_list") is None
+        return await self.setting("activation/auto_activation_volume_list") is None
 
     async def activated_by_events(self, devices: Sequence[str]) -> set[str]:
         """Return the volumes on these devices that a udev event may activate, as `group/volume`."""
-        if await self._setting("global/event_activation") == "0":
+        if await self.setting("global/event_activation") == "0":
             return set()
         return await self.autoactivated(devices)
 
@@ -117,7 +117,7 @@ class Lvm:
         """Return the flags and the settings of lvm.conf that keep the next boot from activating each volume, by `group/volume`."""
         obstacles = await self._activation_obstacles((), [AUTOMATIC_LIST, "volume_list"])
         of_host = [EARLY_FILTER] if await self._rejects_maps_at_boot() else []
-        if await self._read_version() >= EVENTS_ONLY_VERSION and await self._setting("global/event_activation") == "0":
+        if await self._read_version() >= EVENTS_ONLY_VERSION and await self.setting("global/event_activation") == "0":
             of_host.append("event_activation")
         return {name: [*of_volume, *of_host] for name, of_volume in obstacles.items()}
 
@@ -127,13 +127,13 @@ class Lvm:
 
     async def _rejects_maps_at_boot(self) -> bool:
         """Return whether a filter lets maps pass only because of their links, which this version of LVM misses at boot."""
-        if not await self.misses_links_at_boot() or await self._setting("devices/use_devicesfile") == "1":
+        if not await self.misses_links_at_boot() or await self.setting("devices/use_devicesfile") == "1":
             return False
-        return any([_rejects(await self._setting(f"devices/{name}") or "", "/dev/dm-1") for name in FILTERS])
+        return any([_rejects(await self.setting(f"devices/{name}") or "", "/dev/dm-1") for name in FILTERS])
 
     async def _activation_obstacles(self, devices: Sequence[str], lists: Sequence[str]) -> dict[str, list[str]]:
         """Return the fields of each volume's report, and those of these `lists` in lvm.conf, that forbid its autoactivation."""
-        settings = {name: await self._setting(f"activation/{name}") for name in lists}
+        settings = {name: await self.setting(f"activation/{name}") for name in lists}
         allowed = {name: set(re.findall(r'"([^"]*)"', text)) for name, text in settings.items() if text is not None}
         flags = (AUTOACTIVATION, VOLUME_FLAG) if await self.supports_autoactivation_flag() else ()
         obstacles = {}
@@ -147,7 +147,7 @@ class Lvm:
             obstacles[name] += [setting for setting, listed in allowed.items() if listed.isdisjoint(names)]
         return obstacles
 
-    async def _setting(self, name: str) -> str | None:
+    async def setting(self, name: str) -> str | None:
         """Return a value from this host's lvm.conf, or None if it is not set."""
         output = await self._programs.run("lvm", "lvmconfig", name, seconds=REPORT_SECONDS)
         return None if output.status else output.stdout.partition("=")[2].strip()

@@ -18,6 +18,8 @@ class UnannouncedUse(NamedTuple):
     """By the UUID of each active thin pool, whether one of its thin volumes is open. None means that this is not known yet."""
     domains: int = 0
     """As in `HostUsage`."""
+    snapshots: frozenset[str] = frozenset()
+    """The UUIDs of the active copy-on-write snapshots."""
 
 
 def unannounced_use(usage: HostUsage, openers: Mapping[str, Sequence[Process]], counted: Collection[str]) -> UnannouncedUse:
@@ -37,7 +39,8 @@ def unannounced_use(usage: HostUsage, openers: Mapping[str, Sequence[Process]], 
             pools[pool.uuid] = True
         else:
             pools[pool.uuid] = False if all(device.number in counted for device in volumes) else None
-    return UnannouncedUse(usage.mounted, held, pools, usage.domains)
+    snapshots = frozenset(device.uuid for device in devices.values() if device.is_snapshot_store)
+    return UnannouncedUse(usage.mounted, held, pools, usage.domains, snapshots)
 
 
 def _above(device: BlockDevice, devices: Mapping[str, BlockDevice]) -> Iterator[BlockDevice]:

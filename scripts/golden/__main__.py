@@ -71,7 +71,7 @@ from scripts.golden.host.audit_layers import layer_fact_files
 from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
-from scripts.golden.host.current_mounts import current_mount_files, guest_state_files, kernel_mount_files
+from scripts.golden.host.current_mounts import current_mount_files, guest_state_files, kernel_mount_files, lvm_snapshot_files
 from scripts.golden.host.direct_disks import access_state_files, blocked_disk_files, direct_disk_files, image_guest_files
 from scripts.golden.host.disks import disk_files, prioritizer_files
 from scripts.golden.host.kept_names import generated_name_files, kept_name_files, name_filter_files
@@ -210,7 +210,7 @@ def main(arguments: Sequence[str]) -> None:
             )
             create_files(directory, {"outage_mounts-1": outage_mount_files, "audit_layers-1": layer_fact_files})
             create_files(directory, {"current_mounts-1": current_mount_files, "kernel_mounts-1": kernel_mount_files})
-            create_files(directory, {"guest_states-1": guest_state_files})
+            create_files(directory, {"guest_states-1": guest_state_files, "lvm_snapshots-1": lvm_snapshot_files})
             create_files(directory, {"kept_names-1": kept_name_files, "activity-1": activity_files, "side_effects-1": side_effect_files})
             create_files(directory, {"name_filters-1": name_filter_files, "generated_names-1": generated_name_files})
         case ["health"] | ["health", _]:

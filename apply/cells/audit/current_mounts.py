@@ -64,6 +64,9 @@ class CurrentMountFacts(Facts, frozen=True):
     omitted_guests: int = 0
     guests_unknown: str = ""
     """The reason why `guests` may be incomplete or out of date."""
+    snapshots: Sequence[CurrentMount] | UnsetType = UNSET
+    """The active copy-on-write snapshots of LVM, with only `volumes`, `target` and `token`. Older agents report none."""
+    omitted_snapshots: int | UnsetType = UNSET
 
     @property
     def has_all_guests(self) -> bool:

@@ -43,6 +43,11 @@ class BlockDevice(NamedTuple):
         return self.uuid.startswith("LVM-") and self.uuid.endswith("-tpool")
 
     @property
+    def is_snapshot_store(self) -> bool:
+        """Whether the device is the layer in which an LVM copy-on-write snapshot stores its changes."""
+        return self.uuid.startswith("LVM-") and self.uuid.endswith("-cow")
+
+    @property
     def volume(self) -> str:
         """The name of the logical volume, if the device is one."""
         return lv_in_dm_name(self.name) if self.uuid.startswith("LVM-") else ""

@@ -32,6 +32,9 @@ GUEST_STATES = CurrentMountFacts(
     omitted_guests=1,
     guests_unknown="a file cannot be read",
 )
+SNAPSHOTS = CurrentMountFacts(
+    mounts=[], ended=[], snapshots=[CurrentMount([("36002", "LVM-ab-cow")], "san/before", token="a5a5a5a5a5a5")], omitted_snapshots=1
+)
 AUTOSTART = AutostartFacts([AutostartGuest("shop", _UUID, [("36001", "")], lacks_device=True)], "a file cannot be read")
 
 
@@ -53,3 +56,8 @@ def guest_state_files() -> Iterator[tuple[str, bytes]]:
     yield "mounts.cell", msgspec.msgpack.encode(facts_cell(GUEST_STATES.SUBJECT, GUEST_STATES))
     yield "mounts.json", msgspec.json.encode(GUEST_STATES)
     yield "autostart.cell", msgspec.msgpack.encode(facts_cell(AUTOSTART.SUBJECT, AUTOSTART))
+
+
+def lvm_snapshot_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell with a copy-on-write snapshot."""
+    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(SNAPSHOTS.SUBJECT, SNAPSHOTS))

@@ -17,7 +17,7 @@ import msgspec
 
 from agent.cluster.view.expiry.timers import boot_id
 from agent.features.audit.facts.current_guests import CurrentGuests
-from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
+from agent.features.audit.facts.kernel_mounts import active_pools, active_snapshots, current_mounts
 from agent.features.audit.facts.mounts import shows_mounts
 from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.mount_remainders import co_writers_of, ended_writers, proven_co_writers, with_co_writers
@@ -47,6 +47,7 @@ class CurrentMountReader:
         self._guests = CurrentGuests(root_of(host), self._boot_id, _new_token)
         self._mounts: Sequence[CurrentMount] = ()
         self._pools: Sequence[CurrentMount] = ()
+        self._snapshots: Sequence[CurrentMount] = ()
         self._ended: Sequence[CurrentMount] = ()
         self._stored: bytes | None = None
         self._kept: CurrentMountFacts | None = None
@@ -65,7 +66,7 @@ class CurrentMountReader:
         pool_peers = self._peers(self._pool_reports)
         guest_peers = self._peers(self._guest_reports)
         self._use = self._host.unannounced_use()
-        mounts, pools = await run_in_own_thread(self._read_kernel)
+        mounts, pools, self._snapshots = await run_in_own_thread(self._read_kernel)
         await self._guests.update(guest_peers, self._use.domains, requested=requested)
         before = self._mounts
         self._mounts = with_co_writers(before, after_reading(before, mounts, peers, _new_token), proven_co_writers(peers.reports))
@@ -101,22 +102,24 @@ class CurrentMountReader:
     def _peers(self, reports: MountReports) -> Peers:
         return Peers(self._host.node, reports.read(self._host.cells), self._host.fresh_nodes())
 
-    def _read_kernel(self) -> tuple[list[CurrentMount], list[CurrentMount]]:
-        """Return the mounts and the pools. This call blocks."""
+    def _read_kernel(self) -> tuple[list[CurrentMount], list[CurrentMount], list[CurrentMount]]:
+        """Return the mounts, the pools and the snapshots. This call blocks."""
         if not shows_mounts(self._host):
-            return [], []
+            return [], [], []
         root = root_of(self._host)
         mounts = current_mounts(root, self._boot_id, self._mounts, has_held_devices=bool(self._use.held))
-        return mounts, active_pools(root, self._boot_id, self._pools, self._use.pools, self._host.devices)
+        pools = active_pools(root, self._boot_id, self._pools, self._use.pools, self._host.devices)
+        return mounts, pools, active_snapshots(root, self._boot_id, self._host.devices)
 
     def _facts(self) -> CurrentMountFacts:
         """Return as much as fits into the cell."""
-        items = [*self._pools, *self._mounts, *self._ended, *self._guests.guests]
+        items = [*self._pools, *self._mounts, *self._snapshots, *self._ended, *self._guests.guests]
         fitting = {item.token for item in fit_into_cell(items, _urgency, share=0.9, is_local=self._host.is_local)}
         mounts = [mount for mount in self._mounts if mount.token in fitting]
         pools = [pool for pool in self._pools if pool.token in fitting]
         ended = [mount for mount in self._ended if mount.token in fitting]
         guests = [guest for guest in self._guests.guests if guest.token in fitting]
+        snapshots = [snapshot for snapshot in self._snapshots if snapshot.token in fitting]
         return CurrentMountFacts(
             mounts=mounts,
             omitted=len(self._mounts) - len(mounts),
@@ -126,6 +129,8 @@ class CurrentMountReader:
             guests=guests,
             omitted_guests=len(self._guests.guests) - len(guests),
             guests_unknown=self._guests.unknown,
+            snapshots=snapshots,
+            omitted_snapshots=len(self._snapshots) - len(snapshots) or msgspec.UNSET,
         )
 
     async def _load(self) -> None:

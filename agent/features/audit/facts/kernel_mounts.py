@@ -1,7 +1,7 @@
 """The file systems for one host and the thin pools that this host's kernel has on shared LUNs now. All calls block.
 
 A file system counts until the kernel releases it. It is *hidden* if the agent's mount table lacks it, because only a container has it,
-or because it was unmounted lazily. Both readers raise UsageError for a gap, which would look like an unmount.
+or because it was unmounted lazily. The readers raise UsageError for a gap, which would look like an unmount.
 """
 
 import hashlib
@@ -131,6 +131,19 @@ def active_pools(
     _require_complete(cached)
     _require_complete(inventory)
     return pools
+
+
+def active_snapshots(root: Path, boot_id: str, cache: DeviceCache | None = None) -> list[CurrentMount]:
+    """Return the active copy-on-write snapshots. Thin snapshots belong to their pool, and Proxmox VE's `snap_` volumes are plain."""
+    inventory = Inventory(root, cache)
+    backings = Backings(inventory, identify_path)
+    snapshots = []
+    for device in inventory.mapper_devices():
+        if device.is_snapshot_store and (volumes := sorted(volumes_of(backings, device.kernel, device.uuid))):
+            name = f"{vg_in_dm_name(device.name)}/{device.volume.removesuffix('-cow')}"
+            snapshots.append(CurrentMount(volumes, sanitize(name), token=short_hash(boot_id, device.uuid)))
+    _require_complete(inventory)
+    return snapshots
 
 
 def _by_device(root: Path, mounts: Iterable[Mount]) -> dict[str, Mount]:

@@ -10,7 +10,7 @@ import pytest
 
 from agent.features.audit.acceptances.remainders import is_accepted
 from agent.features.audit.facts.current_mounts import RUNTIME_FILE, decode_mounts
-from agent.features.audit.facts.kernel_mounts import active_pools, current_mounts
+from agent.features.audit.facts.kernel_mounts import active_pools, active_snapshots, current_mounts
 from agent.features.audit.facts.table import SOURCES
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import read_facts
@@ -18,7 +18,7 @@ from apply.volumes.inventory.model import Process
 from apply.volumes.unannounced_use import unannounced_use
 from apply.volumes.usage import scan_usage
 from scripts.golden.__main__ import DIRECTORY
-from scripts.golden.host.current_mounts import CURRENT_MOUNTS, KERNEL_MOUNTS, REMAINDER
+from scripts.golden.host.current_mounts import CURRENT_MOUNTS, KERNEL_MOUNTS, REMAINDER, SNAPSHOTS
 from store.errors import PathmeshError
 from store.health.cells import AUDIT_FACTS, Cell
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
@@ -194,6 +194,20 @@ def test_a_pool_keeps_its_identity_and_stays_open_until_a_scan_knows_better(host
     assert (found.target, found.volumes, found.is_open) == ("vg/my-pool", [(WWID, pool)], True)
     assert active_pools(host.root, "boot", [found], {}) == [found]
     assert active_pools(host.root, "boot", [found], {pool: False}) == [msgspec.structs.replace(found, is_open=False)]
+
+
+def test_only_a_copy_on_write_snapshot_on_a_shared_lun_is_reported(host, pool):
+    host.device(14, "vg-be--fore-cow", f"{SNAPSHOT}-cow", "dm-1")
+    host.device(15, "vg-snap_vm--100--disk--0_a.qcow2", f"LVM-{GROUP_UUID}{'g' * 32}", "dm-1")
+    host.device(16, "pve-root--snap-cow", f"LVM-{'h' * 64}-cow", "dm-5")
+    [found] = active_snapshots(host.root, "boot")
+    assert (found.target, found.volumes) == ("vg/be-fore", [(WWID, f"{SNAPSHOT}-cow")])
+    assert f"{SNAPSHOT}-cow" in unannounced_use(scan_usage(host.root), {}, ()).snapshots
+
+
+def test_the_golden_snapshots_are_readable():
+    cell = msgspec.msgpack.decode((DIRECTORY / "lvm_snapshots-1/mounts.cell").read_bytes(), type=Cell)
+    assert read_facts(cell, CurrentMountFacts).facts == SNAPSHOTS
 
 
 @pytest.mark.parametrize(("name", "facts"), [("current_mounts-1", CURRENT_MOUNTS), ("kernel_mounts-1", KERNEL_MOUNTS)])
