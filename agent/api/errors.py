@@ -10,6 +10,7 @@ from starlette.responses import Response
 from agent.edits.history.log import ChangedSince
 from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.features.tasks.retirement import RetirementRefused
+from agent.reports.san.maintenance_check import MaintenanceRefused
 from agent.responses.writes import ErrorDetailsJson, ErrorJson
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.finding import finding_at
@@ -84,6 +85,8 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
         extra["problems"] = [p.problem_json() for p in error.problems]
         if isinstance(error, RetirementRefused):
             extra["unknown_nodes"] = error.unknown_nodes
+    elif isinstance(error, MaintenanceRefused):
+        extra["check"] = error.check
     elif isinstance(error, InvalidText):
         extra["problems"] = [finding_at(error.code, "", str(i), line=i.line, column=i.column).problem_json() for i in error.issues]
     return problem_response(http_status_of(error), error.code, error.message, error.hint, extra)

@@ -68,12 +68,16 @@ class SocketDenied(AgentUnreachable):
 
 
 class ApiError(PathmeshError):
-    """The agent responded with an error status. `problems` lists the individual problems of a refused edit, in the API's format."""
+    """The agent responded with an error status. `problems` lists the individual problems of a refused edit, in the API's format.
 
-    def __init__(self, status: int, message: str, *, code: str, hint: str = "", problems: list[dict[str, Any]]) -> None:
+    `check` is the answer of `ok-to-stop`, if that has refused a maintenance.
+    """
+
+    def __init__(self, status: int, message: str, *, code: str, hint: str = "", problems: list[dict[str, Any]], check: Any = None) -> None:
         super().__init__(message, code=code, hint=hint)
         self.status = status
         self.problems = problems
+        self.check = check
 
     def rejects_parameter(self, name: str) -> bool:
         """Return whether the agent does not know a query parameter. Released agents report that only in these words."""
@@ -100,6 +104,7 @@ class ApiError(PathmeshError):
             code=str(document.get("code") or "failed"),
             hint=str(document.get("hint") or ""),
             problems=[p for p in problems if isinstance(p, dict)] if isinstance(problems, list) else [],
+            check=document.get("check"),
         )
 
 

@@ -48,6 +48,13 @@ class Duration(_NumberType):
         return int(seconds)
 
 
+class Expiry(Duration):
+    """The length of a maintenance: a duration, or `never`, which gives infinity."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        return math.inf if str(value).strip() == "never" else super().convert(value, param, ctx)
+
+
 class FlagWithValue(click.Option):
     """An option that is written as `--wait` or `--wait=2m`. It never takes the next argument, which may be a name such as `0d`."""
 

@@ -5,6 +5,7 @@ the command reads the document, changes it, and writes with the digest that it r
 was based on a state that no longer exists.
 """
 
+import math
 import os
 import re
 import sys
@@ -19,6 +20,7 @@ import click
 from agent.cli.base import CliUsageError, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, AgentClient
 from agent.cli.errors import ApiError
+from agent.cli.param_types import Expiry
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, printable_line, short_digest
 from agent.cluster.diagnosis.impact.text import running_guest_lines
@@ -111,6 +113,19 @@ def _parse_digest(ctx: click.Context, param: click.Parameter, value: str | None)
 def digest_option(command: _Callback, help_text: str = _DIGEST_HELP) -> _Callback:
     """Add the --digest option to a command. The API receives the value as `If-Match`."""
     return click.option("digest", "--digest", "--if-match", metavar="D", callback=_parse_digest, help=help_text)(command)
+
+
+def expires_option(command: _Callback) -> _Callback:
+    """Add the --expires option to a command that starts a maintenance."""
+    help_text = "End the maintenance after this time, for example 2h, or `never` (default: 24h)."
+    return click.option("--expires", type=Expiry(), metavar="D", help=help_text)(command)
+
+
+def expires_field(expires: float | None) -> dict[str, float | None]:
+    """Return the part of a request for the value of `expires_option`. The agent supplies the default."""
+    if expires is None:
+        return {}
+    return {"expires_seconds": None if expires == math.inf else expires}
 
 
 def digest_for(client: AgentClient, write: WriteOptions, path: str = DEFAULTS_ROUTE) -> str:

@@ -42,22 +42,17 @@ class RestartJson(TypedDict):
     maintenance: NotRequired[str]
 
 
-class VerdictJson(TypedDict):
-    """An `answer`, which is `yes`, `no` or `unknown`, and its reasons."""
+class OkToStopJson(TypedDict):
+    """Whether parts can be stopped: `yes`, `no` or `unknown`. Only the command line adds `check` and `timed_out`.
+
+    `steps` say how to connect the paths that a node has given up. Waiting does not restore those.
+    """
 
     answer: str
     message: str
     reasons: list[str]
     warnings: list[str]
     would_lose: list[LossJson]
-
-
-class OkToStopJson(VerdictJson):
-    """Whether parts can be stopped. Only the command line adds `check` and `timed_out`.
-
-    `steps` say how to connect the paths that a node has given up. Waiting does not restore those.
-    """
-
     parts: list[str]
     left_out: list[str]
     confirmed: bool

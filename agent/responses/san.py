@@ -5,6 +5,7 @@ from typing import NotRequired, TypedDict
 
 from agent.responses.cells import PathReasonJson
 from agent.responses.membership import MaintenanceJson
+from agent.responses.ok_to_stop import OkToStopJson
 from agent.responses.writes import RecordedJson
 
 
@@ -159,11 +160,12 @@ class PartLunsJson(TypedDict):
 
 
 class PartMaintenanceJson(RecordedJson):
-    """The result of starting or ending the maintenance of a part."""
+    """The result of starting or ending the maintenance of a part. `check` says whether the part can be stopped."""
 
     part: str
     maintenance: MaintenanceJson | None
     warnings: NotRequired[list[str]]
+    check: NotRequired[OkToStopJson]
 
 
 class LabelJson(TypedDict):

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import ImpactJson
+from agent.responses.ok_to_stop import OkToStopJson
 from agent.responses.trials import NewTrialJson
 from store.codes.finding_json import ProblemJson
 
@@ -80,6 +81,7 @@ class ErrorDetailsJson(TypedDict):
     edit: NotRequired[str]
     problems: NotRequired[list[ProblemJson]]
     unknown_nodes: NotRequired[Sequence[str]]
+    check: NotRequired[OkToStopJson]
 
 
 class ErrorJson(ErrorDetailsJson):

@@ -133,6 +133,7 @@ For an unreachable node, `daemon` and `apply.state` are `unknown`, and `last` co
 
 `GET /v1/san/ok-to-stop` answers `yes`, `no` or `unknown` from the latest reports, which can be one poll interval old. Before you
 [stop a part](../how-to/san.md), add `confirm=true`. All nodes then poll again within 10 seconds, and `confirmed` shows whether they did.
+`PUT /v1/san/maintenance` makes this check itself, and has the answer in `check`, also when it refuses with `not-ok-to-stop`.
 
 The request does not wait for a restart. With `after`, a yes needs `returned=true`, and all working links of that part must have changed
 and settled. `since=SECONDS` limits the age of that change. If the part's ports move to its partner, also add `verified=true` once the array

@@ -130,6 +130,7 @@ MEMBERSHIP_ERRORS = described_codes(
         "token-revoked": "the join token was revoked",
         "bad-level": "the cluster cannot change to that feature level",
         "level-not-spoken": "some nodes do not support that feature level",
+        "not-ok-to-stop": "the answer of `ok-to-stop` was not yes, so the maintenance of the part was not started",
         "not-ready": "the node was not back in time, so its maintenance was not ended",
         "level-too-low": "the command requires a higher feature level",
         "bad-text": "the key request or vote is incomplete, mistyped, or from another cluster",

@@ -100,9 +100,8 @@ def writes(node: Node, san: SimulatedSan) -> Iterator[Write]:
     yield Write("san/label_dialog.js", dry_run("san label CT1.FC1 --controller CT0"), "POST", "/v1/san/labels", {"body": body})
 
     array = next(part["id"] for part in node.get("/v1/san")["parts"] if part["kind"] == "array")
-    yield Write(
-        "san/maintenance.js", dry_run(f"san maintenance {array} on"), "PUT", "/v1/san/maintenance", {"body": {"part": array, "on": True}}
-    )
+    body = {"part": array, "on": True, "even_if_unsafe": True}
+    yield Write("san/maintenance.js", dry_run(f"san maintenance {array} on --even-if-unsafe"), "PUT", "/v1/san/maintenance", {"body": body})
 
     printed = dry_run_once_known("its guests", "node maintenance n1 on")
     yield Write("nodes/maintenance.js", printed, "PUT", "/v1/members/n1/maintenance", {"body": {"on": True}})

@@ -63,9 +63,9 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
             assert ask("CT1", "--wait", "--settle", "1", "--max-wait", "40")["answer"] == "yes"
             assert "failed or returned less than 3600 s ago" in ask("CT1", "--settle", "3600")["reasons"][-1]
 
-            n1.run("san", "maintenance", "CT0", "on", "--dry-run")
+            n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--dry-run")
             assert not n1.get("/v1/dump")["san_keys"]
-            n1.run("san", "maintenance", "CT0", "on")
+            n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe")
             assert "in maintenance" in ask("CT1", "--settle", "0")["reasons"][0]
             after = "/v1/san/ok-to-stop?parts=CT1&settle=0&after=CT0&returned=true"
             assert n1.get(after)["answer"] == "unknown"  # the links of n1 have not changed

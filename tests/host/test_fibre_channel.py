@@ -75,7 +75,7 @@ def site(shared_site: Site) -> Iterator[Site]:
 
 @contextlib.contextmanager
 def maintenance(site: Site, part: Part) -> Iterator[None]:
-    site.n1.run("san", "maintenance", site.name(part.name), "on", "--expires", "1h")
+    site.n1.run("san", "maintenance", site.name(part.name), "on", "--even-if-unsafe", "--expires", "1h")
     try:
         yield
     finally:

@@ -108,7 +108,7 @@ def restart_controller(bench, name, port, *, is_given_up):
     def has_lost_controller():
         return "controller-lost" in host.get(f"/v1/luns/{subsystem.nqn}")["nodes"][host.name]["reasons"]
 
-    host.run("san", "maintenance", own, "on", "--expires", "1h")
+    host.run("san", "maintenance", own, "on", "--even-if-unsafe", "--expires", "1h")
     try:
         guest.write(WAIT_LOG, "")
         guest.start(["sh", "-c", f"pathmesh san ok-to-stop {other} --wait --after {own} --settle 5 --max-wait 300; echo exit $?"], WAIT_LOG)

@@ -3,7 +3,7 @@
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, query_int, request_reason
@@ -43,11 +43,11 @@ class TokenBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Start or end maintenance for a node."""
+    """Start or end maintenance for a node. Without `expires_seconds`, it ends after 24 hours, and with null never."""
 
     on: bool
     reason: ReasonText = ""
-    expires_seconds: Annotated[int, Meta(ge=1, le=10 * 365 * 86400)] | None = None
+    expires_seconds: Annotated[int, Meta(ge=1, le=10 * 365 * 86400)] | UnsetType | None = UNSET
 
 
 class LeaveBody(msgspec.Struct, forbid_unknown_fields=True):

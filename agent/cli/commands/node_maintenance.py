@@ -10,7 +10,7 @@ from agent.cli.client import percent_encode
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
 from agent.cli.param_types import Duration, FlagWithValue
 from agent.cli.terminal.console import Console
-from agent.cli.writes import WriteOptions, checked_client, write_options
+from agent.cli.writes import WriteOptions, checked_client, expires_field, expires_option, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
 from store.errors import PathmeshError, UsageError
 
@@ -26,7 +26,7 @@ _MAX_SHOWN = 10
 @click.command("maintenance", cls=Command)
 @click.argument("name")
 @click.argument("state", type=click.Choice(["on", "off"]))
-@click.option("--expires", type=Duration(), metavar="D", help="End the maintenance automatically after this time, for example 2h.")
+@expires_option
 @click.option(
     "--wait",
     cls=FlagWithValue,
@@ -37,7 +37,7 @@ _MAX_SHOWN = 10
 )
 @write_options
 @click.pass_obj
-def maintenance(console: Console, name: str, state: str, expires: int | None, wait: int | None, write: WriteOptions) -> None:
+def maintenance(console: Console, name: str, state: str, expires: float | None, wait: int | None, write: WriteOptions) -> None:
     """Start or end maintenance for a node.
 
     The status of a node in maintenance is still shown, but raises no problem, unless a running guest has no disk or data is at risk.
@@ -55,7 +55,7 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wa
 
     def send(options: WriteOptions) -> "MaintenanceChangeJson":
         client = checked_client(console, options)
-        answer: MaintenanceChangeJson = options.send(client, "PUT", f"{route}/maintenance", on=state == "on", expires_seconds=expires)
+        answer: MaintenanceChangeJson = options.send(client, "PUT", f"{route}/maintenance", on=state == "on", **expires_field(expires))
         return answer
 
     if wait is not None:

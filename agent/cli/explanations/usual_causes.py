@@ -104,7 +104,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "last-path-in-maintenance": (
         "The other paths failed after the maintenance began, or a second part was put into maintenance before the first had returned."
     ),
-    "maintenance-open": "A maintenance was started without --expires, and no admin ended it after the work.",
+    "maintenance-open": "A maintenance was started with `--expires never`, and no admin ended it after the work.",
     "map-differs": "multipathd has read an option but has not reloaded the map, or ALUA detection takes precedence over the option.",
     "session-without-path": "The LUN is not mapped to this host at that portal, or was mapped after the login.",
     "more-than-peers": "This host has additional adapters, zones or iSCSI sessions, or the other nodes lack some.",

@@ -3,10 +3,12 @@
 import asyncio
 import time
 
+from msgspec import UNSET, UnsetType
+
 from agent.base.settings.advertised import OwnAddress
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_reason, maintenance_value
+from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_reason, requested_value
 from agent.cluster.view.time_format import format_timestamp
 from agent.edits.writer import EditWriter
 from agent.features.membership.admins import require_admin
@@ -237,18 +239,14 @@ class MemberAdmin:
             raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
 
     async def set_maintenance(
-        self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
+        self, name: str, on: bool, *, reason: str = "", expires_seconds: int | UnsetType | None = UNSET, dry_run: bool = False
     ) -> Dot | None:
         """Start, change or end a member's maintenance. Returns the edit, or None if nothing was written."""
         self.require_active(name)
-        current = self._view.config.maintenance.get(name)
-        if not on and current is None:
+        value = requested_value(self._view.maintenance().get(name), reason, expires_seconds, time.time()) if on else None
+        is_unchanged = value is None if on else name not in self._view.config.maintenance
+        if is_unchanged:
             return None
-        if on and current is not None and (current.reason, current.expires, expires_seconds) == (reason, None, None):
-            return None
-        now = time.time()
-        expires = None if expires_seconds is None else now + expires_seconds
-        value = maintenance_value(reason, now, expires) if on else None
         return await self._writer.record(
             {MAINTENANCE_PREFIX + name: value}, reason=reason or maintenance_reason(name, on=on), dry_run=dry_run
         )

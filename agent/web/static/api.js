@@ -15,6 +15,7 @@ export class Problem extends Error {
     this.edit = body.edit;
     this.problems = body.problems || [];
     this.unknownNodes = body.unknown_nodes || [];
+    this.check = body.check;
     /** The path of the failed request. */
     this.path = path;
   }

@@ -34,7 +34,8 @@ def maintenance(setup: str, recorder: Recorder) -> None:
         hosts = site.hosts
         serviced = hosts.wiring.controllers[0]
         site.cluster.run("san", "label", *site.ports_of(serviced), "--controller", "serviced")
-        site.cluster.run("san", "maintenance", "serviced", "on")
+        site.cluster.wait(SETTLED_SECONDS)
+        site.cluster.run("san", "maintenance", "serviced", "on", "--expires", "2h")
         hosts.fail(serviced)
         site.step("a controller is down for maintenance", brief=True)
         hosts.fail(hosts.array_ports[-1].name)

@@ -139,7 +139,7 @@ def walk_routes(busy: Any, map_cell: Any, ask: Callable[..., Any]) -> None:
     ask("POST", "/v1/luns/{wwid}/accept", {}, "dry_run", wwid=A)
     ask("POST", "/v1/tasks/{id}/cancel", {}, "dry_run", id=task_id)
     ask("POST", "/v1/san/labels", {"ports": [PORT], "controller": "A"})
-    ask("PUT", "/v1/san/maintenance", {"part": LOST_PORT, "on": True})
+    ask("PUT", "/v1/san/maintenance", {"part": LOST_PORT, "on": True, "even_if_unsafe": True})
     ask("POST", "/v1/san/audit/accept", {"ids": [ask("GET", "/v1/san/audit")["findings"][0]["id"]], "reason": "intended"})
     spans = [Span(0, 10, "n2", "1"), Span(170, 180, "n2", "1")]
     incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5, failures=2, spans=spans)

@@ -150,7 +150,7 @@ def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_
 def test_a_maintenance_covers_the_inaccessible_state_only_of_its_own_port():
     with running(storages=True) as night:
         night.cluster.wait(70)
-        night.cluster.run("san", "maintenance", "10.0.1.200:4420", "on", "--reason", "cable")
+        night.cluster.run("san", "maintenance", "10.0.1.200:4420", "on", "--even-if-unsafe", "--reason", "cable")
         subsystem = night.cluster.directory / "n2/multipathd.sock.host/sys/class/nvme-subsystem/nvme-subsys0"
         for file in subsystem.glob("nvme0/*/ana_state"):
             file.write_text("inaccessible")
@@ -225,7 +225,7 @@ def test_a_maintenance_says_when_paths_are_given_up_and_silences_the_storages():
         sysfs = night.cluster.directory / "n2/multipathd.sock.host/sys"
         (sysfs / "class/nvme-subsystem/nvme-subsys0/nvme0/ctrl_loss_tmo").write_text("90")
         night.cluster.wait(70)
-        check = night.json("san", "maintenance", "10.0.1.200:4420", "on", "--reason", "cable")["check"]
+        check = night.json("san", "maintenance", "10.0.1.200:4420", "on", "--even-if-unsafe", "--reason", "cable")["check"]
         assert check["answer"] == "yes" and "after 90 s (`ctrl_loss_tmo`), the kernel on n2" in check["warnings"][0]
         assert "after 600 s (`ctrl_loss_tmo`), the kernel on n1" in check["warnings"][1]
         night.fail("CT0.ETH0", seconds=60)

@@ -98,7 +98,7 @@ def test_a_dead_array_port_is_one_event_and_can_be_put_into_maintenance(three: V
     change_paths("fail", f"All 6 paths to array port {port}")
     assert f"WARNING - All 6 paths to array port {port}" in run(n1, "check")[1]
     assert run(n1, "events -v")[1].count("path-failed  ") == 6 > run(n1, "events")[1].count("path-failed  ")
-    assert run(n1, "san maintenance 50:01:43:80:24:2b:01:01 on --expires 1h")[0] == 0
+    assert run(n1, "san maintenance 50:01:43:80:24:2b:01:01 on --even-if-unsafe --expires 1h")[0] == 0
     three.wait_for("the check is OK on another node", lambda: run(nodes[1], "check")[0] == 0)
     assert "(maintenance)" in run(n1, "san ls")[1]
     assert run(n1, f"san maintenance {port} off")[0] == 0

@@ -42,7 +42,7 @@ def seen():
     """Return the problems and the metrics of one cluster in several situations."""
     with running_night() as night:
         found = {"healthy": observe(night)}
-        night.cluster.run("san", "maintenance", "524a937c5a1e0000", "on", "--reason", "new cable")
+        night.cluster.run("san", "maintenance", "524a937c5a1e0000", "on", "--even-if-unsafe", "--reason", "new cable")
         night.fail("CT0.FC0")
         found["planned"] = observe(night)
         night.cluster.run("san", "maintenance", "524a937c5a1e0000", "off")

@@ -99,7 +99,7 @@ def the_volume_is_detached_in_order(site):
 @situation(**PATHS_DOWN)
 def a_port_fails_in_its_maintenance(site):
     port = site.hosts.array_ports[0]
-    site.run("san", "maintenance", port.address, "on", "--reason", "cable")
+    site.run("san", "maintenance", port.address, "on", "--even-if-unsafe", "--reason", "cable")
     site.fail(port.name)
 
 
@@ -123,7 +123,7 @@ def that_outage_spreads_to_its_controller(site):
 @situation(**PATHS_DOWN)
 def the_other_controller_fails_in_its_maintenance(site):
     site.restore()
-    site.run("san", "maintenance", "CT1", "on", "--reason", "firmware")
+    site.run("san", "maintenance", "CT1", "on", "--even-if-unsafe", "--reason", "firmware")
     site.fail("CT1")
 
 

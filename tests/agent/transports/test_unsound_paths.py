@@ -37,7 +37,7 @@ def test_a_stuck_transition_is_a_warning_and_takes_a_disk_only_with_stuck_io():
         assert "paths_min=2;" in site.run("check", check=False).stdout
         assert site.run("node", "maps", "n2").stdout.count(" transitioning ") >= 4
 
-        site.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h", "--reason", "firmware")
         assert codes_after(site, 25) == []
         set_access_state(site, "transitioning", "CT1")
         assert codes_after(site, 95) == ["path-transitioning"]

@@ -25,7 +25,7 @@ DETAILS: Mapping[str, str] = {
     ),
     "maintenance-open": (
         "The hour begins when the part has gone down and returned. A part whose paths never went down gets no warning. To keep the "
-        "maintenance, start it again with `--expires`."
+        "maintenance, start it again with an end, such as `--expires 2d`."
     ),
     "controller-lost": (
         "A controller that the kernel gives up is lost immediately if a poll has seen it reconnecting. The agent therefore polls at least "

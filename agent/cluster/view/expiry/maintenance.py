@@ -7,6 +7,8 @@ A window is stored under `ack/maintenance/<name>`, which editors may write. Its 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from msgspec import UNSET, UnsetType
+
 from agent.cluster.view.time_format import format_timestamp
 from agent.responses.membership import MaintenanceJson
 from store.document import Options
@@ -14,6 +16,10 @@ from store.document import Options
 MAINTENANCE_PREFIX = "ack/maintenance/"
 SAN_MAINTENANCE_PREFIX = "san/maintenance/"
 """The prefix of the windows of parts of the SAN. The part's ID follows."""
+DEFAULT_SECONDS = 24 * 3600
+"""The length of a window whose request names none, so that a forgotten one does not silence failures for ever."""
+_REPEAT_SECONDS = 3600
+"""A window is not rewritten to gain less than this, so that a repeated request changes nothing."""
 
 
 class Maintenance(NamedTuple):
@@ -36,6 +42,22 @@ class Maintenance(NamedTuple):
 def maintenance_value(reason: str, since: float, expires: float | None) -> dict[str, str]:
     """Return the options to store under the maintenance key."""
     return {"reason": reason, "since": f"{since:.0f}", "expires": "" if expires is None else f"{expires:.0f}"}
+
+
+def requested_value(active: Maintenance | None, reason: str, seconds: int | UnsetType | None, now: float) -> dict[str, str] | None:
+    """Return the options that start a window or change the `active` one, or None if it is already as requested.
+
+    With None for `seconds`, the window never ends. UNSET gives the default length, but never shortens an active window.
+    """
+    if seconds is not UNSET:
+        expires = None if seconds is None else now + seconds
+    elif active is not None and active.is_active(now + DEFAULT_SECONDS - _REPEAT_SECONDS):
+        expires = active.expires
+    else:
+        expires = now + DEFAULT_SECONDS
+    if active is not None and (active.reason, active.expires) == (reason, expires):
+        return None
+    return maintenance_value(reason, now, expires)
 
 
 def maintenance_reason(name: str, *, on: bool) -> str:

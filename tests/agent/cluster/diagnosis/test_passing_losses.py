@@ -25,7 +25,7 @@ def test_no_hint_offers_to_give_up_paths_in_a_maintenance():
         return "pathmesh accept" in json.dumps([current, details])
 
     with running_night("pure-fc") as night:
-        night.cluster.run("san", "maintenance", "CT0", "on", "--reason", "firmware")
+        night.cluster.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--reason", "firmware")
         night.fail("CT0", vanish=True)
         assert not offers_acceptance()
         night.restore()

@@ -33,7 +33,7 @@ def _planned_controller(site, rng):
     controller = rng.choice(site.hosts.wiring.controllers)
     ports = [port.address for port in site.hosts.array_ports if port.owner == controller]
     site.cluster.run("san", "label", *ports, "--controller", "serviced")
-    site.cluster.run("san", "maintenance", "serviced", "on")
+    site.cluster.run("san", "maintenance", "serviced", "on", "--even-if-unsafe")
     site.planned.add(controller)
     site.hosts.fail(controller)
 

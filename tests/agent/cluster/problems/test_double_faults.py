@@ -40,7 +40,7 @@ def test_an_upgrade_during_a_maintenance_and_a_failure_repeats_no_alert():
     with running_site() as site:
         site.cluster.plain_node = "n3"
         restart(site, "n3")
-        site.cluster.run("san", "maintenance", "CT0", "on")
+        site.cluster.run("san", "maintenance", "CT0", "on", "--even-if-unsafe")
         site.planned.add("CT0")
         site.fail("CT0")
         site.fail("CT1.FC1")

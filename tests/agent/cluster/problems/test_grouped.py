@@ -132,7 +132,7 @@ def test_a_warning_against_restoring_the_paths_leads_the_problem():
 def test_a_port_in_maintenance_stays_planned_while_a_lun_is_dead():
     with running(guests=True) as night:
         night.fail("CT0.FC0")
-        night.cluster.run("san", "maintenance", problems(night)[0]["cause"], "on", "--reason", "firmware")
+        night.cluster.run("san", "maintenance", problems(night)[0]["cause"], "on", "--even-if-unsafe", "--reason", "firmware")
         night.fail(LUN, seconds=3 * POLL_SECONDS)
         assert [(problem["severity"], guests(problem)) for problem in problems(night)] == [("error", [102]), ("info", [101, 103, 104])]
 

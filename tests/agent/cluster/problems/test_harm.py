@@ -41,7 +41,7 @@ def test_an_outage_of_one_node_is_not_charged_to_the_guests_of_another():
             text = " ".join(run(*command, check=False).stdout.split())
             assert "still has 2 paths on n1" in text and "no path left" not in text and "I/O is waiting" not in text, command
 
-        run("san", "maintenance", error["cause"], "on", "--reason", "firmware")
+        run("san", "maintenance", error["cause"], "on", "--even-if-unsafe", "--reason", "firmware")
         assert [selected("status", "--node", node)["severity"] for node in ("n1", "n2")] == ["info", "error"]
 
 

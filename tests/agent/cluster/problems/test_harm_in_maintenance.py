@@ -70,7 +70,7 @@ def test_a_path_device_counts_in_a_maintenance_only_if_a_guest_uses_it():
 def test_the_return_of_a_part_is_offered_only_if_it_would_give_a_guest_its_disk(setup):
     with running_site(setup) as site:
         Admin(site.cluster, site.hosts.wiring).label(true_labels(site.hosts.wiring))
-        assert not site.run("san", "maintenance", "CT1", "on", "--reason", "firmware").returncode
+        assert not site.run("san", "maintenance", "CT1", "on", "--even-if-unsafe", "--reason", "firmware").returncode
         fail(site, "CT1")
         fail(site, "vm-01")
         assert guests_without_disk(site) == [101] and not offers(site), "the LUN is dead on working links too"

@@ -135,7 +135,7 @@ def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(
 @TRANSPORTS
 def test_a_planned_restart_sends_no_alert_even_with_a_lip_on_the_partner(iscsi):
     with running(iscsi) as site:
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h", "--reason", "firmware")
         ids = site.enter("blocked", "CT1", seconds=10) | site.enter("mapped", seconds=5)
         for phase, seconds in (("blocked", 40), ("failed", 30), ("removed", 30), ("scanned", 100), ("handled", 20), ("mapped", 60)):
             ids |= site.enter(phase, "CT0", seconds=seconds)
@@ -144,7 +144,7 @@ def test_a_planned_restart_sends_no_alert_even_with_a_lip_on_the_partner(iscsi):
 
 def test_a_device_that_never_joins_its_map_is_reported_despite_the_maintenance():
     with running() as site:
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h", "--reason", "firmware")
         site.enter("removed", "CT0", seconds=30)
         assert not site.enter("handled", "CT0", seconds=25)
         site.cluster.wait(15)
@@ -154,7 +154,7 @@ def test_a_device_that_never_joins_its_map_is_reported_despite_the_maintenance()
 @pytest.mark.parametrize(("uptime", "status"), [(300, 3), (3000, 0)], ids=["slow boot", "restart"])
 def test_an_agent_that_starts_while_a_controller_returns_keeps_the_outage(uptime, status):
     with running() as site, patch("agent.host.health.poll.boottime_ms", lambda: 1000 * uptime):
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h", "--reason", "firmware")
         site.enter("removed", "CT0", seconds=10)
         site.enter("scanned", "CT0", seconds=10)
         site.san.restore()

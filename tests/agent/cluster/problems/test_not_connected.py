@@ -173,7 +173,7 @@ def test_a_controller_that_is_given_up_and_then_all_of_them():
         assert any(item["severity"] == "error" and "`nvme connect " in item["hint"] for item in problems), problems
 
         night.restore()
-        night.cluster.run("san", "maintenance", port.address, "on", "--reason", "work")
+        night.cluster.run("san", "maintenance", port.address, "on", "--even-if-unsafe", "--reason", "work")
         night.fail(port.name, vanish=True, seconds=4 * POLL_SECONDS)
         assert "nvme connect" in night.cluster.run("status", only_problem(night)["id"], check=False).stdout
 

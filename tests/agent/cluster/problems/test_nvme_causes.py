@@ -32,7 +32,7 @@ def test_a_subsystem_that_has_lost_its_only_namespace_is_no_lun(monkeypatch):
         )
         assert all(link.host_port for link in san.links)
 
-        site.n1.run("san", "maintenance", "CT0", "on", "--reason", "firmware")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--reason", "firmware")
         site.set(10)
         assert [problem["severity"] for problem in site.problems()] == ["error", "info"]
 

@@ -38,7 +38,7 @@ def test_a_restart_is_one_quiet_incident_and_the_wait_shows_the_paths_that_were_
         assert next(steps, None) == set(), progress[-1]
 
     with running_nvme_site(namespaces) as site:
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h")
         steps, question = restart(site), {"parts": "CT1", "after": "CT0"}
         inquiry = StopInquiry(lambda further: site.n1.client.get("/v1/san/ok-to-stop", question | further), clock=site.cluster._loop.time)
         assert inquiry.wait(progress.append, None, take_step)["answer"] == "yes"
@@ -50,7 +50,7 @@ def test_a_restart_is_one_quiet_incident_and_the_wait_shows_the_paths_that_were_
 @pytest.mark.parametrize("namespaces", [1, pytest.param(3, marks=pytest.mark.nightly)])
 def test_a_namespace_that_is_lost_during_a_maintenance_is_its_own_problem(namespaces):
     with running_nvme_site(namespaces) as site:
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h")
+        site.n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--expires", "2h")
         assert not site.set(30, CT0=CONNECTING)
         [port] = site.problems()
         lost = site.nsids.pop()

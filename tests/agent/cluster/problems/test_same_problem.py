@@ -95,7 +95,7 @@ def test_a_problem_that_only_the_audit_can_forget_is_accepted_under_either_id():
 
 def test_doctor_passes_during_planned_maintenance_and_fails_for_another_fault():
     with running_site() as site:
-        site.cluster.run("san", "maintenance", "CT0", "on")
+        site.cluster.run("san", "maintenance", "CT0", "on", "--even-if-unsafe")
         site.fail("CT0")
         [planned] = site.problems()
         assert site.run("doctor").returncode == site.run("audit").returncode == 0 and site.json("doctor")["findings"] == []

@@ -126,7 +126,7 @@ class ReusedSite:
         return any(fault.name in self.hosts.wiring.fabrics for fault in truth.visible)
 
     def maintenance(self, part, state):
-        body = {"part": self.admin.part_id(part), "on": state == "on"}
+        body = {"part": self.admin.part_id(part), "on": state == "on", "even_if_unsafe": True}
         AgentClient(str(self.cluster._settings["n1"].api.socket), 60).request("PUT", "/v1/san/maintenance", body=body)
         self.site.planned = set(part.names) if state == "on" else set()
 

@@ -158,11 +158,11 @@ def test_only_the_problem_that_was_shown_is_accepted():
 def test_an_acceptance_expires_and_is_listed_until_then():
     with running_night("me5-iscsi") as night:
         night.fail("n2-hba1", vanish=True)
-        night.cluster.run("san", "maintenance", "n2/10.0.2.2", "on")
+        night.cluster.run("san", "maintenance", "n2/10.0.2.2", "on", "--even-if-unsafe")
         [planned] = problems(night)
         assert "is not a warning" in refused(night, planned["id"])
         night.cluster.run("san", "maintenance", "n2/10.0.2.2", "off")
-        night.cluster.run("san", "maintenance", "10.0.2.200:3260", "on")
+        night.cluster.run("san", "maintenance", "10.0.2.200:3260", "on", "--even-if-unsafe")
         assert "which is in maintenance" in refused(night, problems(night)[0]["id"])
         night.cluster.run("san", "maintenance", "10.0.2.200:3260", "off")
 

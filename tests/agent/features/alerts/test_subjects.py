@@ -162,7 +162,7 @@ def test_the_one_changed_lun_does_not_stand_for_all_luns_of_a_failed_part():
 def test_a_lun_without_paths_is_no_news_when_its_failed_paths_are_removed(in_maintenance, news):
     with running_site() as site:
         if in_maintenance:
-            site.cluster.run("san", "maintenance", "524a937c5a1e0000", "on")
+            site.cluster.run("san", "maintenance", "524a937c5a1e0000", "on", "--even-if-unsafe")
         site.fail("vm-02")
         site.fail("CT0.FC0", vanish=True)
         site.settle(150)

@@ -261,7 +261,7 @@ def test_a_cluster_answers_through_a_maintenance_and_an_outage():
         assert (strict.returncode, json.loads(strict.stdout)["answers"]["reboot"]["answer"]) == (0, "yes")
         site.run("node", "maintenance", "n1", "off")
 
-        assert site.run("san", "maintenance", "CT0", "on", "--reason", "upgrade").returncode == 0
+        assert site.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--reason", "upgrade").returncode == 0
         site.fail("CT0")
         assert site.json("audit")["answers"]["failover"]["paths_down"] == ["n1", "n2", "n3"]
         assert not site.text("audit").startswith("Failover: yes")

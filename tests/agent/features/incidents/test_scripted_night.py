@@ -51,7 +51,7 @@ def test_each_fault_is_one_incident(site):
         fault(f"{kind} {name}", lambda: (san.fail(name), san.write()), lambda: (san.restore(), san.write()))
 
     wait_for("the guests are reported", lambda: len(n1.get("/v1/guests")["guests"]) == 3, 60, 0.5)
-    n1.run("san", "maintenance", "CT0", "on", "--reason", "firmware")
+    n1.run("san", "maintenance", "CT0", "on", "--even-if-unsafe", "--reason", "firmware")
     san_fault("controller", "CT0")
     n1.run("san", "maintenance", "CT0", "off")
     for _ in range(3):

@@ -126,7 +126,7 @@ def _play_round(scenario: Scenario, current: Round, cluster: VirtualCluster, hos
     failed = [target for target in targets(wiring) if target.kind == "controller" and target.names[0] in current.faults]
     maintenance = {target.names[0]: part for target in failed if current.announced and (part := admin.part_id(target))}
     for part in maintenance.values():
-        cluster.run("san", "maintenance", part, "on", "--expires", "2h")
+        cluster.run("san", "maintenance", part, "on", "--even-if-unsafe", "--expires", "2h")
     hosts.faults = dict.fromkeys(current.faults, current.vanish)
     hosts.write()
     cluster.wait(2 * POLL_SECONDS + 2)

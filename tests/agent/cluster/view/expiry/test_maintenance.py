@@ -6,11 +6,12 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import UNSET
 
 from agent.api.operations.matrix import matrix_version
 from agent.cluster.view import cluster_view
 from agent.cluster.view.expiry import timers
-from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_value, read_maintenance
+from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_value, read_maintenance, requested_value
 from agent.edits.writer import ExpectedDigests
 from agent.features.membership import members
 from agent.reports.status import node_json
@@ -34,6 +35,27 @@ def test_a_maintenance_value_round_trips(reason: str, since: float, expires: flo
 def test_a_malformed_value_is_not_maintenance(options: dict[str, str]) -> None:
     for found in read_maintenance([(MAINTENANCE_PREFIX + "n2", options), ("ack/n2/x", options)]).values():
         assert found.since >= 0 and found.json()["since"]
+
+
+@pytest.mark.parametrize(
+    ("active", "reason", "seconds", "expires"),
+    [
+        (None, "", UNSET, "86400"),
+        (None, "", None, ""),
+        (None, "", 60, "60"),
+        (Maintenance("", 0, 7200), "", UNSET, "86400"),
+        (Maintenance("", 0, 86_000), "", UNSET, None),
+        (Maintenance("", 0, None), "", UNSET, None),
+        (Maintenance("", 0, None), "", None, None),
+        (Maintenance("", 0, None), "other", UNSET, ""),
+        (Maintenance("", 0, 900_000), "other", UNSET, "900000"),
+        (Maintenance("", 0, None), "", 60, "60"),
+        (Maintenance("", 0, 60), "", None, ""),
+    ],
+)
+def test_the_default_length_is_a_day_and_shortens_nothing(active: Any, reason: str, seconds: Any, expires: str | None) -> None:
+    value = requested_value(active, reason, seconds, 0)
+    assert (value and value["expires"]) == expires
 
 
 def test_maintenance_expires() -> None:

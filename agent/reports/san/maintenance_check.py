@@ -1,0 +1,43 @@
+"""The check before the maintenance of a part. The admin stops the part next, so a new maintenance needs a yes of `ok-to-stop`."""
+
+from agent.cluster.san.checks.ok_to_stop import Answer
+from agent.cluster.san.graph import LinkState, San
+from agent.node import Node
+from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
+from agent.responses.ok_to_stop import OkToStopJson
+from store.errors import UsageError
+from store.shell import shell_command
+
+
+class MaintenanceRefused(UsageError):
+    """A maintenance was not started. `check` is the answer of `ok-to-stop`, with the reasons."""
+
+    def __init__(self, part: str, check: OkToStopJson) -> None:
+        wait = shell_command("pathmesh", "san", "ok-to-stop", part, "--wait")
+        hint = f"Remove the causes, and wait for a yes with `{wait}`. If you accept the risk, add --even-if-unsafe"
+        super().__init__(f"the maintenance was not started: {check['message']}", code="not-ok-to-stop", hint=hint)
+        self.check = check
+
+
+async def check_start(node: Node, name: str, *, even_if_unsafe: bool, dry_run: bool) -> OkToStopJson | None:
+    """Return the answer of `ok-to-stop` for the maintenance with this ID, or None if an active maintenance has outlived its part.
+
+    Raises `MaintenanceRefused` unless the answer is yes, the part is already down or in maintenance, or the admin accepts the risk.
+    """
+    is_extension = name in node.view.san_maintenance()
+    if is_extension and not node.view.san().find_all(name):
+        return None
+    is_only_preview = dry_run and even_if_unsafe  # no poll can change its outcome
+    check = await ok_to_stop_json(node, StopRequest([name], confirm=not is_only_preview))
+    if check["answer"] == Answer.YES or even_if_unsafe or is_extension or _is_down(node.view.san(), check):
+        return check
+    raise MaintenanceRefused(name, check)
+
+
+def _is_down(san: San, check: OkToStopJson) -> bool:
+    """Return whether every link of the part is known to be down. A silent node may still use it, unless the answer leaves that node out."""
+    states = set()
+    for part_id in check["parts"]:
+        for part in san.find_all(part_id):
+            states |= {san.links[link].state for link in part.links if link.node not in check["left_out"]}
+    return states == {LinkState.DOWN}
