@@ -47,6 +47,7 @@ from agent.host.health.periodic_checks import PeriodicChecks, host_checks
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
 from agent.host.mount_watcher import MountWatcher
+from agent.host.new_polls import poll_all_nodes
 from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.map_names import MAP_NAMES
@@ -164,8 +165,9 @@ class Host:
         self.apply_loop = self._create_apply_loop(records.durable, applied_clock, last_snapshot, engine)
 
         # The parts that call or wake the loops.
+        poll_others = partial(poll_all_nodes, view, self, purpose=Purpose.STOP)  # this purpose needs the fewest readers
         self.storages = StorageActions(
-            name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
+            name, view, self._storage_loop, self._write_guard, self._removal_gate, poll_others, self.root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
         self._mounts = MountWatcher(settings.simulated_root or Path("/"), self._on_mounts_changed, self._unmounts)

@@ -152,9 +152,15 @@ class Lvm:
         output = await self._programs.run("lvm", "lvmconfig", name, seconds=REPORT_SECONDS)
         return None if output.status else output.stdout.partition("=")[2].strip()
 
-    async def volumes(self, group: str) -> frozenset[str]:
-        """Return the names of a group's logical volumes."""
-        return frozenset(await self._volumes(group, "lv_name"))
+    async def volumes(self, group: str) -> dict[str, str]:
+        """Return a group's logical volumes, each with the name of its family: its thin pool, its origin, or else itself."""
+        text = await self._query("lvs", "-o", "lv_name,pool_lv,origin", group)
+        try:
+            rows = msgspec.json.decode(text.encode())["report"][0]["lv"]
+            parents = {str(row["lv_name"]): str(row.get("pool_lv") or row.get("origin") or row["lv_name"]) for row in rows}
+        except (msgspec.MsgspecError, RecursionError, LookupError, TypeError):
+            raise UnavailableError("lvm's list of volumes cannot be read", code=LVM_GARBAGE) from None
+        return {name: parents.get(parent, parent) for name, parent in parents.items()}  # an origin can be a thin volume
 
     async def _volumes(self, group: str, field: str) -> list[str]:
         """Return one field of each logical volume of a group."""

@@ -72,6 +72,15 @@ class HostUsage:
         """The `devices` and those in `stacked`. A volume that spans several LUNs is repeated."""
         return [*self.devices, *(device for above in self.stacked.values() for device in above)]
 
+    def active_by_name(self) -> dict[str, set[str]]:
+        """Return the active logical volumes on LUNs by the name of their group, for which LVM need not be asked."""
+        active: dict[str, set[str]] = {}
+        for device in self.all_devices:
+            match = _LV_UUID.fullmatch(device.uuid)
+            if match and match["layer"] in _VOLUME_SUFFIXES:
+                active.setdefault(vg_in_dm_name(device.name), set()).add(device.volume)
+        return active
+
     def wwids_by_device_number(self) -> dict[str, str]:
         """Return the WWID of each map and partition, by device number."""
         return {device.number: device.wwid for device in self.devices}

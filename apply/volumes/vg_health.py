@@ -65,6 +65,7 @@ class LvmState:
     use without a map. `readable` contains the LUNs whose maps were readable during the query, or is None if that is unknown.
     `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name,
     and `history` by the UUID of a physical volume. `hanging` has the LUNs that block the query, if the failure is `io-hangs`.
+    `active_by_name` takes the place of `active` for a group that the report lacks.
     """
 
     report: LvmReport | None = None
@@ -76,6 +77,7 @@ class LvmState:
     locks: Mapping[str, StorageLock] = field(default_factory=dict)
     history: Mapping[str, VolumeHistory] = field(default_factory=dict)
     hanging: frozenset[str] = frozenset()
+    active_by_name: Mapping[str, Collection[str]] = field(default_factory=dict)
 
     def is_blocked_by_other_than(self, luns: Iterable[str]) -> bool:
         """Return whether a hanging map blocks the query, and none of these LUNs hangs."""
@@ -87,20 +89,25 @@ def group_cell(
 ) -> Cell:
     """Return the health cell of an `lvm` storage. `remote_luns` contains the group's LUNs on each other node that has it."""
     name = storage.options.get("vgname", "")
+    # Volumes stay active when LVM hangs or loses their LUN, and no other node may activate them then.
+    in_kernel = sorted(lvm_state.active_by_name.get(name, ()))[: limit("active_volumes")]
+    still_active = {"names": in_kernel} if in_kernel else {}
     if lvm_state.report is None:
-        unknown = BaseVolumeGroupDetail(storage.type, name).to_plain()
+        unknown = BaseVolumeGroupDetail(storage.type, name).to_plain() | still_active
         if lvm_state.is_blocked_by_other_than(_expected_luns(storage, model, remote_luns)):
             unknown["flags"] = [LVM_BLOCKED]
         return Cell(STORAGE, storage.id, "unknown", (lvm_state.failure or LVM_NOT_ASKED,), unknown, {}, wall)
     groups = lvm_state.report.named(name)
     if len(groups) > 1:
-        return Cell(STORAGE, storage.id, "failed", (DUPLICATE_VG,), BaseVolumeGroupDetail(storage.type, name).to_plain(), {}, wall)
+        return Cell(
+            STORAGE, storage.id, "failed", (DUPLICATE_VG,), BaseVolumeGroupDetail(storage.type, name).to_plain() | still_active, {}, wall
+        )
     if not groups:
         reason, luns = _missing_reason(_expected_luns(storage, model, remote_luns), lvm_state, lvm_state.report, remote_luns)
         missing = BaseVolumeGroupDetail(
             storage.type, name, luns[:_MAX_LISTED], sorted(remote_luns)[:_MAX_LISTED], _aliases(model, luns[:_MAX_LISTED])
         )
-        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain(), {}, wall)
+        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain() | still_active, {}, wall)
     [group] = groups
     members = lvm_state.report.members(group)
     twins = find_twins(lvm_state, model, {device.uuid for device in members})

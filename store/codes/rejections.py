@@ -87,6 +87,7 @@ STORAGE_ERRORS = described_codes(
         "no-volumes": "this storage has no volumes to list or activate",
         "no-such-volume": "the storage has no volume of that name",
         "shared-group": "other nodes may use the volume group, so you must name the volumes or pass `--all`",
+        "active-elsewhere": "the logical volume, its thin pool or its snapshot is active on another node, or may be",
         "vg-exists": "the name of the volume group is already in use",
         "in-use": "the LUN or volume is in use on this node",
         "in-use-elsewhere": "the LUN is in use on another node",

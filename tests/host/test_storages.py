@@ -104,7 +104,7 @@ def test_a_volume_group_expected_on_two_nodes(guests: Any) -> None:
         output = n1.run("doctor", check=False).out
         assert "LVM finds the volume group only on other nodes" in output and "create-vg" not in output
         output = refused(n2, "storage", "activate", "vm", "lv1")
-        assert "active on n1: lv1" in output and "LVM finds the volume group only on other nodes" in output
+        assert "LVM finds the volume group only on other nodes" in output
 
         n1.guest.run("vgchange -qq --setautoactivation y vmdata && lvchange -qq -an vmdata/lv1")
         soon("the problem is reported", lambda: "shared-autoactivation" in n1.run("doctor", "--json", check=False).out)

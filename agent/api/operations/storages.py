@@ -33,11 +33,13 @@ class ActivateBody(msgspec.Struct, forbid_unknown_fields=True):
     """Activate a storage or some of its volumes.
 
     A volume is a LUN, by any name or as `<storage>:<LUN>`. For a volume group, it is the name of a logical volume. `all` activates
-    every logical volume of a volume group that is shared with other nodes.
+    every logical volume of a volume group that is shared with other nodes. A logical volume that is active on another node is refused
+    without `allow_active_elsewhere`, which is for a live migration, a cluster file system, or a failover after fencing.
     """
 
     volumes: VolumeNames = []
     all: bool = False
+    allow_active_elsewhere: bool = False
 
 
 class DeactivateBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -79,7 +81,10 @@ async def get_volumes(node: Node, request: Request) -> JsonResponse[VolumesJson]
 async def post_activate(node: Node, request: Request) -> JsonResponse[ActivatedMapsJson | ActivatedGroupJson]:
     body, dry_run = await body_as(request, ActivateBody), query_flag(request, "dry_run")
     name = request.path_params["id"]
-    return json_response(await node.host.storages.activate(name, _volumes(node, name, body), everything=body.all, dry_run=dry_run))
+    result = await node.host.storages.activate(
+        name, _volumes(node, name, body), everything=body.all, allow_active_elsewhere=body.allow_active_elsewhere, dry_run=dry_run
+    )
+    return json_response(result)
 
 
 def _volumes(node: Node, name: str, body: ActivateBody) -> list[str]:

@@ -302,14 +302,21 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
 @click.argument("storage_id", metavar="ID")
 @click.argument("volumes", nargs=-1, metavar="[VOLUME]...")
 @click.option("--all", "everything", is_flag=True, help="Activate all logical volumes, even if other nodes share the volume group.")
+@click.option(
+    "--allow-active-elsewhere",
+    is_flag=True,
+    help="Activate volumes that another node has active, for a live migration, a cluster file system, or a failover after fencing.",
+)
 @click.option("--dry-run", is_flag=True, help="Run all checks without activating anything.")
 @click.pass_obj
-def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everything: bool, dry_run: bool) -> None:
+def activate(
+    console: Console, storage_id: str, volumes: tuple[str, ...], everything: bool, allow_active_elsewhere: bool, dry_run: bool
+) -> None:
     """Make a storage ready for use on this node.
 
     For an lvm storage, the command activates logical volumes. Specify the volumes that this node needs now. Without VOLUME, all volumes are
-    activated, which requires --all if other nodes share the storage. The command first lists the other nodes on which the volumes are
-    active.
+    activated, which requires --all if other nodes share the storage. The command refuses a volume that is active on another node, or was
+    at that node's last report.
 
     For a storage whose volumes are LUNs, the command verifies that the device of each volume exists and is the LUN's map. In this case,
     VOLUME is a WWID or an alias.
@@ -319,30 +326,20 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
       pathmesh storage activate san
       pathmesh storage activate san-lvm vm-100-disk-0 vm-100-disk-1
     """
-    if console.output != "json":
-        _print_active_elsewhere(console, storage_id, volumes)
-    body: ActivatedMapsJson | ActivatedGroupJson = _run_action(
-        console, storage_id, "activate", {"volumes": volumes, "all": everything}, dry_run=dry_run
-    )
+    request = {"volumes": volumes, "all": everything}
+    if allow_active_elsewhere:
+        request["allow_active_elsewhere"] = True
+    body: ActivatedMapsJson | ActivatedGroupJson = _run_action(console, storage_id, "activate", request, dry_run=dry_run)
     if console.output == "json":
         console.json(body)
         return
     if "vg" in body:
+        for other in body["elsewhere"]:
+            when = "" if other["heard"] else " at its last report"
+            console.info(f"active on {other['node']}{when}: {abbreviate_list(other['volumes'], _MAX_LISTED)}")
         console.info(f"{_volumes_phrase(body)} {'ready to be activated' if dry_run else 'active'} on {body['node']}")
         return
     console.table(("VOLUME", "DEVICE"), [[str(v["volid"]), str(v["path"])] for v in body["volumes"]], empty=f"{storage_id} has no volumes")
-
-
-def _print_active_elsewhere(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
-    """Print the other nodes on which these logical volumes are active. Without `volumes`, all logical volumes count."""
-    body: StoragesJson = console.get("/v1/storages")
-    wanted = {name.rpartition("/")[2].removeprefix(f"{storage_id}:") for name in volumes}
-    status = next((entry.get("status") or {} for entry in body["storages"] if entry["id"] == storage_id), {})
-    for node, node_status in sorted(status.items()):
-        active = [name for name in node_status.get("vg", {}).get("active_names") or () if not wanted or name in wanted]
-        if active and node != body.get("node"):
-            when = f" at its last report ({node_status['state']})" if node_status["state"] == "unknown" else ""
-            console.info(f"active on {node}{when}: {abbreviate_list(active, _MAX_LISTED)}")
 
 
 @storage.command("deactivate")

@@ -5,7 +5,7 @@ For activation, a node that may be out of date treats every volume group as shar
 
 import asyncio
 import os
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from pathlib import Path
 
 import structlog
@@ -17,8 +17,16 @@ from agent.cluster.view.queries.remote_usage import node_with_volume_group, remo
 from agent.edits.trial_writes import TrialInProgress
 from agent.edits.write_errors import ConflictOpen
 from agent.host.removal_gate import RemovalGate
+from agent.host.storage.active_elsewhere import check_inactive_elsewhere
 from agent.host.storage.poll import StorageLoop
-from agent.responses.storages import ActivatedGroupJson, ActivatedMapsJson, CreatedGroupJson, LogicalVolumesJson, VolumeDeviceJson
+from agent.responses.storages import (
+    ActivatedGroupJson,
+    ActivatedMapsJson,
+    CreatedGroupJson,
+    LogicalVolumesJson,
+    RemoteVolumesJson,
+    VolumeDeviceJson,
+)
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import DiskUsers
 from apply.config.expected_nodes import storage_nodes
@@ -63,7 +71,7 @@ log = structlog.get_logger("host")
 class StorageActions:
     """The storage operations of one node. `root` contains its /dev and /sys. With `read_only`, all LVM operations are refused.
 
-    `write_guard` returns the check for a WWID and the nodes that an admin ignores.
+    `write_guard` returns the check for a WWID and the nodes that an admin ignores. `poll_nodes` waits for new reports.
     """
 
     def __init__(
@@ -73,6 +81,7 @@ class StorageActions:
         loop: StorageLoop,
         write_guard: Callable[[str, Collection[str]], "WriteGuard"],
         removal_gate: RemovalGate,
+        poll_nodes: Callable[[], Awaitable[object]],
         root: Path = Path("/"),
         *,
         read_only: bool = False,
@@ -83,11 +92,18 @@ class StorageActions:
         self._loop = loop
         self._write_guard = write_guard
         self._removal_gate = removal_gate
+        self._poll_nodes = poll_nodes
         self._root = root
         self._lock = asyncio.Lock()
 
     async def activate(
-        self, storage_id: str, volumes: Sequence[str] = (), *, everything: bool = False, dry_run: bool = False
+        self,
+        storage_id: str,
+        volumes: Sequence[str] = (),
+        *,
+        everything: bool = False,
+        allow_active_elsewhere: bool = False,
+        dry_run: bool = False,
     ) -> ActivatedMapsJson | ActivatedGroupJson:
         """Make a storage, or some of its volumes, ready for use on this node, and return what is ready.
 
@@ -95,7 +111,8 @@ class StorageActions:
         map of its LUN, and have paths to only one disk.
 
         For a volume group, activate the given logical volumes. Activating all of them requires `everything`, or a group that is
-        certainly exclusive to this node, because other nodes may be using them.
+        certainly exclusive to this node, because other nodes may be using them. A volume that is active on another node requires
+        `allow_active_elsewhere`.
 
         With `dry_run`, only run the checks.
         """
@@ -104,7 +121,9 @@ class StorageActions:
         async with self._lock:
             model, storage = self._usable_storage(storage_id)
             if storage.type == Scope.LVM:
-                return await self._activate_group(model, storage, volumes, everything=everything, dry_run=dry_run)
+                return await self._activate_group(
+                    model, storage, volumes, everything=everything, allow_active_elsewhere=allow_active_elsewhere, dry_run=dry_run
+                )
             if not storage.offers_maps:
                 hint = f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
                 raise UsageError(f"storage {storage_id} has no volumes to activate", code="no-volumes", hint=hint)
@@ -122,19 +141,30 @@ class StorageActions:
             return {"storage": storage_id, "node": self._name, "volumes": ready, "dry_run": dry_run}
 
     async def _activate_group(
-        self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, dry_run: bool
+        self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, allow_active_elsewhere: bool, dry_run: bool
     ) -> ActivatedGroupJson:
         self._require_writable("activate logical volumes")
         group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
         if not names and not everything:
             await self._check_exclusive(storage, model, group)
         lvm = self._checked_lvm()
-        await self._check_group(storage, model, await lvm.report())
-        if names and (unknown := sorted({*names} - await lvm.volumes(group))):
+        active_here = await self._check_group(storage, model, await lvm.report())
+        families = await lvm.volumes(group)
+        if unknown := sorted({*names} - families.keys()):
             message = f"volume group {group} has no volume {abbreviate_list(unknown, _MAX_LISTED)}"
             raise UsageError(message, code="no-such-volume", hint=f"Run `{shell_command('lvs', group)}` to list its volumes")
-        elsewhere = remote_active_volumes(self._view, self._name, storage.id, names)
-        if not dry_run:
+        inactive = set(names or families).difference(active_here)
+        needs_check = bool(inactive) and not allow_active_elsewhere
+        if needs_check and self._other_nodes(model, storage):
+            await self._poll_nodes()
+        others = remote_active_volumes(self._view, self._name, storage.id)
+        if needs_check:
+            check_inactive_elsewhere(storage.id, inactive, families, others)
+        elsewhere: list[RemoteVolumesJson] = []
+        for other in others:
+            if active := [name for name in other.names if not names or name in names]:
+                elsewhere.append({"node": other.node, "volumes": active, "heard": other.is_fresh})
+        if inactive and not dry_run:
             log.info("activating volumes", storage=storage.id, group=group, volumes=names or "all", elsewhere=elsewhere)
             try:
                 await lvm.activate(group, names)
@@ -353,8 +383,8 @@ class StorageActions:
             command = shell_command("pathmesh", "storage", "status", storage.id)
             raise UsageError(message, code="vg-exists", hint=f"Check `{command}`, or choose another `vgname`")
 
-    async def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
-        """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
+    async def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> Sequence[str]:
+        """Verify that the group is unique, complete and on maps, and that each map leads to a single disk. Return its active volumes."""
         remote_luns = {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
         group, members = check_activation(storage, model, report, self._loop.maps.readable, remote_luns)
         if self._loop.is_stale:
@@ -368,6 +398,7 @@ class StorageActions:
             raise UnavailableError(message, code=LV_ON_PATH, hint=hint)
         for wwid in sorted({device.wwid for device in members if device.kind in ("map", "partition")}):
             self._check_single_disk(wwid)
+        return usage.active.get(group.uuid, ())
 
 
 def _autoactivation_warning(group: str) -> NoticeJson:

@@ -140,11 +140,15 @@ class LvmCache:
             self.invalidate()
         self._found_elsewhere = storages
 
+    def note_usage(self, usage: HostUsage) -> None:
+        """Adopt the active volumes of a scan of the kernel."""
+        self.state = replace(self.state, active=usage.active, direct=usage.direct, active_by_name=usage.active_by_name())
+
     async def refresh(self, usage: HostUsage, maps: MapSummary, storages: Sequence[Storage], shared: Collection[str]) -> None:
         """Query LVM if a query is due. `storages` are this node's `lvm` storages, and `shared` names the groups that other nodes
         use too.
         """
-        self.state = replace(self.state, active=usage.active, direct=usage.direct)
+        self.note_usage(usage)
         wanted = sorted(storage.options.get("vgname", "") for storage in storages)
         if not await self._lvm.is_installed():
             self.state = LvmState(failure=PROGRAM_MISSING)

@@ -150,7 +150,7 @@ class StorageLoop:
             self._changes.trigger()
 
     async def refresh_users(self) -> None:
-        """Scan and publish the users of all maps now, even if a poll is waiting for LVM. A failure is raised."""
+        """Scan and publish the users of all maps and the active volumes now, even if a poll is waiting for LVM. A failure is raised."""
         if not self._can_scan:
             return
         before = self.users.uses
@@ -158,7 +158,10 @@ class StorageLoop:
         if self.users.uncertain or self.users.uses != before:  # a second scan distinguishes a new user from a probe
             await asyncio.sleep(PROBE_SECONDS)
             await self.users.poll()
-        self._publish(self._cells, self._polled_at)
+        cells = self._cells
+        if self._volume_groups is not None:
+            cells = self._volume_groups.with_usage(cells, self._view.host_config.model, self.usage, self._wall())
+        self._publish(cells, self._polled_at)
 
     @property
     def _can_scan(self) -> bool:

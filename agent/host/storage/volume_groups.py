@@ -15,7 +15,7 @@ from apply.options.option import Scope
 from apply.volumes.boot.origins import PHYSICAL_VOLUME
 from apply.volumes.usage import HostUsage
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell
-from store.health.cells import AUDIT_FACTS, Cell
+from store.health.cells import AUDIT_FACTS, STORAGE, Cell
 
 
 class VolumeGroups:
@@ -52,6 +52,20 @@ class VolumeGroups:
     def cell(self, storage: Storage, model: Model, lvm_state: LvmState, wall: float) -> Cell:
         """Return the cell of an LVM storage."""
         return group_cell(storage, model, lvm_state, wall, self._remote_luns(storage, lvm_state))
+
+    def with_usage(self, cells: Sequence[Cell], model: Model, usage: HostUsage, wall: float) -> list[Cell]:
+        """Return the cells of the last poll with the active volumes of a newer scan. LVM is not queried."""
+        self._lvm_cache.note_usage(usage)
+        self.update_history()  # a poll in progress may have a newer report
+        lvm_state = self.state
+        updated = []
+        for cell in cells:
+            storage = model.storages.get(cell.id) if cell.kind == STORAGE else None
+            if storage is not None and storage.type == Scope.LVM:
+                updated.append(self.cell(storage, model, lvm_state, wall))
+            else:
+                updated.append(cell)
+        return updated
 
     def _shared_groups(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
         """Return the volume groups of these storages that other nodes use too."""

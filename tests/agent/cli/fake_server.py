@@ -402,7 +402,10 @@ class Handler(BaseHTTPRequestHandler):
         if verb == "create-vg":
             return {**common, "vg": "vm", "wwid": LUN_A, "path": path, "dry_run": query.get("dry_run") == "true", "asked": body}
         if verb == "deactivate" or storage == "san-lvm":
-            return {**common, "vg": "vm", "volumes": body["volumes"], "active": verb == "activate"}
+            named = {name.removeprefix("vm/") for name in body["volumes"]}
+            active = [name for name in ("a", "c") if not named or name in named]
+            elsewhere = [{"node": "n2", "volumes": active, "heard": True}] if active else []
+            return {**common, "vg": "vm", "volumes": body["volumes"], "active": verb == "activate", "elsewhere": elsewhere, "asked": body}
         if "gone" in body["volumes"]:
             raise Refused(422, "no-such-volume", "the storage san has no volume 'gone'")
         return {**common, "volumes": [{"volid": f"{storage}:{LUN_A}", "wwid": LUN_A, "path": path}]}

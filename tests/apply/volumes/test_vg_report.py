@@ -205,6 +205,12 @@ def test_a_group_that_each_node_activates_is_flagged_and_worsens_nothing() -> No
     assert (found.state, found.reasons, found.detail["flags"]) == ("healthy", (), ["shared-autoactivation"])
 
 
+def test_the_active_volumes_of_a_group_that_lvm_has_lost_are_still_reported() -> None:
+    name = cell(LvmState()).detail["vg"]
+    lost = cell(LvmState(report(), active_by_name={name: {"b", "a"}, "other": {"c"}}))
+    assert (lost.state, lost.detail["names"]) == ("missing", ["a", "b"])
+
+
 def test_volumes_that_still_use_a_single_path() -> None:
     uuid = GROUP.replace("-", "")
     found = cell(LvmState(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", A)}), "other": frozenset({("sdb", B)})}))

@@ -6,18 +6,19 @@ A node's report that it sees no disk of a LUN is trusted only for WWIDs that beg
 SCSI disks. Other LUNs have a different name in the kernel.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
 
 from msgspec import UNSET
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.responses.storages import RemoteVolumesJson
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
 from apply.cells.tasks import Answers, DiskUsers, LunInspection
 from store.codes.maps import NOT_VISIBLE
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
 from store.health.matrix import Freshness
+from store.limits import limit
 
 _NOT_FRESH_REASONS: Mapping[Freshness, str] = {
     Freshness.STALE: "its last report is out of date",
@@ -71,16 +72,26 @@ def remote_volume_groups(view: ClusterView, local_name: str, storage: str) -> di
     return {node: group for node, group in groups.items() if group.size_bytes > 0}
 
 
-def remote_active_volumes(view: ClusterView, local_name: str, storage: str, volumes: Collection[str] = ()) -> list[RemoteVolumesJson]:
-    """Return the other nodes that last reported the given logical volumes as active. No `volumes` means all of the storage.
+class ActiveVolumes(NamedTuple):
+    """The active logical volumes of one group in a node's last report."""
 
-    In each entry, `heard` is true if the node's report is fresh.
-    """
-    reporters = view.freshness_by_node()
-    entries: list[RemoteVolumesJson] = []
-    for node, group in sorted(remote_volume_groups(view, local_name, storage).items()):
-        if active := [name for name in group.names if not volumes or name in volumes]:
-            entries.append({"node": node, "volumes": active, "heard": reporters[node] is Freshness.FRESH})
+    node: str
+    names: Sequence[str]
+    is_fresh: bool
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether the node may have more."""
+        return len(self.names) >= limit("active_volumes")
+
+
+def remote_active_volumes(view: ClusterView, local_name: str, storage: str) -> list[ActiveVolumes]:
+    """Return the other nodes that last reported active volumes of an `lvm` storage, even if their LVM no longer finds the group."""
+    entries = []
+    for node, freshness in sorted(view.freshness_by_node().items()):
+        cell = view.cell(node, STORAGE, storage)
+        if node != local_name and cell is not None and (names := cell.read(VolumeGroupDetail).names):
+            entries.append(ActiveVolumes(node, names, freshness is Freshness.FRESH))
     return entries
 
 

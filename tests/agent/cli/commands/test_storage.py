@@ -74,6 +74,12 @@ def test_a_volume_group_or_volumes_are_activated_and_deactivated(run: Run, words
     assert json.loads(run("storage", *words, "--json").stdout)["active"] is (words[0] == "activate")
 
 
+def test_only_the_option_allows_a_volume_that_is_active_elsewhere(run: Run) -> None:
+    words = ("storage", "activate", "san-lvm", "a", "--json")
+    assert "allow_active_elsewhere" not in json.loads(run(*words).stdout)["asked"]
+    assert json.loads(run(*words, "--allow-active-elsewhere").stdout)["asked"]["allow_active_elsewhere"] is True
+
+
 def test_a_dry_run_of_an_activation(run: Run, fake_agent: Any) -> None:
     assert run("storage", "activate", "san-lvm", "a", "--dry-run").stderr.endswith("\nvm/a is ready to be activated on n1\n")
 

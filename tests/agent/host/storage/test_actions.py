@@ -25,12 +25,14 @@ from apply.host.run_command import HostProgramRunner
 from apply.options.wwid import device_path
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.checks import check_device
+from apply.volumes.usage import HostUsage
 from apply.volumes.vg_report import PVS_FIELDS
 from scripts.cluster.patience import patient
 from store.codes.finding import Finding
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
+from store.limits import limit
 from store.replica.clocks import Dot
 from tests.apply.tasks.fake_host import UNUSED, FakeHost
 from tests.support.stand_ins import make_storage_loop
@@ -104,13 +106,21 @@ class Rig:
         self.loop.cells([])
         gate: Any = self.gate
         guard = partial(WriteGuard, host=self.host.task_host(programs=tools), name="pool", inspect_everywhere=self.host.inspect_everywhere)
-        self.actions = StorageActions("n1", self.view, self.loop, lambda wwid, ignored: guard(wwid=wwid, ignored=ignored), gate, self.root)
+        self.unsent: dict[tuple[str, str], Cell] = {}
+        """The cells that arrive only when the nodes are asked for new reports."""
+        self.volumes = [{"lv_name": name} for name in ("a", "b", "lv")]
+        self.actions = StorageActions(
+            "n1", self.view, self.loop, lambda wwid, ignored: guard(wwid=wwid, ignored=ignored), gate, self.poll_nodes, self.root
+        )
         numbered = lambda node: node.name.replace("dm-", "253:")  # noqa: E731
         monkeypatch.setattr(actions, "check_device", lambda wwid, root: check_device(wwid, root, numbered))
         self.reports({"pv_minor": "0"}, {"pv_minor": "1"})
         self.program("wipefs", f"echo '{EMPTY}'")
         self.program("blockdev", "echo 1073741824")
         self.starts_with("head -c 4M /dev/zero")
+
+    async def poll_nodes(self) -> None:
+        self.cells |= self.unsent
 
     def starts_with(self, command: str) -> None:
         """Let the LUN begin with the output of a shell command."""
@@ -133,7 +143,7 @@ class Rig:
         plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": "/dev/dm", "pv_major": "253", "pv_minor": "0"}
         plain |= dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0")
         (self.programs / "report").write_text(json.dumps({"report": [{"pv": [{**plain, **row} for row in rows]}]}))
-        volumes = json.dumps({"report": [{"lv": [{"lv_name": name} for name in ("a", "b", "lv")]}]})
+        volumes = json.dumps({"report": [{"lv": self.volumes}]})
         asked = f"pvs) cat {self.programs}/report;; version) echo LVM version: {self.version};; lvs) echo '{volumes}';;"
         self.program("lvm", f"case $1 in {asked} *) {then or ':'};; esac")
 
@@ -661,13 +671,66 @@ async def test_a_shared_group_is_activated_as_a_whole_only_on_explicit_request(r
     assert rig.changes() == ["lvm vgchange --activate y vg", "lvm vgchange --activate n vg"]
 
 
+def with_active(*names: str) -> Cell:
+    return Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "names": list(names)})
+
+
 async def test_other_nodes_with_the_volume_active_are_reported(rig: Rig) -> None:
     rig.reports(GROUP)
-    rig.cells["n2", "vm"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "names": ["a", "c"]})
-    assert (await rig.actions.activate("vm", ["a", "b"]))["elsewhere"] == [{"node": "n2", "volumes": ["a"], "heard": True}]
+    rig.cells["n2", "vm"] = with_active("a", "c")
+    activate = partial(rig.actions.activate, "vm", allow_active_elsewhere=True)
+    assert (await activate(["a", "b"]))["elsewhere"] == [{"node": "n2", "volumes": ["a"], "heard": True}]
     assert (await rig.actions.activate("vm", ["b"]))["elsewhere"] == []
     rig.reporters["n2"] = Freshness.OFFLINE
-    assert (await rig.actions.activate("vm", everything=True))["elsewhere"] == [{"node": "n2", "volumes": ["a", "c"], "heard": False}]
+    assert (await activate(everything=True))["elsewhere"] == [{"node": "n2", "volumes": ["a", "c"], "heard": False}]
+    assert len(rig.changes()) == 3
+
+
+@pytest.mark.parametrize("freshness", [Freshness.FRESH, Freshness.OFFLINE, Freshness.LEFT])
+@pytest.mark.parametrize("cell", [with_active("a"), Cell(STORAGE, "vm", "missing", (), {"type": "lvm", "names": ["a"]})])
+async def test_a_volume_that_is_active_elsewhere_is_refused(rig: Rig, freshness: Freshness, cell: Cell) -> None:
+    rig.reports(GROUP)
+    rig.cells["n2", "vm"] = cell
+    rig.reporters["n2"] = freshness
+    for options in ({"volumes": ["b", "a"]}, {"volumes": ["a"], "dry_run": True}, {"everything": True}):
+        fault = await refused(rig.actions.activate("vm", **options))
+        assert fault.code == "active-elsewhere" and "active on n2" in fault.message
+        assert "`pathmesh storage deactivate vm a`" in fault.hint and "live migration" in fault.hint
+    assert rig.changes() == []
+
+
+async def test_a_new_report_decides_whether_a_volume_is_active_elsewhere(rig: Rig) -> None:
+    rig.reports(GROUP)
+    rig.cells["n2", "vm"] = with_active("a")
+    rig.unsent["n2", "vm"] = with_active("b")
+    assert (await rig.actions.activate("vm", ["a"]))["elsewhere"] == []
+    rig.cells["n2", "vm"] = with_active("a")
+    assert (await refused(rig.actions.activate("vm", ["b"]))).code == "active-elsewhere"
+
+
+async def test_a_list_that_was_cut_proves_no_absence(rig: Rig) -> None:
+    rig.reports(GROUP)
+    rig.cells["n2", "vm"] = with_active(*(f"disk-{number}" for number in range(limit("active_volumes"))))
+    assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "active-elsewhere" and rig.changes() == []
+
+
+@pytest.mark.parametrize(("there", "here"), [("thin1", "thin2"), ("pool", "thin1"), ("thin2", "of-thin1"), ("a", "of-a"), ("of-a", "a")])
+async def test_a_pool_or_a_snapshot_that_is_active_elsewhere_is_refused(rig: Rig, there: str, here: str) -> None:
+    rig.volumes += [{"lv_name": "pool"}, *({"lv_name": name, "pool_lv": "pool"} for name in ("thin1", "thin2"))]
+    rig.volumes += [{"lv_name": f"of-{name}", "origin": name} for name in ("a", "thin1")]
+    rig.reports(GROUP)
+    rig.cells["n2", "vm"] = with_active(there)
+    fault = await refused(rig.actions.activate("vm", [here]))
+    assert fault.code == "active-elsewhere" and "live migration" not in fault.hint and rig.changes() == []
+    assert await rig.actions.activate("vm", ["b"])
+
+
+async def test_a_volume_that_is_already_active_here_is_no_change(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.reports(GROUP)
+    rig.cells["n2", "vm"] = with_active("a")
+    monkeypatch.setattr(actions, "scan_usage", lambda _: HostUsage(active={"g": ("a",)}))
+    assert (await rig.actions.activate("vm", ["a"]))["active"] and rig.changes() == []
+    assert await rig.actions.activate("vm", ["a", "b"]) and len(rig.changes()) == 1
 
 
 @pytest.mark.parametrize(

@@ -292,6 +292,19 @@ async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, node
     assert rig.cells()["vm"].state == "healthy"
 
 
+async def test_a_request_publishes_the_active_volumes_while_lvm_cannot_be_asked(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.configure(VM)
+    rig.reports({})
+    rig.dm(0, f"mpath-{A}", "pool")
+    rig.loop.cells([Cell(MULTIPATH_MAP, A, "failed", (), {"flags": ["io-hangs"]})])
+    await until("the storage is reported", lambda: rig.loop._cells)
+    monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)  # no further poll ends
+    await rig.wait_for_scans(2)
+    rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
+    await rig.loop.refresh_users()
+    assert (rig.loop._cells[0].state, rig.loop._cells[0].detail["names"]) == ("unknown", ["lv"])
+
+
 async def test_a_group_that_may_need_a_change_is_reported_with_its_lock(rig: Rig) -> None:
     rig.storage_cfg.parent.mkdir(parents=True)
     rig.storage_cfg.write_text("lvm: store\n\tvgname vg\n\tshared 1\n")
