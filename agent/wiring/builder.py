@@ -51,7 +51,7 @@ from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
 from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.repairs.reader import READ_SECONDS, RepairReader
-from agent.features.audit.report.double_mounts import DoubleMounts
+from agent.features.audit.report.double_mounts import DoubleMounts, DoubleUseEvents
 from agent.features.audit.report.guest_states import GuestStates
 from agent.features.audit.report.status_problems import AuditProblems, san_problems
 from agent.features.incidents.archive import Archive
@@ -254,7 +254,7 @@ class NodeBuilder:
             view,
             events,
             members.status_of,
-            [TaskEvents(view)],
+            [TaskEvents(view), DoubleUseEvents(view)],
             after_comparison=listeners,
             is_listener_behind=problems.is_watch_behind,
         )

@@ -207,6 +207,7 @@ SAMPLES: dict[str, dict[str, Any]] = {
     "node": {"node": "n2", "before": "online", "after": "offline"},
     "node-flapping": {"node": "n2", "flapping": True},
     "detach-presumed": {"node": "n2", "wwid": LUN_B},
+    "double-use": {"code": "mounted-twice", "wwid": LUN_B, "nodes": ["n1", "n2"]},
     "direct-use": {"node": "n2", "wwids": [LUN_B]},
     "apply": {"node": "n2", "before": "in-sync", "after": "in-sync", "codes": ["x"]},
     "map-renamed": {"node": "n2", "wwid": LUN_B, "old_name": "mpatha", "new_name": "db"},

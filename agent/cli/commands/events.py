@@ -41,6 +41,7 @@ _ROLES = {
     "late-edit": "warning",
     "node-flapping": "warning",
     "direct-use": "warning",
+    "double-use": "error",
     "flapping": "warning",
     "cause-began": "warning",
     "cause-changed": "warning",

@@ -267,6 +267,16 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "use without a map",
         "Nutzung ohne Map",
     ),
+    "double-use": EventKind(
+        NODES,
+        "Several nodes are proven to have one file system mounted, or one thin pool active. Fields: `code`, `wwid`, `nodes`.",
+        "use on several nodes",
+        "Nutzung auf mehreren Knoten",
+        (
+            EventTemplate("A file system or a thin pool on {wwid} is in use on several nodes: {nodes}"),
+            EventTemplate("Ein Dateisystem oder Thin-Pool auf {wwid} wird auf mehreren Knoten benutzt: {nodes}"),
+        ),
+    ),
     "node-flapping": EventKind(
         NODES,
         "A node started or stopped flapping between online and unreachable. Fields: `node`, `flapping`.",

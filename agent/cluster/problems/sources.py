@@ -41,6 +41,8 @@ class Contribution(NamedTuple):
     """The `findings` in the last reports of the `silent` nodes. Nobody knows whether they still apply."""
     last_accepted: Callable[[Rows], Setups] = lambda _rows: NO_SETUPS
     """Returns `accepted` for the `silent` nodes, given the rows that their last reports would have."""
+    damage: Sequence[Finding] = ()
+    """The findings about a LUN whose damage outlasts them. Incidents record them even without a row, and on nodes in maintenance."""
 
 
 ProblemSource = Callable[[Scope], Contribution]

@@ -26,6 +26,7 @@ class _Fields(msgspec.Struct):
 
     kind: str
     node: str | None = None
+    nodes: list[str] | int = 0
     author: str | None = None
     wwid: str | None = None
     id: str | None = None
@@ -100,6 +101,8 @@ class EventFilter:
 
     def _passes(self, name: str, fields: _Fields, windows: list[_Window]) -> bool:
         terms = self._filters[name]
+        if name == "node" and isinstance(fields.nodes, list):
+            return any(node.lower() in terms for node in fields.nodes)
         if name == "node":
             return fields.kind == "more" or (fields.node or fields.author or "").rpartition("@")[2].lower() in terms
         if name == "lun":

@@ -68,7 +68,9 @@ def problem_fault(family: str, level: Level, kind: str, code: Code, node: str, i
     entry = lookup_condition(code)
     is_error = entry is not None and entry.severity is Severity.ERROR
     headline = Headline(family, level, code, code_description(code), kind, weight=code_weight(code), suspects=common_ports(links))
-    return Fault(headline, {node: ids}, links=links, is_error=is_error, minor=not is_error and family != ACCESS)
+    leaves_damage = entry is not None and bool(entry.follow_up)
+    minor = not is_error and not leaves_damage and family != ACCESS
+    return Fault(headline, {node: ids}, links=links, is_error=is_error, minor=minor)
 
 
 def code_description(code: Code) -> str:

@@ -69,7 +69,9 @@ class Observation:
     def __init__(self, source: Problems) -> None:
         view = self._view = source.view
         self._source = source
-        self._rows = source.rows().rows
+        found = source.rows()
+        self._rows = found.rows
+        self._damage = [item for contribution in found.contributions for item in contribution.damage]
         self._maintenance = view.maintenance()
         left = view.excluded_nodes().difference(self._maintenance)
         self._freshness = {node: state for node, state in view.freshness_by_node().items() if node not in left}
@@ -301,6 +303,10 @@ class Observation:
                     continue
                 for node in self._watched.intersection(nodes):
                     problems["storage" if kind == STORAGE else "lun", code, node].update(ids)
+        for item in self._damage:
+            for node in item.nodes:
+                if self._freshness.get(node) is Freshness.FRESH:
+                    problems["lun", item.code, node].update(item.ids)
         if self._view.san_index.has_down_paths():
             self._add_lost_direct_paths(problems)
         return problems

@@ -1,15 +1,19 @@
 """The problems of the file systems and thin pools that several nodes use now, and of the mounts that remain of a double mount.
 
-They are no warnings of a check. Only a remainder can be accepted.
+They are no warnings of a check. Only a remainder can be accepted. Each proven double use is also an event and an incident.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any
 
+from agent.cluster.events.matrix_events import Drafts, EventDraft
 from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.audit.acceptances.remainders import acceptance_key, is_accepted
 from agent.features.audit.model.mount_remainders import Remainder, remainders
 from agent.features.audit.model.rival_mounts import Compared, DoubleMount, Mounter, MountReports, double_mounts
+from gossip.events import Publish
 from store.codes.finding import Finding, Source, Subject, finding
 from store.codes.mounts import MOUNT_OUTDATED, MOUNTED_BESIDE_WRITER, MOUNTED_TWICE, POOL_ACTIVE_TWICE, POOL_USED_TWICE
 from store.codes.table import FORBIDS_REASSURANCE
@@ -34,13 +38,51 @@ class DoubleMounts:
         if not rivals and not any(report.overwritten for report in reports):
             return Contribution()
         doubles = double_mounts(mounts, view.fresh_nodes())
-        findings = [_mount_finding(mount) for mount in doubles]
-        findings += [remainder_finding(item) for item in remainders(mounts, doubles) if not is_accepted(item, view.config.san)]
-        findings += [_pool_finding(pool) for pool in double_mounts(pools, view.fresh_nodes())]
+        of_mounts = [_mount_finding(mount) for mount in doubles]
+        of_remainders = [remainder_finding(item) for item in remainders(mounts, doubles) if not is_accepted(item, view.config.san)]
+        of_pools = [_pool_finding(pool) for pool in double_mounts(pools, view.fresh_nodes())]
+        findings = [*of_mounts, *of_remainders, *of_pools]
         watched = {*scope.nodes, *scope.silent}
         starting = [node for node in scope.nodes if node in rivals and mounts[node].facts is None]
         shown = [item for item in findings if item.code in FORBIDS_REASSURANCE or not watched.isdisjoint(item.nodes)]
-        return Contribution(shown, undecided_nodes=starting)
+        return Contribution(shown, undecided_nodes=starting, damage=[*of_mounts, *of_pools])
+
+
+class DoubleUseEvents:
+    """The `EventSource`. It logs a double use when it is proven, and again when its code or one of its sides changes."""
+
+    kinds: Sequence[str] = ("double-use",)
+
+    def __init__(self, view: ClusterView) -> None:
+        self._view = view
+        self._sources = ((MountReports(), _mount_finding), (MountReports(Compared.POOLS), _pool_finding))
+        self._logged: Collection[tuple[str, ...]] = ()
+
+    def start(self, history: Iterable[Mapping[str, Any]]) -> None:
+        """Adopt the double uses in the stored reports, which the previous run has logged."""
+        self._logged = self._current().keys()
+
+    def on_change(self, change: Publish) -> Drafts:
+        """Return the events that a change causes."""
+        drafts: Drafts = defaultdict(list)
+        if not change.health and not change.freshness:
+            return drafts
+        current = self._current()
+        for key, item in current.items():
+            if key not in self._logged:
+                message = f"LUN {self._view.config.model.alias_or_wwid(item.wwid)}: {item.message}"
+                drafts["double-use"].append(EventDraft(message, {"code": item.code, "wwid": item.wwid, "nodes": list(item.nodes)}))
+        self._logged = current.keys()
+        return drafts
+
+    def _current(self) -> dict[tuple[str, ...], Finding]:
+        """Return the proven double uses, by their code and the tokens of their sides."""
+        current = {}
+        for reports, finding_of in self._sources:
+            for double in double_mounts(reports.read(self._view), self._view.fresh_nodes()):
+                item = finding_of(double)
+                current[item.code, *(side.token for side in double.mounters)] = item
+        return current
 
 
 def remainders_of(view: ClusterView, findings: Iterable[Finding]) -> dict[str, Remainder]:

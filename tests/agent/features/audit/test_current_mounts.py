@@ -12,6 +12,7 @@ from agent.features.audit.acceptances.remainders import is_accepted
 from agent.features.audit.facts.current_mounts import RUNTIME_FILE, decode_mounts
 from agent.features.audit.facts.kernel_mounts import active_pools, active_snapshots, current_mounts
 from agent.features.audit.facts.table import SOURCES
+from agent.features.incidents.tracker import MINOR_SECONDS
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import read_facts
 from apply.volumes.inventory.model import Process
@@ -422,3 +423,29 @@ def test_a_thin_pool_on_two_nodes_is_a_problem_and_a_plain_volume_is_none(cluste
         describe(node, guest='disk = "lv"')
     cluster.wait(40)
     wait_for_codes(cluster)
+
+
+def double_use_events(node, *options):
+    events = json.loads(node.run("events", "-o", "json", *options).stdout)["events"]
+    return [(event["code"], event["wwid"], event["nodes"]) for event in events if event["kind"] == "double-use"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("in_maintenance", [False, True])
+def test_a_short_double_use_is_an_event_and_an_incident_and_a_live_migration_is_neither(cluster, in_maintenance):
+    n1, n2 = cluster.nodes
+    for node in cluster.nodes:
+        if in_maintenance:
+            n1.run("node", "maintenance", node.name, "on", "--reason", "x")
+        describe(node, guest='disk = "lv"')
+    cluster.wait(40)
+    assert not double_use_events(n1) and not n1.get("/v1/incidents")["incidents"]
+    describe(n1, guest='disk = "thin"')
+    describe(n2, guest='disk = "thin", running = false')
+    cluster.wait_for("the event", lambda: double_use_events(n1), 90, 1)
+    describe(n2)
+    cluster.wait(60)
+    for node in cluster.nodes:
+        assert double_use_events(node, "--node", "n2") == [("thin-pool-active-twice", WWID, ["n1", "n2"])]
+        [incident] = node.get("/v1/incidents")["incidents"]
+        assert incident["code"] == "thin-pool-active-twice" and incident["down_seconds"] < MINOR_SECONDS
