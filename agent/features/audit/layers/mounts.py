@@ -133,8 +133,8 @@ class Mounts:
         if not source.startswith("/dev/"):
             return None  # the layer below a bind mount has the doubt
         if point.mount is not None:
-            return cluster_service_doubt(self._devices.boot, point.mount.kind, point.mount.options)
-        return cluster_service_doubt(self._devices.boot, self._sources.file_system_type(source), "")
+            return cluster_service_doubt(self._devices.boot, point.unit, point.mount.kind, point.mount.options)
+        return cluster_service_doubt(self._devices.boot, point.unit, self._sources.file_system_type(source), "")
 
     def _device_source(self, point: _MountPoint, source: str) -> tuple[list[Layer], Verdict | None]:
         """Return the layers below a unit whose source is a device, and the verdict unless its type is right."""

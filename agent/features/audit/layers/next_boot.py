@@ -143,6 +143,10 @@ class NextBoot:
                 continue
             yield from [layer] if layer.unit else self._set_up_by_units(unit, layer.below)
 
+    def waits_for(self, unit: str, earlier: str) -> bool:
+        """Return whether a unit starts after another one, directly or not."""
+        return self._order.waits_for(unit, earlier)
+
     def waits_for_device(self, unit: str, path: str) -> bool:
         """Return whether a unit starts only when a name in /dev exists."""
         device = unit_name(path, "device")

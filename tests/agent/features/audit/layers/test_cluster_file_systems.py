@@ -10,7 +10,14 @@ from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 pytestmark = pytest.mark.anyio
 
 O2CB, DLM = ("o2cb", "ocfs2"), ("corosync", "dlm")
-ON = {"etc/default/o2cb": "# O2CB_ENABLED=false\nO2CB_ENABLED=true\n"}
+CLUSTER = {
+    "etc/ocfs2/cluster.conf": "node:\n\tname = n1\n\tcluster = shop\n\ncluster:\n\tnode_count = 1\n\tname = shop\n\nnode:\n\tname = n2"
+}
+ON = CLUSTER | {"etc/default/o2cb": '# O2CB_ENABLED=false\nO2CB_ENABLED=true\nO2CB_BOOTCLUSTER="shop" # ours'}
+
+
+def with_options(options):
+    return {"etc/fstab": FSTAB_LINE.replace("ext4", "gfs2").replace("_netdev", f"_netdev,{options}")}
 
 
 def mount(host, kind, options):
@@ -31,7 +38,14 @@ def mount(host, kind, options):
         ("ocfs2", "rw,heartbeat=local", O2CB, ON | {"etc/sysconfig/o2cb": 'O2CB_ENABLED="false"'}, "/etc/sysconfig/o2cb does not"),
         ("ocfs2", "rw,heartbeat=none", [], {}, ""),
         ("ocfs2", "rw,heartbeat=none,cluster_stack=pcmk", O2CB, ON, "needs dlm.service"),
-        ("gfs2", "rw", DLM, {}, ""),
+        *(
+            ("ocfs2", "rw,heartbeat=local", O2CB, ON | {"etc/default/o2cb": f"O2CB_ENABLED=true\n{line}"}, "names no cluster")
+            for line in ("", "O2CB_BOOTCLUSTER=", "O2CB_BOOTCLUSTER=ocfs2", "O2CB_BOOTCLUSTER=n2")
+        ),
+        ("ocfs2", "rw,heartbeat=none,cluster_stack=pcmk", DLM, {}, "not ordered after dlm.service"),
+        ("gfs2", "rw", DLM, {}, "not ordered after dlm.service"),
+        ("gfs2", "rw", DLM, with_options("x-systemd.requires=dlm.service"), ""),
+        ("gfs2", "rw", DLM, with_options("x-systemd.automount"), ""),
         ("gfs2", "rw", ["corosync"], {}, "needs dlm.service"),
         ("gfs2", "rw,lockproto=lock_nolock", [], {}, ""),
         ("lustre", "rw", [], {}, "does not know which services"),
