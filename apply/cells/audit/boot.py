@@ -6,6 +6,8 @@ A field whose name ends in `unknown` has the reason why a fact could not be dete
 from collections.abc import Sequence
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.facts import Facts
 from apply.cells.storage_lock import StorageLock
 from store.health.detail import Detail
@@ -159,6 +161,9 @@ class GuestGroup(Detail, frozen=True):
     volumes: Sequence[str] = ()
     disks: Sequence[str] = ()
     luns: Sequence[str] = ()
+    uuid: str | UnsetType = UNSET
+    is_of_peer: bool | UnsetType = UNSET
+    """Whether only another node's report shows that the disk is a guest's."""
 
 
 class BootLunFacts(Facts, frozen=True):

@@ -27,6 +27,18 @@ class ActiveGroup(NamedTuple):
     below: Sequence[BlockDevice]
     luns: Sequence[str]
 
+    @property
+    def uuid(self) -> str:
+        """The UUID of the group, without dashes."""
+        return self.volumes[0].uuid[len("LVM-") : _GROUP_ID_CHARS]
+
+
+class OfPeers(NamedTuple):
+    """The LUNs that are disks of guests on other nodes, and the UUIDs of the groups that other nodes have found inside a guest's disk."""
+
+    luns: frozenset[str] = frozenset()
+    groups: frozenset[str] = frozenset()
+
 
 def active_groups(inventory: Inventory) -> list[ActiveGroup]:
     """Return the active volume groups that are on LUNs with a map, or on native NVMe namespaces."""
@@ -47,23 +59,35 @@ def active_groups(inventory: Inventory) -> list[ActiveGroup]:
     return groups
 
 
-def guest_groups(inventory: Inventory, groups: Sequence[ActiveGroup], configured: Collection[str]) -> list[GuestGroup]:
+def guest_groups(inventory: Inventory, groups: Sequence[ActiveGroup], configured: Collection[str], of_peers: OfPeers) -> list[GuestGroup]:
     """Return the groups that are inside a guest's disk. `configured` are the device nodes in the guests' configurations."""
     configured_names = {kernel_name(node, inventory.root) for node in configured}
 
     def is_guest_disk(device: BlockDevice) -> bool:
         if device.kernel in configured_names or _GUEST_DISK.match(device.volume):
             return True
-        openers = inventory.processes.openers(device.number)
-        return any(process.name and process.may_be_guest and process.name != "qemu-img" for process in openers)
+        return any(process.runs_guest for process in inventory.processes.openers(device.number))
 
     inside = []
     for group in groups:
         names = {device: sanitize(device.name) or lasting_name(inventory, device) for device in group.below}
-        if disks := [name for device, name in names.items() if name and is_guest_disk(device)]:
+        disks = [name for device, name in names.items() if name and is_guest_disk(device)]
+        is_of_peer = not disks and (group.uuid in of_peers.groups or not of_peers.luns.isdisjoint(group.luns))
+        if is_of_peer:
+            disks = [names[device] for device in _enclosing_disks(inventory, group) if names[device]]
+        if disks:
             volumes = [sanitize(volume.name) for volume in group.volumes]
-            inside.append(GuestGroup(vg_in_dm_name(volumes[0]), volumes, sorted(disks), group.luns))
+            inside.append(GuestGroup(vg_in_dm_name(volumes[0]), volumes, sorted(disks), group.luns, sanitize(group.uuid), is_of_peer))
     return inside
+
+
+def _enclosing_disks(inventory: Inventory, group: ActiveGroup) -> list[BlockDevice]:
+    """Return the topmost volumes of other groups that contain a group, or else its whole LUNs."""
+    outer = [device for device in group.below if device.volume]
+    if outer:
+        return [device for device in outer if set(inventory.holders(device)).isdisjoint(outer)]
+    whole = (device for device in group.below if whole_disk(device.kernel) == device.kernel)
+    return [device for device in whole if device.is_map or native_wwid(inventory, device.kernel)]
 
 
 def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockDevice]:

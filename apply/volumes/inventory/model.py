@@ -95,6 +95,11 @@ class Process(NamedTuple):
         """Whether it may be a virtual machine, judging by its name."""
         return not self.name or self.name.startswith(("kvm", "qemu"))
 
+    @property
+    def runs_guest(self) -> bool:
+        """Whether its name is that of a virtual machine, and not that of QEMU's tool for images."""
+        return bool(self.name) and self.may_be_guest and self.name != "qemu-img"
+
 
 class UseKind(StrEnum):
     """The ways in which the kernel can use a device, apart from stacking another device on it."""

@@ -100,7 +100,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
     ),
     "guest-vg-active": (
         "A guest's disk is a device that QEMU has open, that a Proxmox VE or libvirt guest is configured with, or that is named like a "
-        "volume of Proxmox VE or Cinder. The active group keeps that disk busy, and can have the name of one of the host's groups."
+        "volume of Proxmox VE or Cinder, on any node. The active group keeps that disk busy, and can have the name of one of the "
+        "host's groups."
     ),
     "proxmox-autoactivation": (
         "The group, the volume and `auto_activation_volume_list` must all allow the activation, so the volumes that Proxmox VE 9 creates "
@@ -149,7 +150,7 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "writable mount does not return if its entry has `ro`, except for /, /usr, bind mounts, automounts, and file systems with another "
         "writable mount. The partition of a mount must still be in its table. The audit reads the table through the page cache, so it can "
         "miss a change by another host. A cluster file system is not checked unless its services start at boot: o2cb and ocfs2, or "
-        "corosync and dlm."
+        "corosync and dlm. The mount must be ordered after dlm, and `O2CB_BOOTCLUSTER` must name a cluster of /etc/ocfs2/cluster.conf."
     ),
     "mount-without-netdev": (
         f"{_ENTRIES} On iSCSI, NVMe/TCP or NVMe/RDMA, the boot waits for an entry without `_netdev` before it starts the network. That "

@@ -5,11 +5,12 @@ import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
 from agent.features.audit.facts.shared_groups import SharedGroupReader
+from agent.features.audit.model.peer_guests import PeerGroups, luns_of_guests
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import (
     BY_DISCOVERY,
@@ -33,7 +34,7 @@ from apply.reconcile.maps.persistence import has_mounted_partition, has_users, m
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.entries import FSTAB, read_entries
-from apply.volumes.boot.guest_groups import active_groups, guest_groups
+from apply.volumes.boot.guest_groups import OfPeers, active_groups, guest_groups
 from apply.volumes.boot.iscsi_settings import (
     NO_MULTIPATH_OPTIONS,
     IscsiSettings,
@@ -186,6 +187,16 @@ class BootLunReader:
         self._programs = host.access.programs.sibling()
         self._guest_scan: tuple[int, list[GuestGroup]] | None = None
         """The fingerprint of the last complete scan's input, and its result."""
+        self._peer_groups = PeerGroups()
+        self._active_uuids: frozenset[str] = frozenset()
+        self._of_peers = OfPeers()
+
+    def is_due(self) -> bool:
+        """Return whether another node has changed its verdict on a group that is active here."""
+        return bool(self._active_uuids) and self._groups_of_peers() != self._of_peers.groups
+
+    def _groups_of_peers(self) -> frozenset[str]:
+        return self._active_uuids & self._peer_groups.read(self._host.cells, self._host.node)
 
     async def read(self, requested: bool) -> BootLunFacts:
         """Return the current facts."""
@@ -228,11 +239,15 @@ class BootLunReader:
         """Return the guests' active volume groups, and the reason if there may be more."""
         inventory = Inventory(self._root, self._host.devices)
         active = await run_in_thread(active_groups, inventory)
-        fingerprint = hash((*(volume.uuid for group in active for volume in group.volumes), time.monotonic() // GUEST_SCAN_SECONDS))
+        self._active_uuids = frozenset(group.uuid for group in active)
+        luns = {lun for group in active for lun in group.luns}
+        self._of_peers = OfPeers(luns_of_guests(self._host.cells, self._host.node, luns), self._groups_of_peers())
+        volumes = (volume.uuid for group in active for volume in group.volumes)
+        fingerprint = hash((*volumes, self._of_peers, time.monotonic() // GUEST_SCAN_SECONDS))
         if not requested and self._guest_scan is not None and self._guest_scan[0] == fingerprint:
             return self._guest_scan[1], ""
         configured, unknown = await self._configured_disks() if active else ((), "")
-        groups = await run_in_thread(guest_groups, inventory, active, configured)
+        groups = await run_in_thread(guest_groups, inventory, active, configured, self._of_peers)
         unknown = unknown or ", ".join(describe_unread(inventory.unread))
         self._guest_scan = None if unknown else (fingerprint, groups)
         return groups, unknown
@@ -247,7 +262,7 @@ class BootLunReader:
 
 SOURCES: tuple[Source, ...] = (
     Source(BootFacts, BootReader),
-    Source(BootLunFacts, BootLunReader),
+    Source(BootLunFacts, BootLunReader, is_due=lambda reader: cast(BootLunReader, reader).is_due()),
     Source(SharedGroupFacts, SharedGroupReader),
 )
 

@@ -44,6 +44,8 @@ class BootHost(IscsiTree):
     def __init__(self, root):
         super().__init__(root)
         self.programs = RecordingPrograms()
+        self.peers = {}
+        """The reports of the other nodes that the readers see."""
         self.loaded = "defaults {\npolling_interval 5\nfind_multipaths strict\n}\n"
         self.queueing, self.features, self.disks = "12 chk", "1 queue_if_no_path", ["sda", "sdb"]
         for number, disk in enumerate(self.disks, start=1):
@@ -91,6 +93,7 @@ class BootHost(IscsiTree):
             is_real=False, is_proxmox_host=False, programs=self.programs, paths=HostPaths(root / "etc/multipath", root)
         )
         host = SimpleNamespace(node="n1", settings=settings, access=access, snapshot=self.snapshot, is_local=True, devices=None)
+        host.cells = evidence_of(**self.peers).cells
         return [await source.reader(host).read(True) for source in sources]
 
     async def results(self, config=None, cells=(), **others):

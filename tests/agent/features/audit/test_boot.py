@@ -9,6 +9,7 @@ import pytest
 
 from agent.features.audit.checks.boot import CHECKS
 from agent.features.audit.model.check import Examined, NotChecked
+from apply.cells.audit.boot import BootLunFacts, GuestGroup
 from apply.cells.audit.facts import read_facts
 from apply.cells.multipath_map import no_paths
 from apply.config.model import Storage
@@ -207,6 +208,24 @@ async def test_a_group_on_a_lun_that_is_passed_through(host, below, disk, verdic
     host.device(1, "vg-root", f"LVM-{'a' * 64}", below)
     host.change({"etc/pve/nodes/n2/qemu-server/100.conf": f"scsi1: /dev/mapper/{disk}", "sys/dev/block/8:0": Path("sys/block/sda")})
     assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(("use", "disks"), [("open:kvm 100", [["data"]]), ("open:qemu-img", []), ("open:dd", []), ("pv:vg", [])])
+async def test_a_group_on_the_disk_of_another_nodes_guest(host, use, disks):
+    host.device(1, "vg-root", f"LVM-{'a' * 64}", "dm-0")
+    host.peers = {"n2": [Cell(MULTIPATH_MAP, WWID, "healthy", (), {"used_by": [use]})]}
+    [_, facts, _] = await host.facts()
+    assert [group.disks for group in facts.guest_groups] == disks
+
+
+@pytest.mark.parametrize(("is_of_peer", "disks"), [(False, [["vg-disk"]]), (True, [])])
+async def test_a_group_that_another_node_has_found_in_a_guests_disk(host, is_of_peer, disks):
+    host.device(1, "vg-disk", f"LVM-{'a' * 64}", "dm-0")
+    host.device(2, "vg-root", f"LVM-{'b' * 64}", "dm-1")
+    host.peers = {"n2": [BootLunFacts(guest_groups=[GuestGroup("vg", luns=[WWID], uuid="b" * 32, is_of_peer=is_of_peer)])]}
+    [_, facts, _] = await host.facts()
+    assert [group.disks for group in facts.guest_groups] == disks, "the host's group has the same name and LUN"
+    assert all(group.is_of_peer for group in facts.guest_groups)
 
 
 @pytest.mark.parametrize(("name", "facts"), BOOT_SAMPLES.items())
