@@ -25,9 +25,9 @@ SLOW_FAILOVER = AUDIT_FAILOVER_CODES.warning(
 )
 LUN_ON_ONE_CONTROLLER = AUDIT_FAILOVER_CODES.warning(
     "lun-on-one-controller",
-    "a LUN has paths to one controller, while other LUNs of its array have two",
-    "eine LUN hat Pfade zu einem Controller, während andere LUNs ihres Arrays zwei haben",
-    "Map the LUN to the ports of both controllers on the array, then run `pathmesh lun rescan`. "
+    "all paths of a LUN lead to one controller",
+    "alle Pfade einer LUN führen zu einem einzigen Controller",
+    "Cable, zone and map the LUN to the ports of both controllers, then run `pathmesh lun rescan`. "
     "If its ports are already on two controllers, name these with `pathmesh san label`",
 )
 REQUESTS_TOO_LARGE = AUDIT_FAILOVER_CODES.warning(

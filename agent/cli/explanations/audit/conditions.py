@@ -229,7 +229,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "All paths of the LUN lead to one controller or ALUA port group, while another LUN of that array has two on the same node. Lost "
         "paths count as present. Accepted paths pass, and so does a LUN that is known to reach two controllers. The LUN is not checked "
         "if other LUNs use further ports whose controllers and port groups are unknown, or if the second port group may be the other "
-        "array of a stretched pair. Label the controllers to decide that."
+        "array of a stretched pair. Label the controllers to decide that. If a rule or a label shows that all array ports of a LUN are "
+        "on one controller, no comparison is needed."
     ),
     "array-settings": (
         "For maps with several paths, the audit shows `path_grouping_policy`, `prio`, `detect_prio`, `failback` and `no_path_retry`, "

@@ -81,3 +81,26 @@ def test_a_retired_lun_is_left_out_until_it_is_added_again(configured, warns):
     ]
     config = SimpleNamespace(port_labels={}, monitored=SimpleNamespace(luns=configured))
     assert any(isinstance(result, Warn) for result in single_controllers(evidence_of(config, n1=cells))) is warns
+
+
+def on_ports(*used, wwpns=PURE_PORTS, model=("PURE", "FlashArray"), **more):
+    """Return the cells of a host with one LUN."""
+    ports = PortFacts((), [ArrayPort(f"fc:{wwpns[index]}", *model, "a" * 16, [1]) for index in used])
+    return [lun("own", [wwpns[index] for index in used], **more), Cell(SAN_PORTS, "node", "healthy", (), ports.to_plain())]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "warned"),
+    [
+        ({"n1": on_ports(0, 1)}, ["n1"]),
+        ({"n1": on_ports(0, 1, acked={"id": "1"})}, ["n1"]),
+        ({"n1": on_ports(0, 1), "n2": on_ports(0, 1)}, ["n1", "n2"]),
+        ({"n1": on_ports(0, 1), "n2": on_ports(2, 3)}, ["n1", "n2"]),
+        ({"n1": on_ports(0, 2)}, []),
+        ({"n1": on_ports(0, 1, wwpns=ANY_PORTS, model=("ACME", "X"))}, []),
+        ({"n1": on_ports(0)}, []),  # `lun-with-one-path` reports it
+        ({"n1": on_ports(0, 1), "n2": on_ports(0, 2)}, []),  # `single-point-of-failure` reports it
+    ],
+)
+def test_a_known_controller_needs_no_comparison(nodes, warned):
+    assert sorted(result.node for result in single_controllers(evidence_of(**nodes)) if isinstance(result, Warn)) == warned

@@ -1,18 +1,22 @@
-"""The check that a LUN reaches as many controllers as the node's other LUNs of the same array.
+"""The check that a LUN does not depend on one controller.
 
-It compares the LUNs of one node, so it also works if all nodes are alike. The SAN's audit compares one LUN between the nodes.
+It needs no other node, so it also works on a single host and if all nodes are alike. Where the controllers are unknown, it compares the
+LUNs of one node. The SAN's audit compares one LUN between the nodes.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Set
 
 from agent.cluster.san.arrays.controllers import Controller, assign
 from agent.cluster.san.arrays.identity import Array, Arrays
+from agent.cluster.san.parts import Link, PartKind
+from agent.cluster.san.paths import InUse, SanNode
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.retired_luns import retired_luns_on
 from agent.features.audit.checks.paths import identify_arrays
 from agent.features.audit.checks.peers.compare import is_working, unchecked_maps, up_priorities
 from agent.features.audit.checks.peers.presence import without_volumes
+from agent.features.audit.checks.san_report import audit_of
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -24,8 +28,38 @@ _Ports = frozenset[str]
 
 
 def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the LUNs whose paths lead to one controller or ALUA port group, while another LUN of the array has two."""
+    """Find the LUNs whose paths lead to one controller."""
     yield from unchecked_maps(evidence)
+    compared = list(_unlike_other_luns(evidence))
+    yield from compared
+    reported = {(result.node, lun) for result in compared if isinstance(result, Warn) for lun in result.luns}
+    yield from _on_a_known_controller(evidence, reported)
+
+
+def _on_a_known_controller(evidence: AuditEvidence, reported: Set[tuple[str, str]]) -> Iterator[Warn]:
+    """Yield the dependences on a controller that the SAN's audit only notes, because no other node is better off."""
+    for weakness in audit_of(evidence.san).weaknesses:
+        kinds = {part.kind for part in weakness.parts}
+        # A LUN with one path or one array port has a warning of its own.
+        if weakness.is_warning or PartKind.CONTROLLER not in kinds or PartKind.ARRAY_PORT in kinds:
+            continue
+        links = frozenset().union(*(part.links for part in weakness.parts if part.kind is PartKind.CONTROLLER))
+        for node in evidence.san_nodes:
+            if luns := {lun for lun in _luns_within(evidence, node, links) & weakness.luns if (node.name, lun) not in reported}:
+                yield Warn(node.name, "all paths lead to one controller", luns=sorted(luns))
+
+
+def _luns_within(evidence: AuditEvidence, node: SanNode, links: Set[Link]) -> set[str]:
+    """Return the node's LUNs that have no path outside these links, without those that another node may be attaching or detaching."""
+    found: set[str] = set()
+    for pattern, luns in node.groups:
+        if all(Link(node.name, path.host_port, path.array_port) in links for path in pattern.paths):
+            found |= luns if pattern.in_use is InUse.YES else without_volumes(evidence, luns)
+    return found
+
+
+def _unlike_other_luns(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the LUNs whose paths lead to one controller or ALUA port group, while another LUN of the array has two."""
     arrays = identify_arrays(evidence)
     controllers = assign(arrays, evidence.config.port_labels if evidence.config is not None else {}).controllers
     configured = set(evidence.config.monitored.luns) if evidence.config is not None else set()

@@ -68,8 +68,8 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         LUN_ON_ONE_CONTROLLER,
-        "No LUN depends on one controller while other LUNs of its array have two",
-        "Keine LUN hängt von einem Controller ab, während andere LUNs ihres Arrays zwei haben",
+        "No LUN is known to depend on one controller",
+        "Keine LUN hängt erkennbar von einem einzigen Controller ab",
         "The LUN may lose all paths when that controller fails or restarts for an upgrade",
         single_controllers,
         objects=MAPS,
