@@ -17,7 +17,7 @@ reason at the source, and gets the reason `user` at the destination. Only the jo
 A guest that was saved while it was paused keeps the reason `migration` after its restore, and waits for an admin.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from enum import Enum, auto
 from pathlib import Path
 from typing import NamedTuple
@@ -45,12 +45,14 @@ class RunState(Enum):
 
 
 class Domain(NamedTuple):
-    """One domain. Only one with a state file has the fields after `disks`."""
+    """One domain. Only one with a state file has the fields after `other_disks`."""
 
     name: str
     uuid: str
     disks: Sequence[str]
     """The paths of the devices and image files that only this guest may write to."""
+    other_disks: Sequence[str] = ()
+    """The paths of its shared and read-only disks, and of all backing files."""
     pid: str = ""
     number: str = ""
     """The ID that libvirt has given to this start of the domain."""
@@ -82,7 +84,7 @@ def read_domain(file: Path, root: Path) -> Domain | None:
         definition = top.find("domain") if top.tag == "domstatus" else top
         if definition is None:
             raise ValueError
-        domain = Domain(guest_name(file), definition.findtext("uuid", "").strip()[:36], list(_exclusive_disks(definition, root)))
+        domain = Domain(guest_name(file), definition.findtext("uuid", "").strip()[:36], *_disks(definition, root))
     except FileNotFoundError:
         return None
     except (OSError, ElementTree.ParseError, ValueError, LookupError):
@@ -110,10 +112,15 @@ def _run_state(status: Element) -> RunState:
     return RunState.PAUSED if reason in ("migration", "from snapshot") and is_idle else RunState.OTHER
 
 
-def _exclusive_disks(definition: Element, root: Path) -> Iterator[str]:
+def _disks(definition: Element, root: Path) -> tuple[list[str], list[str]]:
+    """Return the paths of the exclusive disks, and those of the others."""
+    exclusive: list[str] = []
+    others: list[str] = []
     for disk in definition.iterfind("devices/disk"):
-        source = disk.find("source")  # The sources further down are backing files, which are only read.
         is_removable = disk.get("device", "disk") not in ("disk", "lun")
-        is_exclusive = all(disk.find(name) is None for name in _NOT_EXCLUSIVE)
-        if source is not None and is_exclusive and not is_removable:
-            yield from devices_of(source, root)
+        is_exclusive = not is_removable and all(disk.find(name) is None for name in _NOT_EXCLUSIVE)
+        for source in disk.iterfind("source"):
+            (exclusive if is_exclusive else others).extend(devices_of(source, root))
+        for backing in disk.iterfind("backingStore"):
+            others.extend(devices_of(backing, root))
+    return exclusive, others

@@ -1,7 +1,7 @@
 """The devices that libvirt's domains name: directly, as volumes of a storage pool, or by their SCSI address."""
 
 from collections.abc import Iterator
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -78,8 +78,13 @@ def _pool_devices(name: str, volume: str, root: Path) -> Iterator[str]:
         yield from iscsi_links(f"{target.get('path', '')}-lun-{volume.rpartition(':')[2]}", root)
     elif kind == "scsi" and adapter is not None:
         yield from _scsi_devices(adapter, volume.split(":")[1:], root)
-    elif kind in ("mpath", "disk", "logical"):
-        yield from (f"/dev/{volume}", f"{pool.findtext('target/path')}/{volume}")
+    elif kind == "logical":
+        yield f"/dev/{pool.findtext('source/name') or name}/{volume}"
+    elif kind in ("mpath", "disk"):
+        # These volumes have the kernel's names, such as `dm-3` or `sdb1`. Only the partition of a map is named after the pool's device.
+        disk = PurePosixPath(target.get("path", "") if kind == "disk" and target is not None else "")
+        is_of_map = bool(disk.name) and volume.startswith(disk.name)
+        yield str(disk.parent / volume) if is_of_map else f"/dev/{volume}"
     elif directory := pool.findtext("target/path"):
         yield f"{directory.rstrip('/')}/{volume}"
 

@@ -53,6 +53,17 @@ def possible_disks(inventory: Inventory, pid: str) -> list[str]:
     return [path for descriptor, path in paths if path.startswith("/dev/") or not _is_log(files.text(f"proc/{pid}/fdinfo/{descriptor}"))]
 
 
+def written_disks(inventory: Inventory, pid: str) -> list[str]:
+    """Return those of the `possible_disks` that are not known to be open only for reading. This call blocks."""
+    files = KernelFiles(inventory.root)
+    written = []
+    for descriptor, path in inventory.processes.open_paths(pid).items():
+        match = _FLAGS.search(files.text(f"proc/{pid}/fdinfo/{descriptor}"))
+        if match is None or int(match[1], 8) & (os.O_ACCMODE | os.O_APPEND) == os.O_RDWR:
+            written.append(path)
+    return written
+
+
 def _virtual_machines(inventory: Inventory, files: KernelFiles, places: Collection[str]) -> Iterator[tuple[ImageUser, Mount | None]]:
     """Yield the mount of each image at or below these mount points. Only those files cost a read of their `fdinfo`."""
     prefixes = tuple(f"{where.rstrip('/')}/" for where in places)

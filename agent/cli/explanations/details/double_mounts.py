@@ -19,8 +19,8 @@ DETAILS: Mapping[str, str] = {
     "thin-pool-used-twice": "Open thin volumes are found by a periodic scan. A probe such as `blkid` does not count as a user.",
     "guest-running-twice": (
         "Two libvirt guests are copies if they have the same name or UUID, and both have the same LUN, partition, logical volume or image "
-        "file on a LUN open. Shareable, read-only and transient disks do not count, nor does an image that is named through a symbolic "
-        "link. One copy must run. The other may be paused by a user or an I/O error, or restored in a paused state, unless it is "
+        "file on a LUN open. Shareable, read-only and transient disks do not count. "
+        "One copy must run. The other may be paused by a user or an I/O error, or restored in a paused state, unless it is "
         "migrating. Each node reads the state file and checks the process again before it confirms. The error then lasts until a copy "
         "stops, even if you pause both. Guests of Proxmox VE, and of nodes with older agents, are not compared."
     ),

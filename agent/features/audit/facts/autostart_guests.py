@@ -37,6 +37,7 @@ class AutostartReader:
                 continue
             if domain is None:
                 continue
+            domain = domain._replace(disks=[disks.follow_links(path) for path in domain.disks])
             guest = AutostartGuest(domain.name, domain.uuid, sorted(disks.volumes(domain, domain.disks)), _lacks_device(domain, disks))
             if guest.volumes or guest.lacks_device:
                 guests.append(guest)

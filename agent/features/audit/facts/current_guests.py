@@ -11,12 +11,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from agent.features.audit.facts.guest_disks import GuestDisks
+from agent.features.audit.facts.guest_disks import GuestDisks, Volumes
 from agent.features.audit.facts.kernel_mounts import short_hash
 from agent.features.audit.model.rival_mounts import Peers, after_reading
 from apply.cells.audit.current_mounts import CurrentMount
 from apply.tasks.inspection.domains import Domain, RunState, guest_name, read_domain, state_files
-from apply.volumes.inventory.images import possible_disks
+from apply.volumes.inventory.images import possible_disks, written_disks
 from apply.volumes.inventory.reader import describe_unread
 from store.errors import UsageError
 from store.threads import run_in_own_thread
@@ -105,7 +105,7 @@ def _guest_of(domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[
     volumes = set[tuple[str, str]]()
     if domain.state is not RunState.OTHER or is_proven:
         # The name by which the guest has opened a disk may be gone, for example after the map was renamed.
-        exclusive = disks.volumes(domain, domain.disks).union(earlier.volumes)
+        exclusive = _exclusive_volumes(domain, disks, open_paths).union(earlier.volumes)
         volumes = exclusive & disks.volumes(domain, open_paths)
     halted_on = set[str]()
     if domain.has_io_error:
@@ -122,3 +122,12 @@ def _guest_of(domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[
         guest_uuid=domain.uuid,
         halted_on=sorted(halted_on),
     )
+
+
+def _exclusive_volumes(domain: Domain, disks: GuestDisks, open_paths: Sequence[str]) -> Volumes:
+    """Return the places of the exclusive disks. The process shows where a symbolic link leads, so no file system is accessed."""
+    volumes = disks.volumes(domain, domain.disks)
+    has_link = any(not path.startswith("/dev/") and path not in open_paths for path in domain.disks)
+    if has_link:
+        volumes |= disks.volumes(domain, written_disks(disks.inventory, domain.pid)) - disks.volumes(domain, domain.other_disks)
+    return volumes

@@ -3,8 +3,10 @@
 An image file is found by its path and the mount table. Neither the file nor its file system is accessed, because both can hang.
 """
 
+import os
 from collections.abc import Iterable
 from functools import cached_property
+from itertools import takewhile
 from pathlib import Path, PurePosixPath
 
 from agent.features.audit.facts.kernel_mounts import short_hash, volumes_of
@@ -18,6 +20,8 @@ from apply.volumes.inventory.reader import Inventory
 
 Volumes = set[tuple[str, str]]
 """As in `CurrentMount`."""
+_MAX_LINKS = 40
+"""As in the kernel."""
 
 
 class GuestDisks:
@@ -49,6 +53,28 @@ class GuestDisks:
         if path.startswith("/dev/mapper/") and path in self._mapped:
             return self._mapped[path]
         return present_device(path, self._root)
+
+    def follow_links(self, path: str) -> str:
+        """Return a path after the symbolic links on the host's own disks. Those on a LUN or a network file system stay."""
+        for _ in range(_MAX_LINKS):
+            whole = PurePosixPath(path)
+            places = takewhile(self._is_local, (*reversed(whole.parents), whole))
+            link = next((place for place in places if os.path.islink(f"{self._root}{place}")), None)  # noqa: PTH114 (it never raises)
+            if link is None:
+                break
+            target = (self._root / link.relative_to("/")).readlink()
+            if target.is_relative_to(self._root):
+                target = "/" / target.relative_to(self._root)
+            path = os.path.normpath(link.parent / target / whole.relative_to(link))
+        return path
+
+    def _is_local(self, place: PurePosixPath) -> bool:
+        if place.is_relative_to("/dev"):
+            return False
+        mount = self._mounts.by_place.get(self._mounts.place_containing(str(place)))
+        if mount is None or mount.where == "/" or mount.kind in ("tmpfs", "zfs"):
+            return True
+        return mount.source.startswith("/dev/") and not self.luns([str(place)])
 
     def _locate(self, path: str) -> tuple[str, str]:
         """Return the kernel name of a path's block device, and for an image file its place in the file system."""

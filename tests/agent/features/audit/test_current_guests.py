@@ -18,6 +18,7 @@ from agent.features.audit.model.rival_mounts import Compared, MountReports, Peer
 from apply.cells.audit.autostart_guests import AutostartFacts
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import facts_cell, read_facts
+from apply.tasks.inspection.domains import read_domain
 from apply.volumes.inventory.domain_stamps import domains_stamp
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.current_mounts import AUTOSTART, GUEST_STATES
@@ -187,6 +188,57 @@ async def test_on_a_cluster_file_system_only_the_same_image_counts(pair, image, 
     pair.n1.start(disks=disk("/srv/a.qcow2"), opened="/srv/a.qcow2")
     pair.n2.start(disks=disk(image), opened=image)
     assert bool(await pair.copies()) == is_copy
+
+
+LINK = "/var/lib/datastores/5/disk.0"
+
+
+@pytest.mark.parametrize(
+    ("disks", "flags", "is_copy"),
+    [
+        (disk(LINK), "02140002", True),
+        (disk(LINK), "02140000", False),  # a backing file that the definition does not list
+        (disk(LINK, "<shareable/>"), "02140002", False),
+        (disk(LINK) + disk("/dev/mapper/data", "<shareable/>"), "02140002", False),
+    ],
+)
+async def test_a_disk_behind_a_link_is_what_the_process_writes_to(pair, disks, flags, is_copy):
+    pair.n2.start(disks=disks)
+    pair.n2.change({"proc/70/fdinfo/9": f"pos:\t0\nflags:\t{flags}"})
+    assert bool(await pair.copies()) == is_copy
+
+
+@pytest.mark.parametrize(
+    ("links", "expected"),
+    [
+        ({LINK: "dev/mapper/data"}, "Warn"),
+        ({"var/lib/datastores": "data/stores", "data/stores/5/disk.0": "dev/mapper/data"}, "Warn"),
+        ({LINK: "dev/mapper/other"}, "passed"),
+        ({LINK: LINK[1:]}, ""),
+        ({"var/lib/datastores": "srv", "srv/5/disk.0": "dev/mapper/data"}, "passed"),  # a look at this link could hang
+    ],
+)
+async def test_the_boot_follows_the_links_on_the_hosts_own_disk(pair, links, expected):
+    pair.n2.mount({"/": "sdz1", "/srv": "dm-9"}, "ocfs2")
+    pair.n2.change({link.lstrip("/"): Path(target) for link, target in links.items()})
+    pair.n2.autostart(disk(LINK))
+    assert verdict(await pair.audit()) == expected
+
+
+@pytest.mark.parametrize(
+    ("pool", "volume", "device"),
+    [
+        ("<pool type='logical'><source><name>vg</name></source></pool>", "lv", "/dev/vg/lv"),
+        ("<pool type='logical'/>", "lv", "/dev/fast/lv"),
+        ("<pool type='mpath'><target><path>/dev/mapper</path></target></pool>", "dm-0", "/dev/dm-0"),
+        ("<pool type='disk'><source><device path='/dev/disk/by-id/wwn-0x5'/></source></pool>", "sdb1", "/dev/sdb1"),
+        ("<pool type='disk'><source><device path='/dev/mapper/data'/></source></pool>", "data1", "/dev/mapper/data1"),
+    ],
+)
+def test_a_volume_of_a_pool_has_one_path(host, pool, volume, device):
+    host.change({"etc/libvirt/storage/fast.xml": pool})
+    host.autostart(f"<disk type='volume'><source pool='fast' volume='{volume}'/></disk>")
+    assert read_domain(host.root / "etc/libvirt/qemu/shop.xml", host.root).disks == [device]
 
 
 @pytest.mark.parametrize("change", [KvmHost.kill, lambda host: host.start("paused/migration", job="migration out")])
