@@ -355,6 +355,7 @@ LIMITS: dict[str, Limit] = {
     ),
     "map_guests": Limit(32, "guests", "running guests listed for one LUN on one node", "the rest are only counted"),
     "guest_name_chars": Limit(64, "characters", "the name of a guest in a report", "the rest is dropped"),
+    "departed_guests": Limit(256, "guests", "guests that have left a node while paused after an I/O error", "the oldest is forgotten"),
     "metric_problems": Limit(100, "problems", "problems in the metrics (every node exports all of them)", "the mildest are only counted"),
     "metric_guests": Limit(200, "guests", "affected guests that the metrics name, over all problems", "the rest are only counted"),
     "alert_marks": Limit(

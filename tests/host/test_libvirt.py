@@ -192,6 +192,11 @@ def interrupt_the_storage(site):
     assert (problem["severity"], [guest["name"] for guest in problem["guests"]]) == ("error", ["shop"])
     site.wait_for_guests({("shop", "n2"): "failed"})
     site.wait_for_alert("the alert about the paused guest", lambda alert: codes_of(alert) == ["guest-paused"])
+    n2.virsh("managedsave", "shop")
+    site.wait_for_guests({})
+    site.wait_for_codes("guest-paused")
+    n2.virsh("start", "shop")
+    site.wait_for_guests({("shop", "n2"): "failed"})
     assert "resolved" not in [alert["kind"] for alert in site.lab.alerts()]
 
     n2.virsh("resume", "shop")

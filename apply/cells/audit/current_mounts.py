@@ -67,6 +67,8 @@ class CurrentMountFacts(Facts, frozen=True):
     snapshots: Sequence[CurrentMount] | UnsetType = UNSET
     """The active copy-on-write snapshots of LVM, with only `volumes`, `target` and `token`. Older agents report none."""
     omitted_snapshots: int | UnsetType = UNSET
+    departed_guests: Sequence[CurrentMount] = ()
+    """The guests whose process has ended while an I/O error had paused them, until a node reports them again."""
 
     @property
     def has_all_guests(self) -> bool:

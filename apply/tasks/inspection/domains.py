@@ -17,6 +17,7 @@ reason at the source, and gets the reason `user` at the destination. Only the jo
 A guest that was saved while it was paused keeps the reason `migration` after its restore, and waits for an admin.
 """
 
+import errno
 from collections.abc import Sequence
 from enum import Enum, auto
 from pathlib import Path
@@ -31,6 +32,7 @@ from store.limits import limit
 from store.text_decoding import replace_unprintable
 
 _DEFINITIONS = "etc/libvirt/qemu"
+_MANAGED_SAVES = "var/lib/libvirt/qemu/save"
 _NOT_EXCLUSIVE = ("readonly", "shareable", "transient")
 """The elements of a disk that several guests may have. The writes to a transient disk go to a temporary overlay."""
 
@@ -58,7 +60,11 @@ class Domain(NamedTuple):
     """The ID that libvirt has given to this start of the domain."""
     state: RunState = RunState.OTHER
     has_io_error: bool = False
-    """Whether an I/O error has paused it."""
+    """Whether libvirt still knows that an I/O error has paused it."""
+    is_paused: bool = False
+    """Whether it is paused for any reason, also for a migration or a save."""
+    is_arriving: bool = False
+    """Whether it is the destination of a migration."""
 
 
 def guest_name(file: Path) -> str:
@@ -89,8 +95,24 @@ def read_domain(file: Path, root: Path) -> Domain | None:
         return None
     except (OSError, ElementTree.ParseError, ValueError, LookupError):
         raise UsageError(f"libvirt's file of the guest {guest_name(file)} cannot be read") from None
-    has_io_error = top.get("state") == "paused" and top.get("reason") == "ioerror"
-    return domain._replace(pid=top.get("pid", ""), number=definition.get("id", ""), state=_run_state(top), has_io_error=has_io_error)
+    is_paused = top.get("state") == "paused"
+    return domain._replace(
+        pid=top.get("pid", ""),
+        number=definition.get("id", ""),
+        state=_run_state(top),
+        has_io_error=is_paused and top.get("reason") == "ioerror",
+        is_paused=is_paused,
+        is_arriving=top.find("job[@async='migration in']") is not None,
+    )
+
+
+def has_managed_save(root: Path, name: str) -> bool:
+    """Return whether `virsh managedsave` may have left an image, from which the domain's next start restores it."""
+    try:
+        (root / _MANAGED_SAVES / f"{name}.save").lstat()
+    except OSError as error:
+        return error.errno not in (errno.ENOENT, errno.ENOTDIR)
+    return True
 
 
 def _entries(directory: Path) -> list[Path]:

@@ -5,13 +5,14 @@ A state file outlasts its process while libvirtd is stopped. A disk therefore co
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from agent.features.audit.facts.guest_disks import GuestDisks, Volumes
+from agent.features.audit.facts.halted_guests import departed_guests, halted_uuids, saved_guests
 from agent.features.audit.facts.kernel_mounts import short_hash
 from agent.features.audit.model.rival_mounts import Peers, after_reading
 from apply.cells.audit.current_mounts import CurrentMount
@@ -30,6 +31,7 @@ class CurrentGuests:
 
     def __init__(self, root: Path, boot_id: str, new_token: Callable[[], str]) -> None:
         self.guests: Sequence[CurrentMount] = ()
+        self.departed: Sequence[CurrentMount] = ()
         self.unknown = ""
         self._root = root
         self._boot_id = boot_id
@@ -42,15 +44,21 @@ class CurrentGuests:
         """Whether a problem can end without a change of the state files, because a process ends while libvirtd is stopped."""
         return bool(self.unknown) or any(guest.rivals or guest.halted_on for guest in self.guests)
 
+    def has_arrivals(self, peers: Peers) -> bool:
+        """Return whether another node reports a guest that has departed from this one."""
+        return bool(self.departed) and len(departed_guests(self.departed, (), peers)) < len(self.departed)
+
     async def update(self, peers: Peers, stamp: int, *, requested: bool) -> None:
         """Read the guests if anything may have changed, or needs a confirmation. `peers` and `stamp` must date from before the call."""
         needs_confirmation = any(peers.rivals_of(guest) for guest in self.guests)
         has_changed = stamp != self._stamp or time.monotonic() >= self._due
-        if not (requested or has_changed or needs_confirmation or self.is_watched):
+        if not (requested or has_changed or needs_confirmation or self.is_watched or self.has_arrivals(peers)):
             return
-        reading = await run_in_own_thread(read_guests, self._root, self._boot_id, self.guests)
+        before = [*self.departed, *self.guests]
+        reading = await run_in_own_thread(read_guests, self._root, self._boot_id, self.guests, halted_uuids(before, peers))
         found = after_reading(self.guests, reading.found, peers, self._new_token)
         self.guests = [*map(_with_co_writers, found), *reading.kept]
+        self.departed = departed_guests(before, self.guests, peers)
         self.unknown = reading.unknown
         self._stamp = stamp
         self._due = time.monotonic() + REREAD_SECONDS
@@ -63,15 +71,21 @@ def _with_co_writers(guest: CurrentMount) -> CurrentMount:
 
 
 class GuestReading(NamedTuple):
-    """The guests that were `found`, without tokens. Those that could not be read are `kept` as they were, and `unknown` is the reason."""
+    """The guests that were `found`, without tokens. The saved ones are `kept`, and so are those that could not be read.
+
+    `unknown` is the reason why one could not be read.
+    """
 
     found: Sequence[CurrentMount] = ()
     kept: Sequence[CurrentMount] = ()
     unknown: str = ""
 
 
-def read_guests(root: Path, boot_id: str, before: Sequence[CurrentMount]) -> GuestReading:
-    """Return the guests that have a disk to compare, or that an I/O error has paused. This call blocks."""
+def read_guests(root: Path, boot_id: str, before: Sequence[CurrentMount], halted: Collection[str] = ()) -> GuestReading:
+    """Return the guests that have a disk to compare, or that an I/O error has paused. This call blocks.
+
+    `halted` has the UUIDs of the guests that such an error has paused in an earlier process, on any node.
+    """
     try:
         files = state_files(root)
     except OSError as error:
@@ -87,14 +101,17 @@ def read_guests(root: Path, boot_id: str, before: Sequence[CurrentMount]) -> Gue
             unknown = error.message
             kept += [guest for guest in before if guest.target == guest_name(file)]
             continue
-        if domain is not None and (guest := _guest_of(domain, disks, boot_id, before)) is not None:
+        if domain is not None and (guest := _guest_of(domain, disks, boot_id, before, halted)) is not None:
             found.append(guest)
     if disks.inventory.unread:  # a gap would look like a guest that has stopped
         return GuestReading(kept=before, unknown=describe_unread(disks.inventory.unread)[0])
+    kept += saved_guests(root, before, {guest.target for guest in (*found, *kept)})
     return GuestReading(found, kept, unknown)
 
 
-def _guest_of(domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[CurrentMount]) -> CurrentMount | None:
+def _guest_of(
+    domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[CurrentMount], halted: Collection[str]
+) -> CurrentMount | None:
     open_paths = possible_disks(disks.inventory, domain.pid) if domain.pid.isdecimal() else []
     if not open_paths:
         return None
@@ -108,7 +125,7 @@ def _guest_of(domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[
         exclusive = _exclusive_volumes(domain, disks, open_paths).union(earlier.volumes)
         volumes = exclusive & disks.volumes(domain, open_paths)
     halted_on = set[str]()
-    if domain.has_io_error:
+    if _is_halted(domain, earlier, halted):
         # The outage may have removed the device.
         halted_on = disks.luns(open_paths).union(earlier.halted_on, (lun for lun, _ in earlier.volumes))
     if not volumes and not halted_on:
@@ -122,6 +139,14 @@ def _guest_of(domain: Domain, disks: GuestDisks, boot_id: str, before: Sequence[
         guest_uuid=domain.uuid,
         halted_on=sorted(halted_on),
     )
+
+
+def _is_halted(domain: Domain, earlier: CurrentMount, halted: Collection[str]) -> bool:
+    if domain.has_io_error or (domain.is_paused and earlier.halted_on):
+        return True
+    # Every start begins paused too, but is neither a migration nor waiting for an admin.
+    continues_another = domain.state is RunState.PAUSED or (domain.is_paused and domain.is_arriving)
+    return continues_another and not earlier.identity and domain.uuid in halted
 
 
 def _exclusive_volumes(domain: Domain, disks: GuestDisks, open_paths: Sequence[str]) -> Volumes:

@@ -81,6 +81,8 @@ class CurrentMountReader:
         """Return whether the scan of the users has changed, or the nodes' reports would change a confirmation."""
         if self._host.unannounced_use() != self._use:
             return True
+        if self._guests.departed and self._guests.has_arrivals(self._peers(self._guest_reports)):
+            return True
         if not self._mounts and not self._pools and not self._guests.guests:
             return False
         peers = self._peers(self._reports)
@@ -113,7 +115,7 @@ class CurrentMountReader:
 
     def _facts(self) -> CurrentMountFacts:
         """Return as much as fits into the cell."""
-        items = [*self._pools, *self._mounts, *self._snapshots, *self._ended, *self._guests.guests]
+        items = [*self._pools, *self._mounts, *self._snapshots, *self._ended, *self._guests.guests, *self._guests.departed]
         fitting = {item.token for item in fit_into_cell(items, _urgency, share=0.9, is_local=self._host.is_local)}
         mounts = [mount for mount in self._mounts if mount.token in fitting]
         pools = [pool for pool in self._pools if pool.token in fitting]
@@ -131,6 +133,7 @@ class CurrentMountReader:
             guests_unknown=self._guests.unknown,
             snapshots=snapshots,
             omitted_snapshots=len(self._snapshots) - len(snapshots) or msgspec.UNSET,
+            departed_guests=[guest for guest in self._guests.departed if guest.token in fitting],
         )
 
     async def _load(self) -> None:
@@ -141,9 +144,12 @@ class CurrentMountReader:
         self._ended = facts.ended
         self._pools = () if facts.pools is msgspec.UNSET else facts.pools
         self._guests.guests = facts.guests or ()
+        self._guests.departed = facts.departed_guests
 
     def _keep(self) -> None:
-        facts = CurrentMountFacts(self._mounts, ended=self._ended, pools=self._pools, guests=self._guests.guests)
+        facts = CurrentMountFacts(
+            self._mounts, ended=self._ended, pools=self._pools, guests=self._guests.guests, departed_guests=self._guests.departed
+        )
         if facts != self._kept:
             is_written = self._host.runtime_files.write(RUNTIME_FILE, msgspec.json.encode(facts))
             self._kept = facts if is_written else None
@@ -152,8 +158,8 @@ class CurrentMountReader:
         mounts = [mount for mount in self._mounts if _is_contested(mount) or (mount.is_hidden and mount.read_only)]
         pools = [pool for pool in self._pools if pool.rivals]
         guests = [guest for guest in self._guests.guests if _is_contested(guest) or guest.halted_on]
-        facts = CurrentMountFacts(mounts, ended=self._ended, pools=pools, guests=guests)
-        record = msgspec.json.encode(facts) if mounts or pools or guests or self._ended else b""
+        facts = CurrentMountFacts(mounts, ended=self._ended, pools=pools, guests=guests, departed_guests=self._guests.departed)
+        record = msgspec.json.encode(facts) if mounts or pools or guests or self._ended or facts.departed_guests else b""
         if record == self._stored:
             return
         await self._host.records.change(RECORD_KIND, {RECORD_ID: record} if record else {}, () if record else [RECORD_ID])

@@ -47,7 +47,7 @@ class Compared(Enum):
         if self is Compared.POOLS:
             return None if facts.pools is UNSET else CurrentMountFacts(facts.pools, facts.omitted_pools)
         if self is Compared.GUESTS:
-            return None if facts.guests is UNSET else CurrentMountFacts(facts.guests, facts.omitted_guests)
+            return None if facts.guests is UNSET else CurrentMountFacts(facts.guests, facts.omitted_guests, facts.departed_guests)
         return facts
 
 

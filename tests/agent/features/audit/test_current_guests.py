@@ -29,12 +29,13 @@ from store.codes.maps import NAMESPACE_LOST
 from store.health.cells import Cell
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.evidence import evidence_of
-from tests.agent.features.audit.libvirt_files import MIGRATIONS, PASSWORD, UUID, definition, disk, status
+from tests.agent.features.audit.libvirt_files import IN, MIGRATIONS, OUT, PASSWORD, UUID, definition, disk, status
 from tests.agent.features.audit.mount_host import OTHER, WORKING, MountHost, verdict
 
 pytestmark = pytest.mark.anyio
 DATA = disk("/dev/mapper/data")
 STATE_FILE = "run/libvirt/qemu/shop.xml"
+SAVE_FILE = "var/lib/libvirt/qemu/save/shop.save"
 TOKENS = itertools.count()
 
 
@@ -80,7 +81,13 @@ class Pair:
     async def report(self, name):
         host = self.hosts[name]
         await host.reader.update(Peers(name, self._reports(), self.hosts), domains_stamp(host.root), requested=False)
-        self.cells[name] = [facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(guests=host.reader.guests))]
+        facts = CurrentMountFacts(guests=host.reader.guests, departed_guests=host.reader.departed)
+        self.cells[name] = [facts_cell(CurrentMountFacts.SUBJECT, facts)]
+
+    async def halted(self):
+        """Exchange reports, and return the nodes that have a halted guest."""
+        await self.copies()
+        return [name for name, report in self._reports().items() if report.halted]
 
     async def copies(self):
         """Exchange reports, and return whether each proven copy is paused."""
@@ -319,6 +326,52 @@ def test_a_guest_stays_halted_without_its_device_but_not_without_its_process(hos
     assert [guest.halted_on for guest in halted] == [[WWID]]
     host.kill()
     assert host.guests(halted) == []
+
+
+@pytest.mark.parametrize("is_seen", [True, False])
+async def test_a_halted_guest_stays_halted_through_a_migration_until_it_runs(pair, is_seen):
+    pair.n1.start("paused/ioerror")
+    assert await pair.halted() == ["n1"]
+    if is_seen:
+        pair.n1.start("paused/migration", job=OUT)
+        pair.n2.start("paused/migration", job=IN)
+        assert await pair.halted() == ["n1", "n2"]
+    pair.n1.change({STATE_FILE: None})
+    await pair.report("n1")
+    pair.n2.start("paused/user")
+    assert await pair.halted() == ["n2"]
+    pair.n2.start("running/unpaused")
+    assert await pair.halted() == []
+    pair.n2.start("paused/user", number=2)
+    assert await pair.halted() == [], "no node remembers the error"
+
+
+@pytest.mark.parametrize("is_managed", [True, False])
+async def test_a_halted_guest_stays_halted_through_a_save(pair, is_managed):
+    pair.n1.start("paused/ioerror")
+    await pair.copies()
+    pair.n1.start("paused/save", job="save")
+    assert await pair.halted() == ["n1"]
+    pair.n1.change({STATE_FILE: None, SAVE_FILE: "" if is_managed else None})
+    assert await pair.halted() == ["n1"] * is_managed
+    pair.n1.change({SAVE_FILE: None})
+    pair.n1.start("paused/migration", number=2)
+    assert await pair.halted() == ["n1"]
+
+
+async def test_a_discarded_save_and_a_new_start_end_the_error(pair):
+    pair.n1.start("paused/ioerror")
+    await pair.copies()
+    pair.n1.change({STATE_FILE: None, SAVE_FILE: ""})
+    pair.n2.start()
+    assert (await pair.halted(), await pair.copies()) == (["n1"], []), "an image is no second copy"
+    pair.n2.start("paused/user")
+    assert await pair.halted() == ["n1"], "this process has run"
+    pair.n2.change({STATE_FILE: None})
+    pair.n1.change({SAVE_FILE: None})
+    for state, job in (("paused/starting up", "start"), ("running/booted", ""), ("paused/user", "")):
+        pair.n1.start(state, job=job, number=2)
+        assert await pair.halted() == []
 
 
 async def test_unchanged_guests_are_not_read_again(pair):

@@ -76,6 +76,26 @@ def test_a_paused_guest_is_part_of_the_outage_and_then_an_error_until_it_runs(cl
     wait_for_codes(cluster)
 
 
+def test_the_error_follows_a_guest_to_another_node_across_a_restart_of_the_agent(cluster):
+    n1, n2 = cluster.nodes
+    describe(n1, "paused/ioerror")
+    wait_for_codes(cluster, "guest-paused")
+    describe(n1)
+    cluster.wait(20)
+    n1.stop()
+    n1.start_agent()
+    cluster.wait(20)
+    describe(n2, "paused/user")
+    [problem] = wait_for_codes(cluster, "guest-paused")
+    assert problem["nodes"] == ["n2"]
+    describe(n2, "running/unpaused")
+    wait_for_codes(cluster)
+    describe(n2)
+    describe(n1, "paused/user")
+    cluster.wait(40)
+    assert problems(cluster) == []
+
+
 def test_a_pause_without_an_outage_blames_no_lun_in_an_incident(cluster):
     describe(cluster.nodes[0], "paused/ioerror")
     wait_for_codes(cluster, "guest-paused")
