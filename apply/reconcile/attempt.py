@@ -25,7 +25,7 @@ from apply.files.render import (
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
-from apply.reconcile.verify import RESTART_NOTE, VerifyResult
+from apply.reconcile.verify import RESTART_NOTE, VerifyResult, truncate_errors
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
@@ -104,6 +104,17 @@ class Attempt:
     def saved_overrides(self) -> Statement:
         """The verified overrides."""
         return read_conf(rendered_text(self.saved.get(OVERRIDES_DROP_IN)))
+
+    @property
+    def expected_names(self) -> Mapping[str, str]:
+        """The `names` without those of the deferred maps."""
+        deferred = self.desired.deferred_maps
+        return {wwid: name for wwid, name in self.names.items() if wwid not in deferred} if deferred else self.names
+
+    @property
+    def deferred_map_errors(self) -> list[Finding]:
+        """The reasons why configured LUNs get no map now."""
+        return truncate_errors(list(self.desired.deferred_maps.values()))
 
     @property
     def retiring_names(self) -> dict[str, str]:
@@ -210,11 +221,12 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
         notes.append(RESTART_NOTE)
     attempt.notes = list(dict.fromkeys(notes))
     attempt.is_in_effect = True
-    state = ApplyState.FAILED if findings.errors else ApplyState.IN_SYNC
+    errors = [*findings.errors, *attempt.deferred_map_errors]
+    state = ApplyState.FAILED if errors else ApplyState.IN_SYNC
     if attempt.desired.empty and attempt.postponed and not findings.errors:
         state = ApplyState.TEARDOWN
     applied = not findings.broken and not findings.overridden
-    return final_outcome(attempt, state, [*findings.errors, *attempt.postponed], now, applied=applied)
+    return final_outcome(attempt, state, [*errors, *attempt.postponed], now, applied=applied)
 
 
 def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Finding], now: float, *, applied: bool = False) -> ApplyOutcome:
@@ -293,9 +305,9 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
     return ApplyPreview(
         append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
         disable=attempt.prunable,
-        deferred=(*attempt.postponed, *(item.to_finding() for item in (attempt.kept or {}).values())),
+        deferred=(*attempt.postponed, *attempt.deferred_map_errors, *(item.to_finding() for item in (attempt.kept or {}).values())),
         renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present and item.new},
-        made=tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
+        made=tuple(wwid for wwid in sorted(attempt.expected_names) if wwid in visible and wwid not in present),
         released=tuple(wwid for wwid in attempt.prunable if wwid in present and not attempt.desired.find_multipaths.maps_every_lun),
         refused=tuple(refused),
         daemon=live is not None,

@@ -1,11 +1,11 @@
 """The reconciler's access to the host, apart from multipathd and its files."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.udev import NoUdev, UdevNotifier
-from apply.reconcile.maps.missing import DirectUse
+from apply.reconcile.maps.missing import DirectUse, MapCheck
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
 from apply.volumes.in_use import NullUsageCheck, UsageCheck
 from apply.volumes.names.model import NullRenameCheck, Rename, RenameCheck
@@ -30,4 +30,6 @@ class ReconcileHost:
     facts: PathFacts = field(default_factory=NoFacts)
     sizes: KernelSizes | None = None
     direct_use: DirectUse | None = None
+    map_checks: Sequence[MapCheck] = ()
+    """The sources of reasons to defer the new map of a LUN. The first reason counts."""
     stale_paths: StalePathCheck | None = None

@@ -28,6 +28,7 @@ from apply.files.render import (
     sha256,
 )
 from apply.reconcile.journal import JournalState
+from store.codes.finding import Finding
 from store.document import changed_keys, keys_not_in
 from store.errors import PathmeshError, abbreviate_list
 
@@ -48,6 +49,7 @@ class DesiredState:
     - `retiring`: the LUNs that a task is removing from this host. Their lines and sections stay, and no error reports that.
     - `dead`: the retiring LUNs whose queueing must stay off once it is off.
     - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
+    - `deferred_maps`: the configured LUNs that must not enter the allow-list yet, each with the error that says why.
     """
 
     digest: str
@@ -64,6 +66,12 @@ class DesiredState:
     retiring: frozenset[str] = frozenset()
     dead: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
+    deferred_maps: Mapping[str, Finding] = field(default_factory=dict)
+
+    @property
+    def allowed_now(self) -> frozenset[str]:
+        """The LUNs that must have a line in the allow-list after this apply."""
+        return self.allow_list.difference(self.deferred_maps) if self.deferred_maps else self.allow_list
 
 
 class PlanHold(enum.StrEnum):
@@ -126,7 +134,7 @@ def make_plan(desired: DesiredState, files: Mapping[str, bytes], allowed: AllowL
     return ReconcilePlan(
         install,
         remove,
-        tuple(sorted(desired.allow_list - allowed.active)),
+        tuple(sorted(desired.allowed_now - allowed.active)),
         tuple(sorted(unwanted - desired.retained.keys())) if desired.may_remove else (),
         {wwid: desired.retained[wwid] for wwid in sorted(unwanted & desired.retained.keys())} if desired.may_remove else {},
         foreign,

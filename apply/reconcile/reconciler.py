@@ -4,6 +4,7 @@ An attempt is a transaction with a write-ahead journal:
 
     checkers     write nothing if the files select a path checker that has failed a map (`apply.reconcile.maps.checkers`)
     names        retain the settings of maps in use whose LUNs were removed, and record the names of unmanaged maps
+    new maps     leave each LUN out of the allow-list that must not get a map now (`apply.reconcile.maps.missing`)
     renames      keep the old name of each map that must not be renamed now (`apply.reconcile.names.keeper`)
     preflight    check that no unmanaged map is renamed, dropped or hidden, and that every name is free
     sizes        wait if a `reconfigure` would damage a map (`apply.reconcile.maps.reconfigure_guard`)
@@ -150,7 +151,7 @@ class Reconciler:
             host.arriving,
         )
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
-        missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.node)
+        self._missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.map_checks, host.node)
         self._transaction = ApplyTransaction(
             paths,
             self._store,
@@ -159,7 +160,7 @@ class Reconciler:
             self._repairer,
             self._map_guard,
             self._checkers,
-            missing,
+            self._missing,
             self._in_use,
             clock,
             failpoint,
@@ -310,6 +311,7 @@ class Reconciler:
             blocked = self._blocked_outcome(attempt)
             refused = [error.to_finding() for error in (*blocked.errors, *blocked.notes)]
         elif attempt.before is not None:
+            await self._defer_new_maps(attempt, attempt.before)
             name_errors = await self._protect_names(attempt, attempt.before, copy(self._names))  # a preview must not move the timers
             refused = await self._checkers.errors(attempt) or await self._preflight(attempt, attempt.before) or name_errors
             with contextlib.suppress(MultipathdError):
@@ -376,6 +378,7 @@ class Reconciler:
 
     async def _check_and_write(self, attempt: Attempt, live: DaemonSnapshot) -> ApplyOutcome:
         attempt.kept = {}
+        await self._defer_new_maps(attempt, live)
         is_written = await self._is_written(attempt)
         name_errors = [] if is_written else await self._protect_names(attempt, live, self._names)
         if lost := await self._retain_queueing(attempt, live):
@@ -392,6 +395,10 @@ class Reconciler:
         if attempt.reconfigures and (risks := await self._map_guard.check(attempt)):
             return self._postponed(attempt, risks)
         return await self._transaction.write(attempt)
+
+    async def _defer_new_maps(self, attempt: Attempt, live: DaemonSnapshot) -> None:
+        if deferred := await self._missing.deferred(attempt.plan.append, live):
+            await self._plan_again(attempt, replace(attempt.desired, deferred_maps=deferred))
 
     async def _protect_names(self, attempt: Attempt, live: DaemonSnapshot, keeper: NameKeeper) -> list[Finding]:
         """Extend the attempt so that no map loses a name that it needs. Return errors for the names that no file can protect."""

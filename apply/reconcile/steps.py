@@ -209,7 +209,7 @@ class ReconcileSteps:
         rendered = attempt.desired.rendered
         return WantedState(
             main=rendered.main,
-            names=attempt.names,
+            names=attempt.expected_names,
             overrides=rendered.overrides,
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
@@ -223,7 +223,9 @@ class ReconcileSteps:
 
     async def allow(self, attempt: Attempt) -> None:
         """Add the missing allow-list lines."""
-        attempt.added = await self.ownership.allow(attempt.open_journal, attempt.desired.allow_list, attempt.names, attempt.unmanaged_wwids)
+        attempt.added = await self.ownership.allow(
+            attempt.open_journal, attempt.desired.allowed_now, attempt.names, attempt.unmanaged_wwids
+        )
         await self.trigger(attempt, attempt.added)
 
     async def withdraw(self, attempt: Attempt) -> None:

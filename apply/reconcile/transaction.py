@@ -82,7 +82,7 @@ class ApplyTransaction:
 
     async def _with_missing_maps(self, attempt: Attempt, findings: VerifyResult) -> VerifyResult:
         """Create the missing maps of configured LUNs, and return the findings after that."""
-        requested, skipped = await self.missing.create(attempt.names)
+        requested, skipped = await self.missing.create(attempt.expected_names)
         findings = await self.steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
         explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
         return replace(findings, luns=tuple(explained))

@@ -1,29 +1,47 @@
-"""Creation of the missing maps of configured LUNs.
+"""Creation of the missing maps of configured LUNs, and its deferral.
 
-`multipathd add map` is run only for a configured LUN without a map.
+A LUN gets its map in two ways: from the `reconfigure` after its WWID has entered the allow-list, or from `multipathd add map`. Each
+`MapCheck` can defer both for single LUNs. The rest of the apply continues, and each later apply asks again.
 """
 
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 
 from apply.multipathd.control import DaemonControl
+from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
+from apply.volumes.names.model import Obstacle
 from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
 from store.document import keys_not_in
 
 DirectUse = Callable[[Collection[str]], Awaitable[str]]
 """A function that returns what uses one of the given path devices directly, or an empty string."""
+MapCheck = Callable[[Mapping[str, Collection[str]]], Awaitable[Mapping[str, Obstacle]]]
+"""A function that gets the path devices of LUNs without a map, and returns why some must not get one now. Both are by WWID."""
 
 
 class MissingMaps:
     """The creator of missing maps on the host whose name is `node`. A simulated host has no `direct_use`."""
 
-    def __init__(self, daemon: DaemonControl, guard: MapGuard, direct_use: DirectUse | None, node: str) -> None:
+    def __init__(self, daemon: DaemonControl, guard: MapGuard, direct_use: DirectUse | None, checks: Sequence[MapCheck], node: str) -> None:
         self._daemon = daemon
         self._guard = guard
         self._direct_use = direct_use
+        self._checks = checks
         self._node = node
+
+    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot) -> dict[str, Finding]:
+        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID."""
+        disks = {wwid: live.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in live.lun_paths and wwid not in live.maps}
+        errors = {}
+        for check in self._checks:
+            remaining = {wwid: devices for wwid, devices in disks.items() if wwid not in errors}
+            if not remaining:
+                break
+            for wwid, obstacle in (await check(remaining)).items():
+                errors[wwid] = self._skipped(wwid, sanitize(obstacle.reason), obstacle.step)
+        return errors
 
     async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, Finding]]:
         """Run `add map` for each configured LUN that had paths but no map in the last snapshot. Raises MultipathdError.
@@ -33,13 +51,15 @@ class MissingMaps:
         """
         live = self._daemon.last
         missing = sorted(wwid for wwid in keys_not_in(configured, live.maps) if wwid in live.lun_paths) if live is not None else []
-        if not missing:
+        if live is None or not missing:
             return False, {}
-        snapshot, requested, skipped = await self._guard.snapshot(), False, {}
+        skipped = await self.deferred(missing, live)
+        snapshot = await self._guard.snapshot()
+        requested = False
         stale = await self._guard.maps_with_stale_paths(snapshot, wanted=missing)
         for wwid in missing:
             paths = snapshot.paths.get(wwid)
-            if wwid in snapshot.maps or not paths:
+            if wwid in snapshot.maps or wwid in skipped or not paths:
                 continue
             if self._direct_use is not None and (use := await self._direct_use(paths)):
                 skipped[wwid] = self._skipped(wwid, use, "Stop using the path device directly")
@@ -53,5 +73,5 @@ class MissingMaps:
         return requested, skipped
 
     def _skipped(self, wwid: str, cause: str, action: str) -> Finding:
-        hint = f"{action}, then run `pathmesh apply --now` on {self._node}"
+        hint = f"{action}. Then run `pathmesh apply --now` on {self._node}"
         return Finding(WWID_CREATE_FAILED, f"the map of {wwid} was not created: {cause}", hint, ids=(wwid,))

@@ -13,7 +13,7 @@ from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
-from apply.volumes.names.model import RenameVerdict
+from apply.volumes.names.model import Obstacle, RenameVerdict
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
@@ -31,6 +31,7 @@ class OldHost(SimulatedHost):
         self.obstacles: dict[str, RenameVerdict] = {}
         self.filtered: dict[str, RenameVerdict] = {}
         """The verdicts that a quick check does not find."""
+        self.map_obstacles: dict[str, Obstacle] = {}
         self.renamed: list[tuple[str, str]] = []
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
@@ -51,6 +52,9 @@ class OldHost(SimulatedHost):
     async def users_of_paths(self, disks):
         return {wwid: self.obstacles[wwid].obstacle for wwid in disks if wwid in self.obstacles}
 
+    async def check_new_maps(self, disks):
+        return {wwid: self.map_obstacles[wwid] for wwid in disks if wwid in self.map_obstacles}
+
     async def verdicts(self, renames):
         """Return the `obstacles`. This makes the host its own check of renames."""
         filtered = {rename.wwid: self.filtered[rename.wwid] for rename in renames if rename.wwid in self.filtered and not rename.is_quick}
@@ -67,7 +71,12 @@ class OldHost(SimulatedHost):
             lambda: self.now,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            host=ReconcileHost(in_use=self, renames=self, on_rename=lambda rename: self.renamed.append((rename.old, rename.new))),
+            host=ReconcileHost(
+                in_use=self,
+                renames=self,
+                map_checks=[self.check_new_maps],
+                on_rename=lambda rename: self.renamed.append((rename.old, rename.new)),
+            ),
         )
 
     async def converge(self, *luns: Lun, accept_renames: bool = False, **wanted: object) -> ApplyOutcome:
