@@ -40,6 +40,7 @@ class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):
 
     `on` lists the underlying devices by WWID, or else by device name. `names` are the active logical volumes. `flags` are
     informational codes that do not affect the state. `lock` is reported only while a hint may advise a change of the group.
+    So are `needed`, the first volumes that the node's boot needs, and `volume_list`, which would stop it from activating the others.
     """
 
     size_bytes: int = 0
@@ -50,6 +51,8 @@ class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):
     names: Sequence[str] = []
     flags: Sequence[Code] = []
     lock: StorageLock | UnsetType = UNSET
+    needed: Sequence[str] | UnsetType = UNSET
+    volume_list: VolumeList | UnsetType = UNSET
 
 
 class VolumeGroupMeasures(Detail, frozen=True):

@@ -4,7 +4,7 @@ No command is forced or answered with `yes`. If LVM prompts before overwriting s
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -15,7 +15,7 @@ from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.lvm_errors import lvm_error
 from apply.volumes.lvm_patterns import FILTERS, Action, action_for
-from apply.volumes.lvm_settings import strings_in
+from apply.volumes.lvm_settings import AUTOMATIC_LIST, strings_in
 from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_GARBAGE
@@ -38,7 +38,8 @@ EVENTS_ONLY_VERSION = (2, 3, 15)
 """The first LVM version that activates volumes at boot only after udev's events."""
 LINKS_AT_BOOT_VERSION = (2, 3, 17)
 """The first of those versions whose filters also see the links of a device that udev has just announced."""
-VOLUME_FLAG, SKIP_FLAG, AUTOMATIC_LIST = "lv_autoactivation", "lv_skip_activation", "auto_activation_volume_list"
+VOLUME_FLAG = "lv_autoactivation"
+SKIP_FLAG = "lv_skip_activation"
 EARLY_FILTER = "filter"
 
 _VERSION = re.compile(r"LVM version:\s*(\d+)\.(\d+)\.(\d+)")
@@ -99,8 +100,19 @@ class Lvm:
         """Return whether LVM autoactivates any volume of a group, according to the group's metadata and this host's lvm.conf."""
         if not any(await self._volumes(group, "lv_autoactivation" if await self.supports_autoactivation_flag() else "lv_name")):
             return False
-        # Assume that an admin who configured this list has considered the group.
-        return await self.setting("activation/auto_activation_volume_list") is None
+        settings = [await self.setting(f"activation/{name}") for name in (AUTOMATIC_LIST, "volume_list")]
+        if settings == [None, None] and await self.setting("global/event_activation") != "0":
+            return True  # this saves a report on all groups
+        return any(name.startswith(f"{group}/") for name in await self.volumes_at_boot())
+
+    async def volumes_at_boot(self) -> set[str]:
+        """Return the volumes that have no `boot_obstacles`."""
+        return {name for name, obstacles in (await self.boot_obstacles()).items() if not obstacles}
+
+    async def protected_groups(self) -> set[str]:
+        """Return the groups that lvmlockd or a system ID reserves for one host at a time."""
+        rows = await self.rows("vgs", ("vg_name", "vg_lock_type", "vg_systemid"), "--readonly", only=())
+        return {row["vg_name"] for row in rows if needs_locks(row) or row["vg_systemid"]}
 
     async def activated_by_events(self, devices: Sequence[str]) -> set[str]:
         """Return the volumes on these devices that a udev event may activate, as `group/volume`."""
@@ -153,14 +165,12 @@ class Lvm:
         return None if output.status else output.stdout.partition("=")[2].strip()
 
     async def volumes(self, group: str) -> dict[str, str]:
-        """Return a group's logical volumes, each with the name of its family: its thin pool, its origin, or else itself."""
+        """Return a group's logical volumes, each with the name of its family (see `volume_families`)."""
         text = await self._query("lvs", "-o", "lv_name,pool_lv,origin", group)
         try:
-            rows = msgspec.json.decode(text.encode())["report"][0]["lv"]
-            parents = {str(row["lv_name"]): str(row.get("pool_lv") or row.get("origin") or row["lv_name"]) for row in rows}
+            return volume_families(msgspec.json.decode(text.encode())["report"][0]["lv"])
         except (msgspec.MsgspecError, RecursionError, LookupError, TypeError):
             raise UnavailableError("lvm's list of volumes cannot be read", code=LVM_GARBAGE) from None
-        return {name: parents.get(parent, parent) for name, parent in parents.items()}  # an origin can be a thin volume
 
     async def _volumes(self, group: str, field: str) -> list[str]:
         """Return one field of each logical volume of a group."""
@@ -239,6 +249,17 @@ class Lvm:
         if output.status:
             raise await run_in_thread(lvm_error, command, output, self._root)
         return output
+
+
+def volume_families(rows: Iterable[Mapping[str, str]]) -> dict[str, str]:
+    """Return the volumes in a report of one group, each with the name of its family: its thin pool, its origin, or else itself."""
+    parents = {str(row["lv_name"]): str(row.get("pool_lv") or row.get("origin") or row["lv_name"]) for row in rows}
+    return {name: parents.get(parent, parent) for name, parent in parents.items()}  # an origin can be a thin volume
+
+
+def needs_locks(row: Mapping[str, str]) -> bool:
+    """Return whether a report's `vg_lock_type` shows a group of lvmlockd, which LVM never autoactivates."""
+    return row["vg_lock_type"] not in ("", "none")
 
 
 def _rejects(patterns: str, name: str) -> bool:

@@ -2,6 +2,8 @@
 
 import re
 
+AUTOMATIC_LIST = "auto_activation_volume_list"
+
 _TOKEN = re.compile(r"""#[^\n]*|("(?:[^"\\]|\\.)*"|'[^']*'|[][{}=,]|[^][\s{}=,#]+)""", re.DOTALL)
 _ESCAPE = re.compile(r'\\(["\\])')
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from apply.cells.storage import BaseVolumeGroupDetail, VolumeGroupDetail, VolumeGroupMeasures
+from apply.cells.storage import BaseVolumeGroupDetail, VolumeGroupDetail, VolumeGroupMeasures, VolumeList
 from apply.cells.storage_lock import StorageLock
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
@@ -63,7 +63,8 @@ class LvmState:
 
     `active` and `direct` are keyed by group UUID. They contain the active logical volumes, and the disks (name, WWID) that those
     use without a map. `readable` contains the LUNs whose maps were readable during the query, or is None if that is unknown.
-    `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name,
+    `at_boot` contains the UUIDs of the shared groups in which this host's boot activates a volume that it does not need, and
+    `volume_list` would prevent that. `needed` and `locks` are keyed by group name,
     and `history` by the UUID of a physical volume. `hanging` has the LUNs that block the query, if the failure is `io-hangs`.
     `active_by_name` takes the place of `active` for a group that the report lacks.
     """
@@ -77,6 +78,8 @@ class LvmState:
     locks: Mapping[str, StorageLock] = field(default_factory=dict)
     history: Mapping[str, VolumeHistory] = field(default_factory=dict)
     hanging: frozenset[str] = frozenset()
+    needed: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    volume_list: VolumeList | None = None
     active_by_name: Mapping[str, Collection[str]] = field(default_factory=dict)
 
     def is_blocked_by_other_than(self, luns: Iterable[str]) -> bool:
@@ -135,6 +138,8 @@ def group_cell(
         names=active[: limit("active_volumes")],
         flags=flags,
         lock=lvm_state.locks.get(name, UNSET),
+        needed=lvm_state.needed.get(name, ())[:_MAX_LISTED] or UNSET,
+        volume_list=lvm_state.volume_list if lvm_state.volume_list is not None and SHARED_AUTOACTIVATION in flags else UNSET,
     )
     state = "failed" if copies and not active else "degraded" if reasons else "healthy"
     return Cell(

@@ -7,6 +7,7 @@ from msgspec import UNSET
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.cells.storage_lock import StorageLock
 from apply.options.wwid import device_path
+from apply.volumes.activation.list_step import list_step
 from apply.volumes.vg_commands import Locks, change_advice, separate_copy, stop_autoactivation
 from store.codes.advice import Hint
 from store.codes.entry import Code
@@ -57,6 +58,8 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
 def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mapping[str, VolumeGroupDetail]) -> str:
     """Return the hint for a problem whose cure changes the group, or else "". `groups` has the report of every node."""
     detail = groups.get(affected[0], VolumeGroupDetail())
+    if code == SHARED_AUTOACTIVATION and any(group.needed for group in groups.values()):
+        return _list_hint(affected, groups)
     if code == SHARED_AUTOACTIVATION and detail.vg:
         locks = {node: _reported_lock(storage, groups[node]) for node in (*affected, *sorted(groups)) if node in groups}
         advice = change_advice(stop_autoactivation(detail.vg), locks)
@@ -65,6 +68,19 @@ def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mappi
         # The other nodes may not see the copy.
         return _copy_hint(detail.luns[0], detail.vg, {node: _reported_lock(storage, groups[node]) for node in affected if node in groups})
     return ""
+
+
+def _list_hint(affected: Sequence[str], groups: Mapping[str, VolumeGroupDetail]) -> str:
+    """Return the hint for a group of which some boot needs a volume. The group's flag would affect that volume too."""
+    node, needing = next((node, group) for node, group in sorted(groups.items()) if group.needed)
+    sentences = [f"Leave the group's autoactivation on, because {node} needs {abbreviate_list(needing.needed or (), _MAX_LISTED)} at boot"]
+    for node in affected[:_MAX_LISTED]:
+        detail = groups.get(node, VolumeGroupDetail())
+        unwanted = f"the other volumes of {detail.vg}" if detail.needed else detail.vg
+        sentences.append(list_step(node, detail.volume_list or None, [unwanted]))
+    if len(affected) > _MAX_LISTED:
+        sentences.append("The steps for the other nodes are shown afterwards")
+    return ". ".join(sentences)
 
 
 def _copy_hint(wwid: str, group: str, locks: Locks) -> str:

@@ -103,7 +103,7 @@ from scripts.golden.host.reconfigure import checker_files, reconfigure_files
 from scripts.golden.host.repairs import repair_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.side_effects import side_effect_files
-from scripts.golden.host.storage_lock import storage_lock_files
+from scripts.golden.host.storage_lock import autoactivation_files, storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
 from scripts.golden.host.usable import idle_files, io_cause_files, usable_files
 from scripts.golden.incidents import incident_files, incident_span_files
@@ -226,6 +226,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {NOTES: ownership_files})
         case ["proxmox"] | ["proxmox", _]:
             create_files(directory, {"proxmox-1": proxmox_files, "storage_lock-1": storage_lock_files})
+            create_files(directory, {"autoactivation-1": autoactivation_files})
         case ["reconfigure"] | ["reconfigure", _]:
             create_files(directory, {"reconfigure-1": reconfigure_files, "checkers-1": checker_files})
         case ["retirement"] | ["retirement", _]:

@@ -51,9 +51,9 @@ VG_ON_TWO_LUNS = STORAGE_CODES.error(
 )
 SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
     "shared-autoactivation",
-    "every node activates the shared volumes at boot, even those in use elsewhere",
-    "jeder Knoten aktiviert beim Start die gemeinsamen Volumes, auch anderswo benutzte",
-    "Turn off the group's autoactivation with the command that `pathmesh doctor` shows. "
+    "the node activates shared volumes at boot, even those in use elsewhere",
+    "der Knoten aktiviert beim Start gemeinsame Volumes, auch anderswo benutzte",
+    "Prevent that with the command that `pathmesh doctor` shows. "
     "Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead",
 )
 PV_MISSING = STORAGE_CODES.error(

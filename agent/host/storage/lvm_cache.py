@@ -7,6 +7,7 @@ so, because LVM would hang. While a path has only just been blocked, the last re
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import NamedTuple
 
 import structlog
@@ -17,6 +18,8 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.storage_lock import StorageLock
 from apply.config.model import Storage
+from apply.tasks.inspection.boot_volumes import needed_volumes
+from apply.volumes.activation.surplus import read_surplus
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUsage
 from apply.volumes.vg_health import LvmState
@@ -27,6 +30,7 @@ from store.codes.storages import MAP_UNKNOWN
 from store.errors import UnavailableError
 from store.health.cells import NVME_SUBSYSTEM, Cell, CellView, is_repeated
 from store.health.matrix import CellState
+from store.threads import run_in_thread
 
 LVM_REFRESH_POLLS = 6
 """The number of polls between LVM queries if this node has an `lvm` storage and few LUNs."""
@@ -121,7 +125,8 @@ def refresh_polls(luns: int, *, has_storage: bool) -> int:
 class LvmCache:
     """The latest LVM state, kept from one storage poll to the next."""
 
-    def __init__(self, lvm: Lvm, read_lock: Callable[[str], Awaitable[StorageLock]]) -> None:
+    def __init__(self, lvm: Lvm, read_lock: Callable[[str], Awaitable[StorageLock]], root: Path) -> None:
+        self._root = root
         self.state = LvmState()
         self._lvm = lvm
         self._read_lock = read_lock
@@ -176,8 +181,9 @@ class LvmCache:
                 log.warning("failed to query LVM", code=error.code, why=error.message)
             self.state = replace(self.state, failure=error.code)
             return
-        at_boot = await self._activated_at_boot(report, shared)
-        self.state = replace(self.state, at_boot=at_boot, locks=await self._locks(report, shared))
+        await self._read_autoactivation(report, shared)
+        locks = await self._locks(report, shared)
+        self.state = replace(self.state, locks=locks)
 
     async def _locks(self, report: LvmReport, shared: Collection[str]) -> dict[str, StorageLock]:
         """Return the locks of the groups that a hint may tell an admin to change, even if only another node has the problem."""
@@ -185,11 +191,14 @@ class LvmCache:
         names |= {device.group for device in report.devices if device.duplicate and device.group}
         return {name: await self._read_lock(name) for name in sorted(names)}
 
-    async def _activated_at_boot(self, report: LvmReport, shared: Collection[str]) -> frozenset[str]:
-        """Return the UUIDs of the shared groups that LVM autoactivates, or the previous result if the query fails."""
+    async def _read_autoactivation(self, report: LvmReport, shared: Collection[str]) -> None:
+        """Read what the boot activates in the shared groups. If that fails, the previous result stays."""
         groups = [matches[0] for name in sorted(shared) if len(matches := report.named(name)) == 1 and matches[0].autoactivation]
         try:
-            return frozenset([group.uuid for group in groups if await self._lvm.activated_at_boot(group.name)])
+            needed = await run_in_thread(needed_volumes, self._root) if groups else set()
+            surplus = await read_surplus(self._lvm, self._root, [group.name for group in groups], needed)
         except UnavailableError as error:
             log.info("failed to query LVM autoactivation", code=error.code, why=error.message)
-            return self.state.at_boot
+            return
+        at_boot = frozenset(group.uuid for group in groups if group.name in surplus.groups)
+        self.state = replace(self.state, at_boot=at_boot, needed=surplus.needed, volume_list=surplus.volume_list)

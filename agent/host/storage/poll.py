@@ -97,7 +97,7 @@ class StorageLoop:
         self._monotonic = monotonic
         self._wall = wall
         read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
-        self._volume_groups = VolumeGroups(state.name, view, LvmCache(self.lvm, read_lock)) if self.lvm is not None else None
+        self._volume_groups = VolumeGroups(state.name, view, LvmCache(self.lvm, read_lock, root)) if self.lvm is not None else None
         self._logins = LoginStarter(state, view, allowed, desired_config, root, monotonic)
         self._published = PublishedUsers()
         self._annotator = CellAnnotator(self._published, self._on_path_lost)

@@ -3,7 +3,7 @@
 A field whose name ends in `unknown` has the reason why a fact could not be determined.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import UNSET, UnsetType
@@ -202,3 +202,41 @@ class SharedGroupFacts(Facts, frozen=True):
     """Whether the node's LVM can turn off autoactivation in a group's metadata."""
     examined: int | None = None
     """The number of shared groups that LVM has found. An older version lists only the `groups`."""
+
+
+class Family(Detail, frozen=True):
+    """A thin pool with its volumes, or a volume with its copy-on-write snapshots. Only one host may have it active.
+
+    `names` has the pool or the snapshots, and `volumes` all members.
+    """
+
+    names: Sequence[str] = ()
+    is_pool: bool = False
+    volumes: Sequence[str] = ()
+
+
+class AutoactivatedGroup(Detail, frozen=True):
+    """A group of which the boot activates something. `has_plain` means that this includes a volume that is in no family."""
+
+    name: str = ""
+    luns: Sequence[str] = ()
+    families: Sequence[Family] = ()
+    has_plain: bool = False
+    has_system_id: bool = False
+
+
+class ListBasis(Detail, frozen=True):
+    """The host's part of the arguments of `list_without`."""
+
+    volumes: Mapping[str, Sequence[str]] = {}
+    groups: Sequence[str] = ()
+    present: Sequence[str] | None = None
+
+
+class AutoactivationFacts(Facts, frozen=True):
+    """The groups on LUNs that a node autoactivates. If the `basis` does not fit into the cell, the families list no `volumes` either."""
+
+    SUBJECT = "autoactivation"
+
+    groups: Sequence[AutoactivatedGroup] = ()
+    basis: ListBasis | None = None

@@ -48,6 +48,12 @@ PROXMOX_AUTOACTIVATION = AUDIT_BOOT_CODES.warning(
     "LVM aktiviert beim Booten Volumes eines gemeinsamen Proxmox-VE-Storage",
     "Turn off autoactivation with the command that `pathmesh audit` shows, which takes the storage's lock",
 )
+POOL_AUTOACTIVATION = AUDIT_BOOT_CODES.warning(
+    "pool-autoactivation",
+    "the boot would activate a thin pool or a snapshot that another node has too",
+    "der Bootvorgang würde einen Thin-Pool oder Snapshot aktivieren, den auch ein anderer Knoten hat",
+    "Leave it out of the host's `auto_activation_volume_list` with the command that `pathmesh audit` shows",
+)
 SINGLE_INTERFACE = AUDIT_BOOT_CODES.warning(
     "single-interface",
     "all iSCSI sessions of a LUN may use one physical interface",

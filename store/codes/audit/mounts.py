@@ -47,7 +47,8 @@ VOLUME_NOT_ACTIVATED = AUDIT_MOUNTS_CODES.warning(
     "volume-not-activated",
     "LVM would not activate a logical volume that the boot needs",
     "LVM würde ein Logical Volume nicht aktivieren, das beim Booten benötigt wird",
-    "If a service activates the volume, accept this warning. Otherwise allow its autoactivation, but not that of guests' volumes",
+    "If a service activates the volume, accept this warning. Otherwise allow its autoactivation, but not that of guests' volumes. "
+    "If other nodes see the group, first limit their `auto_activation_volume_list` to the volumes that they need",
 )
 LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "lun-missing-after-boot",

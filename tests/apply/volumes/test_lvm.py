@@ -49,13 +49,17 @@ async def test_the_report(host: Any, tmp_path: Path, version: str, more: str) ->
     assert calls(tmp_path) == ["lvm version", asked, asked]
 
 
+AUTOMATIC = dict.fromkeys(("vg_tags", "lv_tags", "lv_skip_activation"), "") | {"vg_name": "vg", "lv_name": "a"}
+AUTOMATIC |= dict.fromkeys(("vg_autoactivation", "lv_autoactivation"), "enabled")
+
+
 @pytest.mark.parametrize(
     ("version", "volumes", "listed", "at_boot"),
     [
         ("2.03.16", [], 5, False),
         ("2.03.16", [{"lv_autoactivation": ""}, {"lv_autoactivation": ""}], 5, False),
         ("2.03.16", [{"lv_autoactivation": ""}, {"lv_autoactivation": "enabled"}], 5, True),
-        ("2.03.16", [{"lv_autoactivation": "enabled"}], 0, False),
+        ("2.03.16", [AUTOMATIC], 0, False),
         ("2.03.11", [{"lv_name": "a"}], 5, True),
     ],
 )

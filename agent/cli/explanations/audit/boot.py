@@ -12,6 +12,7 @@ CAUSES: dict[str, str] = {
     "layer-not-persistent": "Something was set up by hand, or a file, a unit or a package was changed while its result kept running.",
     "map-not-persistent": "The allow-list, the blacklist or the settings for map names were changed after the map had been created.",
     "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
+    "pool-autoactivation": "By default, LVM activates every volume that a host sees, and does not know that other hosts see it too.",
     "proxmox-autoactivation": "The volumes were created manually, or before Proxmox VE 9, which turns it off for each new volume.",
     "single-interface": "Two interfaces are in one subnet, two VLANs share an interface, or a bond has lost a member.",
 }

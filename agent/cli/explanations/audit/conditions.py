@@ -107,6 +107,11 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "The group, the volume and `auto_activation_volume_list` must all allow the activation, so the volumes that Proxmox VE 9 creates "
         "pass. Volumes of no guest get a separate warning, because a host may need them at boot."
     ),
+    "pool-autoactivation": (
+        "It applies to a thin pool or a copy-on-write snapshot that another node has active, or had at its last report. If no node has, "
+        "it applies to all nodes whose boot activates it, unless that is only one. Groups that lvmlockd, a system ID or a list of "
+        "volumes protects pass. Plain volumes get only a note."
+    ),
     "single-interface": (
         f"{_PHYSICAL_LINKS} If a session to the same target on another interface lacks the LUN, a rescan is enough. An older agent "
         "examines just the routes."

@@ -75,7 +75,8 @@ def _activation_cure(node: str, group: NeededGroup, volume: NeededVolume) -> str
     if not _VOLUME_CHANGES.keys() >= set(volume.obstacles):
         return ""
     steps = ". Then ".join(change_advice(_VOLUME_CHANGES[flag](group.name, volume.name), {node: group.lock}) for flag in volume.obstacles)
-    return f"If a service activates it, accept this warning. Otherwise {steps}. Every host that sees the group then activates it"
+    others = "Every host that sees the group then activates it, so first limit their `auto_activation_volume_list` to what they need"
+    return f"If a service activates it, accept this warning. Otherwise {steps}. {others}"
 
 
 CHECKS: tuple[Check, ...] = (

@@ -61,7 +61,7 @@ from apply.volumes.boot.signatures import Signature
 from apply.volumes.boot.tools import Tools, run_tool
 from apply.volumes.boot.units import GeneratedUnits, Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from apply.volumes.lvm import Lvm
+from apply.volumes.lvm import Lvm, needs_locks
 from apply.volumes.usage import can_run_guests
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
@@ -244,7 +244,7 @@ async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
     for row in rows:
         if row["vg_missing_pv_count"] == "0" and not row["vg_exported"]:
             complete |= {row["vg_name"], row["vg_uuid"].replace("-", "")}
-        if row["vg_lock_type"] not in ("", "none"):
+        if needs_locks(row):
             reserved[row["vg_name"]] = "needs the locks of lvmlockd"
         elif row["vg_systemid"] not in ("", own_id):
             reserved[row["vg_name"]] = "has another system ID than this host has after a reboot"

@@ -15,6 +15,7 @@ from agent.features.audit.facts import (
     needed,
     paths,
     peers,
+    shared_groups,
     unmapped,
     usable,
 )
@@ -25,6 +26,7 @@ SOURCES: tuple[Source, ...] = (
     *files.SOURCES,
     *names.SOURCES,
     *boot.SOURCES,
+    *shared_groups.SOURCES,
     *mounts.SOURCES,
     *current_mounts.SOURCES,
     *autostart_guests.SOURCES,

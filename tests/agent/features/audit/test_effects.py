@@ -27,7 +27,7 @@ CHECKS = {
     ("yes no", "yes cannot-tell"): """
         service-not-enabled session-not-persistent record-without-session initiator-name-changed map-not-persistent
         proxmox-autoactivation mount-without-netdev mount-source-wrong guest-disk-unstable vg-hidden volume-not-activated
-        disk-claimed-at-boot initramfs-not-ready interface-not-started layer-not-persistent""",
+        pool-autoactivation disk-claimed-at-boot initramfs-not-ready interface-not-started layer-not-persistent""",
     ("yes no", "yes yes"): "name-without-map mount-on-several-nodes guest-on-several-nodes lun-missing-after-boot mount-missing-after-boot",
     ("yes cannot-tell", "yes yes"): """
         needed-lun-missing map-name-ambiguous foreign-disk-claimed guest-vg-active running-on-copy data-on-other-lun file-system-copied

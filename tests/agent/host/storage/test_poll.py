@@ -292,6 +292,17 @@ async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, node
     assert rig.cells()["vm"].state == "healthy"
 
 
+async def test_a_shared_group_is_reported_with_the_volumes_that_the_boot_needs(rig: Rig) -> None:
+    (rig.root / "etc").mkdir()
+    (rig.root / "etc/fstab").write_text("/dev/vg/lv /srv ext4 _netdev 0 0\n")
+    rig.configure(VM)
+    rig.volumes = [{"lv_name": "lv", "lv_autoactivation": "enabled"}]
+    rig.reports({"vg_autoactivation": "enabled"})
+    rig.dm(0, f"mpath-{A}", "pool")
+    await until("the volume is reported", lambda: "vm" in rig.cells() and rig.cells()["vm"].detail.get("needed") == ["lv"])
+    assert rig.cells()["vm"].detail["flags"] == []
+
+
 async def test_a_request_publishes_the_active_volumes_while_lvm_cannot_be_asked(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.configure(VM)
     rig.reports({})

@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.cells.storage import VolumeList
-from apply.volumes.activation.volume_list import SETTING, list_step, list_without
+from apply.volumes.activation.list_step import SETTING, list_step
+from apply.volumes.activation.volume_list import list_without
 from apply.volumes.lvm_settings import parse_settings
 
 NAMES = [f"{group}/{volume}" for group in ("root", "san") for volume in "abc"]
