@@ -1,7 +1,7 @@
 """The names in /dev/mapper that a write takes from a LUN or gives to one, and the warnings about the guests and files that use them."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.cluster.view.reported_cells import ReportedCells
@@ -35,6 +35,8 @@ class Renames(NamedTuple):
     """The aliases in each node's own files, by WWID."""
     generated: Mapping[str, Mapping[str, str]] = {}
     """Each node's `MapNameFacts.generated`."""
+    refreshed: Collection[str] | None = None
+    """The nodes that have read their facts again for this write, or None if they were not asked."""
 
     def with_local_names(self, cells: ReportedCells) -> "Renames":
         """Return a copy that knows which names take over where the write leaves a LUN without an alias."""

@@ -11,7 +11,7 @@ are made together, on the same state and in one transaction.
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -24,7 +24,8 @@ from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
-from agent.edits.rename_checks import moves_a_name, rename_errors
+from agent.edits.names.checks import moves_a_name, rename_errors
+from agent.edits.names.guests import guest_errors, takes_a_name
 from agent.edits.renames import Renames, find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
@@ -105,13 +106,13 @@ class EditWriter:
         view: ClusterView,
         *,
         portals: Callable[[], PortalPolicy | None],
-        refresh_names: Callable[[], Awaitable[object]],
+        refresh_names: Callable[[], Awaitable[Collection[str]]],
         hang_error: Callable[[], UnavailableError | None],
     ) -> None:
         """Create the writer.
 
-        `refresh_names()` waits until the nodes have read the users of their maps' names again. `hang_error()` returns an error while
-        this node's disk is known to hang. Every new write then raises `UnavailableError`, also in a dry run.
+        `refresh_names()` waits until the nodes have read the users of their maps' names again, and returns those that did. `hang_error()`
+        returns an error while this node's disk is known to hang. Every new write then raises `UnavailableError`, also in a dry run.
         """
         self._hang_error = hang_error
         self._refresh_names = refresh_names
@@ -319,10 +320,11 @@ class EditWriter:
         """Validate and submit a write. Nothing may yield to the event loop between the last validation and the submission."""
         proposal = await self._validate(request)
         renames = self._renames(proposal.draft)
-        if moves_a_name(renames, self._view):
-            await self._refresh_names()
+        if moves_a_name(renames, self._view) or takes_a_name(renames, self._view):
+            refreshed = await self._refresh_names()
             proposal = await self._validate(request)
-            renames = self._renames(proposal.draft)
+            renames = self._renames(proposal.draft)._replace(refreshed=refreshed)
+        self._reject(guest_errors(renames, self._view, self._view.fresh_nodes()))
         self._reject(rename_errors(renames, self._view, proposal.draft.after))
         return await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)
 

@@ -34,6 +34,7 @@ from apply.multipathd.socket_activation import ADDRESSES
 from apply.reconcile.host import ReconcileHost
 from apply.tasks.context import TaskHost
 from apply.tasks.inspect import LunInspector
+from apply.tasks.inspection.guest_disks import read_guest_disks
 from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.resize_inspection import inspect_with_resize_risks
@@ -101,11 +102,12 @@ class HostAccess:
     def reconcile_host(self, arriving: Callable[[], Collection[str]] = tuple) -> ReconcileHost:
         """Return the access for applies."""
         guarded = self.sysfs if self.guarded_root == self.device_root else _sysfs_of(self.guarded_root)
+        read_guests = partial(read_guest_disks, self.device_root, self.programs.sibling(), self._settings.proxmox_dir)
         return ReconcileHost(
             node=self._node,
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
-            renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None, self.has_tools),
+            renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None, self.has_tools, read_guests),
             attached=guarded.attached_wwids,
             arriving=arriving,
             udev=self._udev(self.programs),

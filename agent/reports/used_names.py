@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
-from agent.edits.rename_checks import rename_warnings
+from agent.edits.names.checks import rename_warnings
 from agent.edits.renames import Renames, local_name_warnings, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
 from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS
@@ -45,7 +45,9 @@ async def used_name_warnings(node: Node, result: WriteResult) -> list[ProblemJso
     if not renames.changes:
         return []
     current: Collection[str] = view.fresh_nodes()
-    if renames.renames_a_map or renames.with_local_names(view).generated or any(_is_starting(view, name) for name in current):
+    if renames.refreshed is not None:
+        current = renames.refreshed
+    elif renames.renames_a_map or renames.with_local_names(view).generated or any(_is_starting(view, name) for name in current):
         current = await refresh_names(node)
     cells = CellsSnapshot(view)
     fresh = view.fresh_nodes()

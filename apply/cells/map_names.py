@@ -62,6 +62,15 @@ class FilteredDevice(Detail, frozen=True, omit_defaults=True):
     """The beginnings of the paths that end with the name."""
 
 
+class MdListing(Detail, frozen=True, omit_defaults=True):
+    """A map or one of its partitions, and a list of devices in mdadm's `file` that can match it only by its name."""
+
+    name: str = ""
+    partition: int = 0
+    file: str = ""
+    patterns: Sequence[str] = ()
+
+
 class MapNameFacts(Facts, frozen=True):
     """The maps of one node that an alias would not simply rename. An agent without this cell renames every map immediately."""
 
@@ -78,3 +87,5 @@ class MapNameFacts(Facts, frozen=True):
     """The devices of the LUNs on which a new name may change the filters' verdict, by WWID."""
     generated: Mapping[str, str] = {}
     """The LUNs whose names multipathd generates unless Pathmesh sets an alias, by WWID, with the file and line if they are known."""
+    md_listings: Mapping[str, Sequence[MdListing]] = {}
+    """The members of md arrays on which a new name may change mdadm's verdict, by WWID."""

@@ -253,7 +253,9 @@ async def with_names_in_use(
     leaving = await run_in_thread(leaving_names, desired, verified, owned)
     names = await names_in_use(leaving, in_use)
     verdicts = await renames.verdicts([Rename(wwid, name, "", is_quick=True) for wwid, name in leaving.items() if wwid not in names])
-    obstacles = {wwid: verdict.obstacle for wwid, verdict in verdicts.items() if verdict.obstacle}
+    # A retired LUN never returns, so a guest gains nothing from its name.
+    released = {wwid for wwid in desired.retired if wwid in verdicts and verdicts[wwid].is_for_guests}
+    obstacles = {wwid: verdict.obstacle for wwid, verdict in verdicts.items() if verdict.obstacle and wwid not in released}
     names |= {wwid: (leaving[wwid], obstacle) for wwid, obstacle in obstacles.items()}
     if not names:
         return desired, {}

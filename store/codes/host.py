@@ -166,7 +166,7 @@ NAME_KEPT = APPLY_CODES.info(
     "a map keeps its old name, because a rename could stop a mount, break an entry or change what LVM sees",
     "eine Map behält ihren alten Namen, weil eine Umbenennung einen Mount beenden, einen Eintrag ungültig machen oder ändern könnte, "
     "was LVM sieht",
-    "Do not use the new name in any file yet. Replace the old name in fstab, crypttab and units with UUID= or the map's dm-uuid link, "
+    "Do not use the new name in any file yet. Replace the old name in the guests and files that have it with the map's dm-uuid link, "
     "and stop the map's mounts, automounts, encrypted volumes and bound units. Then run `pathmesh apply --now` on that node, or leave "
     "the map unused for two minutes. A reboot renames only a map that the boot does not mount and whose old name is in no file. "
     "If the map is never free, undo the change of the alias or setting",

@@ -93,6 +93,7 @@ VALIDATION_ERRORS = described_codes(
         "ambiguous-table": "the imported table does not determine which WWID and name each LUN has",
         "bad-wwid": "the WWID is invalid, or refers to the same LUN as another section",
         "name-still-used": "the alias would mean two disks, because a node keeps it for the map of another LUN",
+        "guest-uses-name": "a guest's configuration has the name in /dev/mapper that the change would take from the LUN",
         "rename-ends-mount": "an older agent would rename a mounted map, which can end the mount and its services",
         "bad-storage-id": "the storage ID is invalid",
         "wwid-case": "two WWIDs differ only in upper and lower case",

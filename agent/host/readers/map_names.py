@@ -1,12 +1,13 @@
 """The reader of the facts from which any node can predict the effect of a new alias on this host."""
 
+from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import TypeVar
 
 import msgspec
 
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.map_names import Content, LvmFilters, MapNameFacts
+from apply.cells.map_names import Content, LvmFilters, MapNameFacts, MdListing
 from apply.files.friendly_names import aliases_in, can_preserve_name
 from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN
@@ -15,6 +16,7 @@ from apply.reconcile.names.prediction import generated_names
 from apply.reconcile.setting_origins import Place
 from apply.volumes.names.filter_facts import filtered_devices, read_filters
 from apply.volumes.names.filters import may_change
+from apply.volumes.names.md_members import md_listings
 from apply.volumes.names.systemd import SystemdState
 from apply.volumes.names.users import NameUsers
 from store.errors import PathmeshError
@@ -58,14 +60,18 @@ class MapNameReader:
         users = NameUsers(root_of(self._host), SystemdState(), self._host.devices)
         obstacles = {}
         tools = {}
+        listings = {}
         for wwid, name in sorted(users.map_names().items()):
-            if obstacle := users.running_user(wwid) or users.file_with(name) or users.unread_cluster_file():
+            if of_md := md_listings(users, wwid, name):
+                listings[sanitize(wwid)] = of_md
+            if obstacle := users.running_user(wwid) or users.file_with(name) or users.unread_program_file():
                 obstacles[sanitize(wwid)] = sanitize(obstacle)
             if using := users.cluster_tools_with(name):
                 tools[sanitize(wwid)] = using
         written = aliases_in(*self._host.access.paths.foreign_files().values())
         aliases = {sanitize(wwid): alias for wwid, alias in written.items() if can_preserve_name(wwid, alias)}
         facts = MapNameFacts(_bounded(obstacles), _bounded(aliases), _bounded(tools), generated=_bounded(generated))
+        facts = _with_md_listings(facts, listings)
         return facts if filters is None else _with_filters(facts, filters, users)
 
 
@@ -78,6 +84,18 @@ def _files_without_luns(paths: HostPaths) -> dict[str, str]:
 
 def _describe(place: Place | None) -> str:
     return sanitize(escape_undecoded_bytes(f"{place.file}, line {place.line}")) if place else ""
+
+
+def _with_md_listings(facts: MapNameFacts, listings: Mapping[str, Sequence[MdListing]]) -> MapNameFacts:
+    """Return the facts with as many LUNs as fit into half of the remaining room, because the filters need the rest."""
+    room = (limit("cell_bytes") * _CELL_SHARE - _size(facts)) / 2
+    fitting = {}
+    for wwid, of_lun in listings.items():
+        room -= _size((wwid, of_lun))
+        if room < 0:
+            break
+        fitting[wwid] = of_lun
+    return msgspec.structs.replace(facts, md_listings=fitting)
 
 
 def _with_filters(facts: MapNameFacts, filters: LvmFilters, users: NameUsers) -> MapNameFacts:

@@ -21,6 +21,8 @@ class UsedName(Detail, frozen=True):
     """The multipath map that has the name, or whose partition has it. It is empty if no device has the name."""
     doubt: str = ""
     """Why it may be in order that no device has the name."""
+    guests: Sequence[str] | None = None
+    """The guests among the users. It is None if the agent is too old to keep a name for a guest."""
 
     @property
     def map_names(self) -> set[str]:

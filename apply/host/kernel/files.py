@@ -6,6 +6,7 @@ empty value for both.
 
 import errno
 import os
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from apply.cells.audit.boot import UNLIMITED
@@ -50,6 +51,13 @@ class KernelFiles:
         except OSError as error:
             self.record(path, error, required=required)
             return []
+
+    def matching(self, pattern: str) -> list[str]:
+        """Return the paths that match a pattern, or the pattern itself if its last part has no wildcard. Hidden files never match."""
+        directory, _, last = pattern.rpartition("/")
+        if {"*", "?", "["}.isdisjoint(last):
+            return [pattern]
+        return [f"{directory}/{name}" for name in self.names(directory) if fnmatchcase(name, last) and not name.startswith(".")]
 
     def record(self, path: str, error: OSError, *, required: bool = False) -> None:
         """Record a failed access, unless it only shows that an optional file is absent."""

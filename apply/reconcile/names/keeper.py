@@ -69,6 +69,7 @@ class NameKeeper:
         verdicts = await self._check.verdicts([*own, *foreign])
         errors = [_refusal(rename, verdicts[rename.wwid]) for rename in foreign if verdicts[rename.wwid].may_stop_user]
         errors += await self._path_errors(attempt, live)
+        errors += await self._handover_errors(attempt)
         timers = self._running_timers()
         self._checked_at = self._clock()
         free = [item.wwid for item in own if not verdicts[item.wwid].obstacle and not verdicts[item.wwid].opener]
@@ -108,6 +109,20 @@ class NameKeeper:
         if renames and not errors:
             self._log.expect_renames()
         return truncate_errors(errors)
+
+    async def _handover_errors(self, attempt: Attempt) -> list[Finding]:
+        """Return an error for each alias of a removed LUN that would give a guest another disk. The old map need not exist.
+
+        A retired LUN never returns, so its replacement may take the name.
+        """
+        removed = sorted((attempt.reassigned.keys() & attempt.saved_main.luns.keys()) - attempt.desired.retired)
+        removals = [Rename(wwid, attempt.saved_main.luns[wwid].get("alias", wwid), "", is_quick=True) for wwid in removed]
+        verdicts = await self._check.verdicts(removals)
+        needed = {}
+        for removal in removals:
+            if verdicts[removal.wwid].is_for_guests:
+                needed[removal.wwid] = KeptName(removal.wwid, removal.old, reason=sanitize(verdicts[removal.wwid].obstacle))
+        return _name_conflicts(attempt.names, needed) if needed else []
 
     async def _path_errors(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Return an error for each newly allowed LUN whose map would stop a user of one of its paths."""

@@ -26,7 +26,6 @@ _SETS_A_FILTER = re.compile(r"^[^#\n]*filter\s*=", re.MULTILINE)
 _ACCEPT_ALL = ["a|.*|"]
 _OFF = ("0", "n", "no", "off", "false")
 _PHYSICAL_VOLUME = "LVM2_member"
-_PARTITION = re.compile(r"part([0-9]{1,9})-")
 
 
 async def read_filters(root: Path, programs: ProgramRunner | None) -> LvmFilters | None:
@@ -107,8 +106,7 @@ def _uses_devices_file(root: Path, settings: Mapping[str, Sequence[str]]) -> boo
 
 
 def _describe(filters: LvmFilters, users: NameUsers, device: BlockDevice) -> FilteredDevice:
-    match = _PARTITION.match(device.uuid)
-    partition = int(match[1]) if match else 0
+    partition = users.partition_number(device)
     prefixes = dict.fromkeys(NAME_PREFIXES)
     fixed = {uuid_link(device.wwid, partition), f"/dev/block/{device.number}"}
     for link in users.links(device):

@@ -72,13 +72,17 @@ def filter_obstacle(filters: LvmFilters, rename: Rename, devices: Sequence[Filte
 
 
 def _next_name(rename: Rename, device: FilteredDevice) -> str:
+    return next_device_name(rename, device.name, device.partition)
+
+
+def next_device_name(rename: Rename, present: str, partition: int) -> str:
     """Return a device's name after the rename. Unless it is given a delimiter, kpartx inserts `p` only after a digit."""
     name = rename.new or _GENERATED_NAME
-    if not device.partition:
+    if not partition:
         return name
-    suffix = device.name.removeprefix(rename.old) if device.name.startswith(rename.old) else f"-part{device.partition}"
-    if suffix == _plain_suffix(rename.old, device.partition):
-        return name + _plain_suffix(name, device.partition)
+    suffix = present.removeprefix(rename.old) if present.startswith(rename.old) else f"-part{partition}"
+    if suffix == _plain_suffix(rename.old, partition):
+        return name + _plain_suffix(name, partition)
     return name + suffix
 
 

@@ -14,6 +14,11 @@ class Rename(NamedTuple):
     is_quick: bool = False
     """Whether to leave out LVM's filters and the open files, because the map is removed, or only a running user may stop the rename."""
 
+    @property
+    def is_removal(self) -> bool:
+        """Whether the map is removed."""
+        return self.is_quick and not self.new
+
 
 class Obstacle(NamedTuple):
     """A reason to keep a name, as a clause that follows "because", and the step that removes it."""
@@ -65,6 +70,8 @@ class RenameVerdict(NamedTuple):
     """A clause about a process that has the map or a partition open, or may have. It is no obstacle, but the map is not free."""
     is_being_checked: bool = False
     """Whether a file system check is among these processes. Only `apply --now` renames the map then."""
+    is_for_guests: bool = False
+    """Whether the obstacle is that a guest's configuration has the name, or may have it."""
 
 
 class RenameCheck(Protocol):

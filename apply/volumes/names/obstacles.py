@@ -3,15 +3,18 @@
 systemd ties a mount from fstab to the name in /dev/mapper that the kernel's mount table shows, whatever name fstab has. When that name
 disappears, systemd stops the mount and its services. It does the same to an encrypted volume. Logical volumes, swap areas and processes
 that have the map open do not notice a rename, and are no obstacle. LVM's next command can, through its filters (see `filters`).
+Other programs notice it at their next start (see `guests`, `program_files` and `md_members`).
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.names.filter_facts import find_filter_obstacle, read_filters
+from apply.volumes.names.guests import GuestDisks, guest_obstacle, unknown_guests_obstacle
+from apply.volumes.names.md_members import md_listings, md_obstacle
 from apply.volumes.names.model import Rename, RenameVerdict, step_for_tools
 from apply.volumes.names.systemd import SystemdState, read_systemd, running_bound_units
 from apply.volumes.names.users import NameUsers
@@ -27,16 +30,25 @@ class HostRenameCheck:
     programs: ProgramRunner | None
     has_storage_tools: bool = True
     """Whether the settings allow LVM and the programs that read disks."""
+    read_guests: Callable[[], Awaitable[GuestDisks]] | None = None
 
     async def verdicts(self, renames: Collection[Rename]) -> Mapping[str, RenameVerdict]:
         if not renames:
             return {}
         verdicts, users = await run_in_thread(self._judge_all, renames, SystemdState())
-        unhindered = [rename for rename in renames if not rename.is_quick and not verdicts[rename.wwid].obstacle]
-        first = verdicts | await self._slow_verdicts(unhindered, users)
+        guests = await self._guests(renames, verdicts)
+        first = verdicts | await run_in_thread(_guest_verdicts, renames, guests, users)
+        unhindered = [rename for rename in renames if not rename.is_quick and not first[rename.wwid].obstacle]
+        first |= await self._slow_verdicts(unhindered, users)
         final = await self._with_systemd(renames, verdicts, users)
         # An obstacle that has vanished between the two readings still counts, because the filters were not checked for its map.
-        return {wwid: verdict if verdict.obstacle else _with_findings(verdict, first[wwid]) for wwid, verdict in final.items()}
+        final = {wwid: verdict if verdict.obstacle else _with_findings(verdict, first[wwid]) for wwid, verdict in final.items()}
+        return {wwid: _with_unknown_guests(verdict, guests.unknown) for wwid, verdict in final.items()}
+
+    async def _guests(self, renames: Collection[Rename], verdicts: Mapping[str, RenameVerdict]) -> GuestDisks:
+        """Read the guests if they can decide. They never prevent a rollback, which must not wait for a pmxcfs that hangs."""
+        may_decide = any((rename.is_removal or not rename.is_quick) and not verdicts[rename.wwid].obstacle for rename in renames)
+        return await self.read_guests() if may_decide and self.read_guests is not None else GuestDisks()
 
     async def _slow_verdicts(self, renames: Collection[Rename], users: NameUsers) -> dict[str, RenameVerdict]:
         """Return what LVM's filters and the open files show. Neither counts as a running user, so neither prevents a rollback."""
@@ -100,7 +112,9 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
         return _unknown(verdict, describe_unread(users.unread)[0])
     if file:
         return verdict._replace(obstacle=file)
-    if unread := users.unread_cluster_file():
+    if by_md := md_obstacle(rename, md_listings(users, rename.wwid, rename.old)):
+        return verdict._replace(obstacle=by_md.reason, step=by_md.step)
+    if unread := users.unread_program_file():
         return verdict._replace(obstacle=unread, step="Make the file readable. Then run `pathmesh apply --now` on that node")
     if systemd.is_stopping:
         return verdict._replace(obstacle="the host is shutting down")
@@ -111,8 +125,27 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
     return verdict
 
 
+def _guest_verdicts(renames: Collection[Rename], guests: GuestDisks, users: NameUsers) -> dict[str, RenameVerdict]:
+    """Return the verdicts on the maps whose names guests use. This call blocks."""
+    verdicts = {}
+    for rename in renames:
+        if disks := [disk for disk in guests.disks if rename.old in disk.path and users.has_name(disk.path, rename.old, rename.new)]:
+            obstacle = guest_obstacle(rename, disks)
+            verdicts[rename.wwid] = RenameVerdict(obstacle.reason, step=obstacle.step, is_for_guests=True)
+    return verdicts
+
+
+def _with_unknown_guests(verdict: RenameVerdict, cause: str) -> RenameVerdict:
+    # pmxcfs starts late, so a boot that waits for the new name would wait in vain.
+    if not cause or verdict.obstacle or verdict.is_awaited:
+        return verdict
+    obstacle = unknown_guests_obstacle(cause)
+    return verdict._replace(obstacle=obstacle.reason, step=obstacle.step, is_for_guests=True)
+
+
 def _with_findings(verdict: RenameVerdict, earlier: RenameVerdict) -> RenameVerdict:
-    return verdict._replace(obstacle=earlier.obstacle, step=earlier.step, opener=earlier.opener, is_being_checked=earlier.is_being_checked)
+    verdict = verdict._replace(obstacle=earlier.obstacle, step=earlier.step, is_for_guests=earlier.is_for_guests)
+    return verdict._replace(opener=earlier.opener, is_being_checked=earlier.is_being_checked)
 
 
 def _unknown(verdict: RenameVerdict, cause: str) -> RenameVerdict:

@@ -15,17 +15,16 @@ from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from apply.volumes.names.model import ClusterTool, Rename
+from apply.volumes.names.mdadm_conf import ConfLine, read_mdadm_conf
+from apply.volumes.names.model import Rename
+from apply.volumes.names.program_files import NAMED_DEVICE, WrittenName, written_names
 from apply.volumes.names.systemd import SystemdState
-from apply.volumes.pacemaker import SBD_FILES, cib_parameters, sbd_settings
 
 _UNIT_DIRECTORY = "etc/systemd/system"
 _UNIT_SUFFIXES = (".mount", ".automount", ".swap", ".service", ".socket", ".target", ".path")
-_NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
 _DEVICE_UNIT = re.compile(r"\bdev-\S+\.device\b")
 STABLE_LINK = re.compile(r"/dev/dm-[0-9]+$|/dev/disk/by-(?:(?:part)?(?:uuid|label)/|diskseq/|id/(?:dm-uuid|scsi|wwn|nvme|lvm-pv-uuid)-)")
-_REMARKS = ("description", "comment")
-"""The parameters of a Pacemaker resource that have no effect."""
+_PARTITION = re.compile(r"part([0-9]{1,9})-")
 _FILE_SYSTEM_CHECK = re.compile("fsck|xfs_repair")
 _DESCRIPTION = re.compile(r"Description\s*=")
 
@@ -39,7 +38,7 @@ class NameUsers:
         self._inventory = Inventory(root, cache)
         self._files = KernelFiles(root)
         # A failure to read these two must not count as a running user, which would prevent a rollback.
-        self._cluster_files = KernelFiles(root)
+        self._program_files = KernelFiles(root)
         self._process_files = KernelFiles(root)
         self._processes = Processes(self._process_files)
         self._entries, self._unread_entries = read_entries(root)
@@ -56,6 +55,11 @@ class NameUsers:
     def devices_of(self, wwid: str) -> Sequence[BlockDevice]:
         """Return a LUN's map and partitions."""
         return self._devices.get(wwid, ())
+
+    def partition_number(self, device: BlockDevice) -> int:
+        """Return the number of a map's partition, or 0 for the map."""
+        match = _PARTITION.match(device.uuid)
+        return int(match[1]) if match else 0
 
     def links(self, device: BlockDevice) -> list[str]:
         """Return a device's node and the links that udev has created for it."""
@@ -122,19 +126,24 @@ class NameUsers:
 
         `other_map` is a name that is known to mean no partition, although no map may have it.
         """
-        of_cluster = [(path, file) for path, file, _ in self._cluster_names]
-        for path, file in (*of_cluster, *self._written_names):
-            if self._has_name(path, name, other_map):
+        of_programs = [(path, file) for path, file, _ in self._program_names]
+        for path, file in (*of_programs, *self._written_names):
+            if self.has_name(path, name, other_map):
                 return f"{file} uses {path}"
         return ""
 
     def cluster_tools_with(self, name: str, other_map: str = "") -> list[str]:
         """Return the values of `ClusterTool` whose settings have the name. See `file_with`."""
-        return sorted({tool.value for path, _, tool in self._cluster_names if self._has_name(path, name, other_map)})
+        return sorted({tool.value for path, _, tool in self._program_names if tool and self.has_name(path, name, other_map)})
 
-    def unread_cluster_file(self) -> str:
-        """Describe a file of a cluster tool that `file_with` could not read, or return an empty string."""
-        return min(describe_unread(self._cluster_files.unread), default="")
+    @cached_property
+    def mdadm_conf(self) -> list[ConfLine]:
+        """The lines of mdadm's files."""
+        return read_mdadm_conf(self._program_files)
+
+    def unread_program_file(self) -> str:
+        """Describe a file of another program that the calls so far could not read, or return an empty string."""
+        return min(describe_unread(self._program_files.unread), default="")
 
     def has_mount_entry(self, wwid: str) -> bool:
         """Return whether an entry other than swap may lead to the map or to one of its partitions, by any name."""
@@ -157,7 +166,8 @@ class NameUsers:
             return f"mounted on demand on {where}"
         return ""
 
-    def _has_name(self, path: str, name: str, other_map: str) -> bool:
+    def has_name(self, path: str, name: str, other_map: str) -> bool:
+        """Return whether a path has the name of a map or of one of its partitions. See `file_with`."""
         if not refers_to_name(path, {name}):
             return False
         # `data2` can be a partition of `data`, unless it is a map itself.
@@ -197,13 +207,8 @@ class NameUsers:
         return written
 
     @cached_property
-    def _cluster_names(self) -> list[tuple[str, str, ClusterTool]]:
-        """Each path of a device in the settings of a cluster tool, with their description. A passive node shows no other use."""
-        values = [value for name, value in cib_parameters(self._cluster_files) if name not in _REMARKS]
-        written = [(path, "Pacemaker's configuration", ClusterTool.PACEMAKER) for path in _NAMED_DEVICE.findall(" ".join(values))]
-        for file in SBD_FILES:
-            written += [(path, f"/{file}", ClusterTool.SBD) for path in _NAMED_DEVICE.findall(sbd_settings(self._cluster_files, file))]
-        return written
+    def _program_names(self) -> list[WrittenName]:
+        return written_names(self._program_files)
 
     def _unit_files(self) -> Iterator[str]:
         """Yield the admin's units and drop-ins, whether or not they are enabled."""
@@ -216,4 +221,4 @@ class NameUsers:
 
 
 def _devices_in(text: str) -> list[str]:
-    return [*_NAMED_DEVICE.findall(text), *map(path_of, _DEVICE_UNIT.findall(text))]
+    return [*NAMED_DEVICE.findall(text), *map(path_of, _DEVICE_UNIT.findall(text))]

@@ -272,3 +272,32 @@ def test_the_dry_run_knows_the_names_that_the_hosts_own_files_give(cluster):
     assert "friendly-name" not in warnings(n1, "lun", "unset", "spare", "alias")
     assert {state for state, _ in rollout(cluster).values()} == {"applied"}
     assert "/dev/mapper/former" in warnings(n1, "lun", "set", B, "alias=extra", "--dry-run")["alias-changed"]
+
+
+def test_a_guest_refuses_a_rename_and_its_silent_node_keeps_the_name(cluster):
+    n1, n2 = cluster.nodes
+    write_luns(n2)
+    domain = "<domain><devices><disk><source dev='{}'/></disk></devices></domain>"
+    write_on_host(n2, "etc/libvirt/qemu/billing.xml", domain.format("/dev/mapper/ledger"))
+    link = f"/dev/disk/by-id/dm-uuid-mpath-{A}"
+    for command in (("lun", "set", "ledger", "alias=books", "--dry-run"), ("lun", "unset", "ledger", "alias"), ("lun", "rm", "ledger")):
+        refusal = n1.run(*command, check=False)
+        assert refusal.returncode == 1 and "billing" in refusal.stderr and link in refusal.stderr
+
+    n2.stop()
+    cluster.wait(30)
+    assert "billing" in warnings(n1, "lun", "set", "ledger", "alias=books")["rename-waits"]
+    n2.start_agent()
+    cluster.wait(30)
+    assert rollout(cluster) == KEPT and name_on(n2) == "ledger"
+
+    write_on_host(n2, "etc/libvirt/qemu/billing.xml", domain.format(link))
+    n2.run("apply", "--now")
+    assert name_on(n2) == "books"
+    n1.run("lun", "set", "books", "alias=journal")
+
+
+def test_a_dry_run_knows_the_device_lines_of_mdadm(cluster):
+    n1, n2 = cluster.nodes
+    write_on_host(n2, "etc/mdadm/mdadm.conf", "DEVICE /dev/mapper/spare")
+    assert "mdadm.conf" in warnings(n1, "lun", "set", "spare", "alias=books", "--dry-run")["rename-waits"]

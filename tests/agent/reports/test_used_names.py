@@ -157,11 +157,14 @@ def test_every_command_finds_a_guest_that_was_just_defined(tmp_path, monkeypatch
         (settings.proxmox_dir / "local").symlink_to(Path("nodes/n1"))
         (guests / "150.conf").write_text("scsi1: /dev/mapper/files,size=32G\n")
 
-        assert warnings("lun", "set", "files", "alias=old", "--dry-run") == ([LOST], None)
+        for options in (["--dry-run"], []):
+            assert "VM 150" in run(settings, "lun", "set", "files", "alias=old", *options, status=1)
         assert checks(settings, status=1)["name-without-map"]["status"] == "passed"
+        (guests / "150.conf").unlink()
         listed, edit = warnings("lun", "set", "files", "alias=old")
-        assert listed == [LOST]
+        assert listed == []
         wait_for("the apply", node.applied)
+        (guests / "150.conf").write_text("scsi1: /dev/mapper/files,size=32G\n")
         assert "VM 150" in str(checks(settings, status=1)["name-without-map"]["warnings"])
         assert "name-without-map" not in str(node.get("/v1/status"))
 

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 DETAILS: Mapping[str, str] = {
     "name-kept": (
         "A node keeps the old name while the map or one of its partitions is mounted, has an armed automount, or is below an encrypted "
-        "volume. It also keeps it while fstab, crypttab, a unit, Pacemaker's configuration or SBD's settings have the old name, or a unit "
+        "volume. It also keeps it while a guest's configuration, fstab, crypttab, a unit, a storage pool of libvirt, or the settings of "
+        "Pacemaker, SBD, DRBD or LIO have the old name, while mdadm.conf would exclude or admit a member of an array, or while a unit "
         "is bound to a link that your own udev rule gives to the map. The name also stays if LVM's filters would hide or expose a "
         "physical volume on the map or a partition, unless LVM uses a devices file. A LUN that cannot be read counts as a physical "
         "volume. The same applies if the node cannot read these facts, or is shutting down. A booting node keeps the name if it may be "

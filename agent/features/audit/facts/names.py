@@ -117,7 +117,8 @@ def _used_names(
     encrypted = {reference.creates for reference in references}
     names = []
     for name, users in sorted(_entries_by_name(references).items()):
-        used = UsedName(sanitize(name), sorted({sanitize(user.text) for user in users}))
+        guests = sorted({sanitize(user.guest) for user in users if user.guest})
+        used = UsedName(sanitize(name), sorted({sanitize(user.text) for user in users}), guests=guests)
         if name in devices:
             if owner := maps.get(devices[name].wwid):
                 names.append(msgspec.structs.replace(used, map=sanitize(owner)))

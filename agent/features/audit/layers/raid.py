@@ -2,19 +2,18 @@
 
 import re
 from collections.abc import Sequence
-from fnmatch import fnmatch
 from functools import cached_property
 
 from agent.features.audit.layers.model import fails, not_checked, returns
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.files import KernelFiles
 from apply.host.udev_database import udev_links, udev_properties
 from apply.volumes.boot.host_names import HOSTNAME, next_host_name
 from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.names.mdadm_conf import ConfLine, matching_pattern, read_mdadm_conf, scanned_patterns
 from store.shell import shell_command
 
-_FILES = ("etc/mdadm.conf", "etc/mdadm.conf.d/*.conf", "etc/mdadm/mdadm.conf", "etc/mdadm/mdadm.conf.d/*.conf")
 _PROPERTIES = {"uuid": "MD_UUID", "name": "MD_NAME", "metadata": "MD_METADATA", "level": "MD_LEVEL", "num-devices": "MD_DEVICES"}
 _AS_AT_LAST_BOOT = "it was assembled during the last boot, and mdadm's files have not changed since"
 
@@ -34,12 +33,13 @@ class Array:
         """Return whether udev assembles the array."""
         if self._boot.program("mdadm") is None:
             return fails("not-installed", "mdadm is not installed", "Install mdadm")
-        if self._is_proven:
-            return returns(_AS_AT_LAST_BOOT)
+        # The last boot proves nothing about a member that has been renamed since.
         if not all(map(self._is_scanned, self._members)):
             return not_checked(
                 "member-excluded", "the DEVICE lines of mdadm.conf may exclude a member", "Add the members to them, or remove the lines"
             )
+        if self._is_proven:
+            return returns(_AS_AT_LAST_BOOT)
         names = [_short(words[0]) for words in self._lines("ARR") if words and words[0].startswith("/")]
         if len(set(names)) < len(names) or len(self._own_lines) > 1:
             return not_checked("duplicate-entry", "mdadm.conf lists a name or an array twice", "Remove the duplicate ARRAY line")
@@ -72,9 +72,9 @@ class Array:
         return self._boot.came_up(self._device.number, [*(files or ["/etc/mdadm"]), HOSTNAME])
 
     def _is_scanned(self, member: BlockDevice) -> bool:
-        patterns = [word for words in self._lines("DEV") for word in words]
+        patterns = scanned_patterns(self._conf)
         names = [f"/dev/{member.kernel}", *udev_links(member.number, self._boot.root)]
-        return not patterns or "partitions" in patterns or any(fnmatch(name, pattern) for name in names for pattern in patterns)
+        return not patterns or bool(matching_pattern(patterns, names))
 
     @cached_property
     def _own_lines(self) -> list[list[str]]:
@@ -93,17 +93,15 @@ class Array:
             return name in ("spare-group", "bitmap", "auto", "devices")
         if name == "uuid":
             return re.sub(r"\W", "", value).lower() == own.replace(":", "")
-        return value.strip("\"'") in (own, own.partition(":")[2], own.removeprefix("raid"))
+        return value in (own, own.partition(":")[2], own.removeprefix("raid"))
 
     def _lines(self, keyword: str) -> list[list[str]]:
         """Return the other words of the lines with a keyword, of which mdadm reads three letters."""
-        return [words[1:] for words in self._conf if words[0][:3].upper() == keyword]
+        return [line.words for line in self._conf if line.keyword == keyword]
 
     @cached_property
-    def _conf(self) -> list[list[str]]:
-        text = "\n".join(read_or_empty(file) for pattern in _FILES for file in sorted(self._boot.root.glob(pattern)))
-        text = re.sub(r"\n[ \t]+", " ", re.sub(r"(?m)(?:^|\s)#.*", "", text))
-        return [line.split() for line in text.splitlines() if line.strip()]
+    def _conf(self) -> list[ConfLine]:
+        return read_mdadm_conf(KernelFiles(self._boot.root))
 
 
 def _short(path: str) -> str:

@@ -329,3 +329,24 @@ async def test_a_map_that_outlasts_its_lun_keeps_the_name_that_a_filter_needs(ho
         assert await name_after_reconfigure(host) == "old"
     assert codes(await host.converge()) == ["foreign-map-affected"]
     assert await name_after_reconfigure(host) == "old"
+
+
+FOR_GUEST = RenameVerdict("the configuration of VM 101 uses /dev/mapper/old", is_for_guests=True)
+
+
+async def test_the_alias_of_a_removed_lun_does_not_give_a_guest_another_disk_while_the_map_is_absent(host):
+    absent = A[:-1] + "3"
+    await host.converge(lun(absent, "old"), lun(B, "b"))
+    host.obstacles[absent] = FOR_GUEST
+    assert codes(await host.converge(lun(B, "b"))) == ["prune-deferred"]
+    assert codes(await host.converge(lun(B, "old"))) == ["alias-conflict"]
+    assert (await host.names())[B] == "b"
+
+
+@pytest.mark.parametrize("name", ["b", "old"])
+async def test_a_guest_keeps_no_name_of_a_retired_lun(host, name):
+    absent = A[:-1] + "3"
+    await host.converge(lun(absent, "old"), lun(B, "b"))
+    host.obstacles[absent] = FOR_GUEST
+    assert not codes(await host.agent().converge(replace(host.desired(lun(B, name)), retired=frozenset({absent}))))
+    assert (await host.names())[B] == name

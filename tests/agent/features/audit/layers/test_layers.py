@@ -323,6 +323,15 @@ async def test_an_md_array(host, conf, owner, missing, expected):
     assert await host.faults() == expected
 
 
+@pytest.mark.parametrize(("pattern", "expected"), [("/dev/dm-*", ""), ("/dev/mapper/mpath*", "md?")])
+async def test_the_last_boot_is_no_evidence_for_an_md_member_that_has_been_renamed(host, monkeypatch, pattern, expected):
+    monkeypatch.setattr("agent.features.audit.layers.next_boot.NextBoot.came_up", lambda *_: True)
+    host.change({"sys/block/md0/dev": "9:0", "sys/block/md0/slaves/dm-0": "", "sys/block/dm-0/holders/md0": "", "dev/md0": ""})
+    host.use("md0", FSTAB_LINE.replace("mapper/data", "md0"))
+    host.change({"etc/mdadm/mdadm.conf": f"DEVICE {pattern}"})
+    assert await host.faults() == expected
+
+
 async def test_a_device_of_an_unknown_kind_is_not_checked(host):
     host.device(1, "cache", "OTHER-1", "dm-0")
     host.use("dm-1", FSTAB_LINE.replace("mapper/data", "mapper/cache"))

@@ -8,11 +8,14 @@ from functools import cached_property
 
 from agent.cluster.view.queries.unapplied import apply_detail
 from agent.cluster.view.reported_cells import ReportedCells
+from agent.edits.names.guests import NodeGuests
 from agent.edits.renames import NameChange, Renames, configured_name, map_name
 from apply.cells.audit.facts import read_facts
 from apply.cells.map_names import KeptName, MapNameFacts
 from apply.cells.multipath_map import MapDetail
 from apply.volumes.names.filters import filter_obstacle
+from apply.volumes.names.guests import guest_obstacle
+from apply.volumes.names.md_members import md_obstacle
 from apply.volumes.names.model import Obstacle, Rename, step_for_tools
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -52,6 +55,15 @@ class _Node:
         cell = self._cells.cell(self.name, AUDIT_FACTS, MapNameFacts.SUBJECT)
         return read_facts(cell, MapNameFacts).facts or MapNameFacts(cluster_tools={})
 
+    @cached_property
+    def _guests(self) -> NodeGuests:
+        return NodeGuests(self._cells, self.name)
+
+    def guest_obstacle(self, rename: Rename) -> Obstacle | None:
+        """Return why the node keeps a name for its guests, or None."""
+        disks = self._guests.disks(rename.wwid, rename.old) if self._guests.keeps_names else []
+        return guest_obstacle(rename, disks) if disks else None
+
     @property
     def checks_cluster_files(self) -> bool:
         """Whether the node's agent knows of Pacemaker, SBD and LVM's filters."""
@@ -72,8 +84,9 @@ class _Node:
 
     def obstacles(self, wwid: str, new_name: str) -> list[Obstacle]:
         """Return why a map would not get a new name. An empty step stands for the general advice."""
-        by_filter = self._filter_obstacle(Rename(wwid, map_name(self.maps, wwid), new_name))
-        obstacles = [by_filter] if by_filter else []
+        rename = Rename(wwid, map_name(self.maps, wwid), new_name)
+        by_md = md_obstacle(rename, self._facts.md_listings.get(wwid, ()))
+        obstacles = [obstacle for obstacle in (self.guest_obstacle(rename), by_md, self._filter_obstacle(rename)) if obstacle]
         kept = self.kept.get(wwid) if wwid not in self._facts.obstacles else None
         # The step of a kept name is for an earlier rename, and the facts are newer.
         if not (kept and kept.step) and (reason := self.obstacle(wwid)):
@@ -104,6 +117,8 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
             reason = "; ".join(obstacle.reason for obstacle in node.obstacles(holder, next_name))
         if not reason and not next_name and node.uses(holder):
             reason = f"it is in use ({abbreviate_list(node.uses(holder), 3)})"
+        if not reason and (by_guest := node.guest_obstacle(Rename(holder, change.new, next_name))):
+            reason = by_guest.reason
         if reason:
             message = f"the name {change.new!r} would mean two disks: on {node.name}, the map of {holder} keeps it, because {reason}"
             hint = f"Choose another alias, or first rename or remove the old LUN and wait until {node.name} has released the name"

@@ -1,0 +1,78 @@
+"""The search for the names of maps in the settings of other programs. All calls block.
+
+Such a program may show no use of the map now, and still needs the name at its next start. The files contain passwords, so only the file
+and the device leave this module.
+"""
+
+import posixpath
+import re
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from apply.host.kernel.files import KernelFiles
+from apply.volumes.names.model import ClusterTool
+from apply.volumes.pacemaker import CIB, SBD_FILES, cib_parameters, sbd_settings
+
+NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
+_REMARKS = ("description", "comment")
+"""The parameters of a Pacemaker resource that have no effect."""
+_HASH_COMMENT = re.compile("#.*")
+_DRBD_INCLUDE = re.compile(r'\binclude\s+"([^"\0]+)"')
+_LIO_DEVICE = re.compile(r'"dev"\s*:\s*"([^"]*)"')
+_XML_COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
+
+
+class WrittenName(NamedTuple):
+    """A path in /dev that has a map's name, and the description of the file that contains it."""
+
+    path: str
+    file: str
+    tool: ClusterTool | None
+
+
+class _Settings(NamedTuple):
+    patterns: tuple[str, ...]
+    read: Callable[[KernelFiles, str], str]
+    """Returns the text of one file that has an effect."""
+    tool: ClusterTool | None = None
+    title: str = ""
+    """The description to use instead of the file's path."""
+
+
+def _pacemaker(files: KernelFiles, _: str) -> str:
+    return " ".join(value for name, value in cib_parameters(files) if name not in _REMARKS)
+
+
+def _drbd(files: KernelFiles, file: str) -> str:
+    return _HASH_COMMENT.sub("", files.text(file))
+
+
+def _lio(files: KernelFiles, file: str) -> str:
+    return " ".join(_LIO_DEVICE.findall(files.text(file)))
+
+
+def _libvirt_pool(files: KernelFiles, file: str) -> str:
+    return _XML_COMMENT.sub("", files.text(file))
+
+
+def _drbd_includes(files: KernelFiles) -> Iterator[str]:
+    for file in ("etc/drbd.conf", *files.matching("etc/drbd.d/*.res")):
+        for pattern in _DRBD_INCLUDE.findall(_drbd(files, file)):
+            yield posixpath.normpath(posixpath.join("/", posixpath.dirname(file), pattern)).lstrip("/")
+
+
+def written_names(files: KernelFiles) -> list[WrittenName]:
+    """Return the names in all known files. `files` records those that cannot be read."""
+    programs = (
+        _Settings((CIB,), _pacemaker, ClusterTool.PACEMAKER, "Pacemaker's configuration"),
+        _Settings(SBD_FILES, sbd_settings, ClusterTool.SBD),
+        _Settings(("etc/drbd.conf", "etc/drbd.d/*.res", *_drbd_includes(files)), _drbd),
+        _Settings(("etc/rtslib-fb-target/saveconfig.json", "etc/target/saveconfig.json"), _lio),
+        _Settings(("etc/libvirt/storage/*.xml",), _libvirt_pool),
+    )
+    names = []
+    for settings in programs:
+        for file in sorted({file for pattern in settings.patterns for file in files.matching(pattern)}):
+            paths = NAMED_DEVICE.findall(settings.read(files, file))
+            names += [WrittenName(path, settings.title or f"/{file}", settings.tool) for path in paths]
+    return names
