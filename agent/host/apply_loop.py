@@ -46,7 +46,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
-from store.document import OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
+from store.document import DEFAULTS, OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
@@ -428,6 +428,7 @@ class ApplyLoop:
             retiring=frozenset(task.wwid for task in retirements) - model.enabled_wwids,
             dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
             retired=self._state.tasks.retired | self._state.tasks.retiring,
+            contested=contested_wwids(config),
         )
 
 
@@ -447,6 +448,14 @@ def retained_wwids(config: ConfigView) -> dict[str, str]:
     conflicting = [key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)]
     reasons.update(dict.fromkeys(conflicting, "its configuration is in conflict"))
     return reasons
+
+
+def contested_wwids(config: ConfigView) -> frozenset[str]:
+    """Return the LUNs whose queueing an open conflict may decide. A LUN's own value takes precedence over the shared sections."""
+    contested = {key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)}
+    if DEFAULTS in config.conflicts or OVERRIDES in config.conflicts:
+        contested.update(wwid for wwid, lun in config.model.luns.items() if "no_path_retry" not in lun.options)
+    return frozenset(contested)
 
 
 def _for_admins(outcome: ApplyOutcome, config: ConfigView, owners: FileOwners) -> ApplyOutcome:

@@ -43,6 +43,7 @@ class Attempt:
     - `unmanaged_names`: the names that the managed files have preserved so far for maps that were never configured.
     - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
     - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
+    - `longer_queueing`: the note about each LUN that retains its `no_path_retry` because of a conflict, by WWID.
     - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
     - `is_in_effect`: multipathd was verified with the desired files, which stay even if a setting or a LUN has an error.
     - `sacrificed`: the maps that a forced apply may damage.
@@ -62,6 +63,7 @@ class Attempt:
     journal: Journal | None = None
     before: DaemonSnapshot | None = None
     queueing: Mapping[str, str] = field(default_factory=dict)
+    longer_queueing: Mapping[str, Finding] = field(default_factory=dict)
     restart_pid: int = 0
     prunable: tuple[str, ...] = ()
     added: tuple[str, ...] = ()
@@ -302,10 +304,11 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
     """Return the preview of an attempt that has been planned and checked. `refused` are the errors of those checks."""
     live, names, rendered = attempt.before, attempt.names, attempt.desired.rendered
     present, visible = (live.names, live.lun_paths) if live is not None else ({}, {})
+    name_notes = [item.to_finding() for item in (attempt.kept or {}).values()]
     return ApplyPreview(
         append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
         disable=attempt.prunable,
-        deferred=(*attempt.postponed, *attempt.deferred_map_errors, *(item.to_finding() for item in (attempt.kept or {}).values())),
+        deferred=(*attempt.postponed, *attempt.deferred_map_errors, *name_notes, *attempt.longer_queueing.values()),
         renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present and item.new},
         made=tuple(wwid for wwid in sorted(attempt.expected_names) if wwid in visible and wwid not in present),
         released=tuple(wwid for wwid in attempt.prunable if wwid in present and not attempt.desired.find_multipaths.maps_every_lun),
@@ -313,7 +316,7 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns}
         | attempt.retiring_names,
-        main=attempt.main if attempt.retained_names or attempt.retiring_names or attempt.kept else None,
+        main=attempt.main if attempt.retained_names or attempt.retiring_names or attempt.kept or attempt.longer_queueing else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
         unchanged_files=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
         overrides=attempt.saved.get(OVERRIDES_DROP_IN),

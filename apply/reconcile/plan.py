@@ -49,6 +49,7 @@ class DesiredState:
     - `retiring`: the LUNs that a task is removing from this host. Their lines and sections stay, and no error reports that.
     - `dead`: the retiring LUNs whose queueing must stay off once it is off.
     - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
+    - `contested`: the LUNs whose `no_path_retry` an open conflict may decide.
     - `deferred_maps`: the configured LUNs that must not enter the allow-list yet, each with the error that says why.
     """
 
@@ -66,6 +67,7 @@ class DesiredState:
     retiring: frozenset[str] = frozenset()
     dead: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
+    contested: frozenset[str] = frozenset()
     deferred_maps: Mapping[str, Finding] = field(default_factory=dict)
 
     @property

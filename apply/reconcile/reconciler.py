@@ -80,7 +80,7 @@ from apply.reconcile.plan import (
 from apply.reconcile.preflight import add_unverified_aliases, friendly_name_errors, legacy_refusal, preflight_errors, with_names_in_use
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
-from apply.reconcile.unmanaged_maps import preserve_unmanaged_maps, preserved_names, with_preserved_names
+from apply.reconcile.unmanaged_maps import names_in_use, preserve_unmanaged_maps, preserved_names, with_preserved_names
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
 from store.codes.finding import Finding
 from store.codes.host import (
@@ -101,7 +101,7 @@ from store.threads import run_in_thread, run_uninterrupted
 SIDE_EFFECT_SECONDS = 900.0
 """How long the side effects of an apply stay among the notes, unless an admin applies again."""
 MAX_NAME_NOTES = 10
-"""The number of kept names that get a note. Each note repeats a long hint, and all must fit into one cell."""
+"""The number of kept names, and of kept queueing times, that get a note. Each note repeats a long hint, and all must fit into one cell."""
 
 
 class Reconciler:
@@ -276,6 +276,7 @@ class Reconciler:
         before = attempt.records.outcome.notes if attempt.records.outcome else ()
         notes = list(find_multipaths_notes(attempt.desired, self._daemon.last or attempt.before))
         notes += [item.to_finding() for item in islice(outcome.kept.values(), MAX_NAME_NOTES)]
+        notes += islice(attempt.longer_queueing.values(), MAX_NAME_NOTES)
         # Most hosts have some value for all their LUNs, which is worth no permanent note.
         notes += local_value_findings(value for value in outcome.local_values if value.wwids)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *merge_error_history(notes, before, self._clock(), counted=False)))
@@ -313,6 +314,7 @@ class Reconciler:
         elif attempt.before is not None:
             await self._defer_new_maps(attempt, attempt.before)
             name_errors = await self._protect_names(attempt, attempt.before, copy(self._names))  # a preview must not move the timers
+            await self._keep_longer_queueing(attempt, attempt.before)
             refused = await self._checkers.errors(attempt) or await self._preflight(attempt, attempt.before) or name_errors
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
@@ -381,9 +383,10 @@ class Reconciler:
         await self._defer_new_maps(attempt, live)
         is_written = await self._is_written(attempt)
         name_errors = [] if is_written else await self._protect_names(attempt, live, self._names)
+        await self._keep_longer_queueing(attempt, live)
         if lost := await self._retain_queueing(attempt, live):
             return self._postponed(attempt, lost)
-        if attempt.kept or attempt.queueing:  # both have changed the desired files
+        if attempt.kept or attempt.queueing or attempt.longer_queueing:  # all have changed the desired files
             is_written = await self._is_written(attempt)
         needs_preflight = bool(attempt.kept) or not is_written
         if needs_preflight and (refusals := await self._preflight(attempt, live) or name_errors):
@@ -412,6 +415,18 @@ class Reconciler:
         present = await run_in_thread(self._dropins.installed_bytes)
         attempt.desired = ignore_header_changes(desired, present, attempt.records)
         attempt.plan = make_plan(attempt.desired, present, await run_in_thread(read_allow_list, self._paths.wwids), attempt.records)
+
+    async def _keep_longer_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> None:
+        """Retain `no_path_retry` for the maps in use whose queueing the winner of an open conflict would shorten."""
+        if not attempt.desired.contested or not attempt.plan.has_changes:
+            return
+        values = await run_in_thread(queued_io.shortened_by_conflict, attempt, live, self._paths)
+        used = await names_in_use({wwid: live.names[wwid] for wwid in values}, self._in_use)
+        attempt.longer_queueing = {wwid: queued_io.kept_queueing_note(wwid, name, values[wwid], use) for wwid, (name, use) in used.items()}
+        if used:
+            rendered = attempt.desired.rendered
+            retained = queued_io.with_retained_queueing(rendered.main, {wwid: values[wwid] for wwid in used})
+            await self._plan_again(attempt, replace(attempt.desired, rendered=rendered.with_main(retained)))
 
     async def _retain_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Retain `no_path_retry` for LUNs with queued I/O. Return errors for the maps that the managed file cannot protect.

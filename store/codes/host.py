@@ -180,6 +180,13 @@ NAME_NEEDED = APPLY_CODES.warning(
     "To complete the rename instead, follow the step in `pathmesh apply` on that node",
     no_incident=True,
 )
+QUEUEING_KEPT = APPLY_CODES.info(
+    "queueing-kept",
+    "a map in use keeps its longer queueing while a conflict is open",
+    "eine verwendete Map behält ihr längeres Queueing, solange ein Konflikt offen ist",
+    "Run `pathmesh conflicts`, and resolve the conflict. The version that you choose then applies",
+    not_in_effect=True,
+)
 KEY_REGISTERED = APPLY_CODES.error(
     "key-registered",
     "the change would replace or remove a registered reservation key",

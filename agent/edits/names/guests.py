@@ -43,9 +43,8 @@ class NodeGuests:
 
 def takes_a_name(renames: Renames, cells: ReportedCells) -> bool:
     """Return whether a map may lose its name on a node that manages its host."""
-    return any(
-        _present_name(renames, change, node) not in ("", change.new) for node in _managing(renames, cells) for change in renames.changes
-    )
+    nodes = _managing(renames, cells)
+    return any(_present_name(renames, change, node) not in ("", change.new) for node in nodes for change in renames.changes)
 
 
 def guest_errors(renames: Renames, cells: ReportedCells, fresh: Collection[str]) -> list[Finding]:

@@ -3,22 +3,28 @@
 `reconfigure` may rebuild the table of a map that has no path left, using the configured queueing. If nothing sets `no_path_retry`
 any more, all queued I/O fails at that moment. Such a LUN therefore keeps the option until a path serves I/O again.
 
-A rollback is no decision of an admin, so it does not shorten the queueing of such a map either.
+A rollback is no decision of an admin, so it does not shorten the queueing of such a map either. Nor is the winner of a
+conflict, so a map in use keeps its longer queueing until an admin has resolved the conflict, even while all its paths work.
 """
 
+import math
 from collections.abc import Mapping
 from dataclasses import replace
 
 from apply.files.header import strip_header, with_header
+from apply.files.host_paths import HostPaths
 from apply.files.main_file import MainFile, lun_section_text
-from apply.files.render import RenderedFile
+from apply.files.render import RenderedFile, rendered_text
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.disabled_queueing import queueing_settings
+from apply.reconcile.names.prediction import NextMaps
+from apply.syntax.effective_value import array_settings
 from apply.syntax.reader import Statement
 from store.codes.finding import Finding
-from store.codes.host import WAITING_IO
+from store.codes.host import QUEUEING_KEPT, WAITING_IO
 from store.codes.table import hint_for
 
 _OPTION = "no_path_retry"
@@ -63,6 +69,39 @@ def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFil
     """Return the main file with these `no_path_retry` values retained. A LUN without a section does not get one."""
     retained = {wwid: {**main.luns[wwid], _OPTION: value} for wwid, value in values.items() if wwid in main.luns}
     return replace(main, luns={**main.luns, **retained})
+
+
+def shortened_by_conflict(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
+    """Return the contested maps that the desired files would let fail sooner, each with its present `no_path_retry`. This call blocks."""
+    rendered = attempt.desired.rendered
+    texts = [{name: rendered_text(file) for name, file in files.items()} for files in (attempt.saved, rendered.files)]
+    now, later = (NextMaps(live, paths.texts_with(managed), paths) for managed in texts)
+    shortened = {}
+    for wwid in sorted(attempt.desired.contested.intersection(live.maps, rendered.main.luns)):
+        value = _retries(now.settings(wwid))
+        # multipathd does not show the built-in value that applies once the array's line has left the overrides.
+        had_line = _OPTION in array_settings(attempt.saved_overrides, *live.array_of(wwid))
+        has_line = _OPTION in array_settings(rendered.overrides, *live.array_of(wwid))
+        is_unknown = had_line and not has_line and _OPTION not in {*rendered.main.luns[wwid], *rendered.main.overrides}
+        if _length(value) > (0 if is_unknown else _length(_retries(later.settings(wwid)))):
+            shortened[wwid] = value
+    return shortened
+
+
+def kept_queueing_note(wwid: str, name: str, value: str, use: str) -> Finding:
+    """Return the note about a map of `shortened_by_conflict` that keeps its value."""
+    message = f"the map {name} keeps no-path-retry {value} until the conflict is resolved, because it is in use: {use}"
+    return Finding(QUEUEING_KEPT, message, ids=(wwid,))
+
+
+def _retries(settings: Mapping[str, str]) -> str:
+    return settings.get(_OPTION) or ("queue" if "queue_if_no_path" in settings.get("features", "") else "fail")
+
+
+def _length(retries: str) -> float:
+    if retries == "queue":
+        return math.inf
+    return int(retries) if retries.isdecimal() else 0
 
 
 def queueing_lost_by_rollback(live: DaemonSnapshot, present: Statement, restored: Statement) -> dict[str, str]:

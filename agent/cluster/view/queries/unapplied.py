@@ -9,7 +9,7 @@ from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.options.multipath import PER_MAP
 from store.codes.finding import Finding, Subject, finding
-from store.codes.host import PRUNE_DEFERRED
+from store.codes.host import PRUNE_DEFERRED, QUEUEING_KEPT
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 
@@ -72,6 +72,9 @@ def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
         yield kept.to_finding()
     if removal := postponed_removals(view, node).get(wwid):
         yield removal
+    for note in apply_detail(view, node).notes:
+        if note.code == QUEUEING_KEPT and note.wwid == wwid:
+            yield finding(QUEUEING_KEPT, note.message)
     yield from local_value_findings(local_values_of(view, node, wwid))
 
 

@@ -1,0 +1,61 @@
+"""The queueing of a map in use during a conflict, on two complete agents in virtual time."""
+
+import json
+
+import pytest
+
+from agent.base.settings.schema import STANDALONE_FILE
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+
+pytestmark = pytest.mark.slow
+
+A = "3600140500000000a0000000000000001"
+LUN = f"""[[lun]]
+wwid = "{A}"
+vendor = "LAB"
+product = "SAN"
+rev = "1"
+size_bytes = 67108864
+mount = "/srv"
+[[lun.path]]
+dev = "sda"
+hcil = "0:0:0:0"
+"""
+
+
+def nodes_that_keep(node):
+    findings = json.loads(node.run("lun", "show", A, "--json", check=False).stdout)["health"]["findings"]
+    return [name for finding in findings if finding["code"] == "queueing-kept" for name in finding["nodes"]]
+
+
+def test_a_conflict_shortens_no_queueing_but_an_admin_still_can():
+    with virtual_nodes(2) as cluster:
+        n1, n2 = cluster.nodes
+        for node in cluster.nodes:
+            node.luns.write_text(LUN)
+            node._settings.simulated_root.mkdir(exist_ok=True)
+            (node._settings.simulated_root / STANDALONE_FILE).touch()
+
+        def conflict(*section):
+            cluster.isolate("n2")
+            n2.run(*section, "no-path-retry=120")
+            for retries in (3, 4, 5):  # the side with more changes wins
+                n1.run(*section, f"no-path-retry={retries}")
+            cluster.wait(10)
+            cluster.isolate(None)
+            cluster.wait(40)
+
+        with cluster.running():
+            n1.run("lun", "add", A, "--alias", "db")
+            cluster.wait(10)
+            conflict("defaults", "set")
+            assert nodes_that_keep(n1) == ["n2"]
+            n1.run("lun", "set", "db", "no-path-retry=fail")
+            cluster.wait(10)
+            assert nodes_that_keep(n1) == []
+
+            conflict("lun", "set", "db")
+            assert nodes_that_keep(n1) == ["n2"] and "no_path_retry 120" in n2.ask_host("show config").replace('"', "")
+            n1.run("resolve", "db", "--value", "-", stdin="alias db\nno-path-retry 5\n")
+            cluster.wait(10)
+            assert nodes_that_keep(n1) == [] and "no_path_retry 120" not in n2.ask_host("show config").replace('"', "")

@@ -1,0 +1,68 @@
+"""The queueing of maps in use while a conflict is open."""
+
+from dataclasses import replace
+
+import pytest
+
+from apply.cells.apply_outcome import ApplyState
+from apply.config.model import Lun, Model
+from apply.files.render import render_drop_ins
+from apply.reconcile.plan import DesiredState
+
+pytestmark = pytest.mark.anyio
+
+A = "360014050000000000000000000000001"
+ARRAY = 'devices {\n\tdevice {\n\t\tvendor "LAB"\n\t\tproduct "SAN"\n\t\tno_path_retry 120\n\t}\n}\n'
+
+
+@pytest.fixture
+async def host(old_host):
+    old_host.visible(A)
+    async with old_host.running():
+        yield old_host
+
+
+def state(own=None, defaults=None, overrides="", *, contested=()):
+    lun = Lun(A, alias="db", options={"no_path_retry": own} if own else {})
+    model = Model(defaults={"no_path_retry": defaults} if defaults else {}, luns={A: lun}, overrides=overrides, empty=False)
+    rendered = render_drop_ins(model, digest="d", tools_version=(0, 9, 4))
+    return DesiredState("d", rendered, model.enabled_wwids, may_remove=True, contested=frozenset(contested))
+
+
+async def apply(host, desired):
+    """Return the LUN's own value in multipathd, and whether the outcome has the note."""
+    agent = host.agent()
+    outcome = await agent.converge(desired)
+    assert outcome.state is ApplyState.IN_SYNC
+    return agent.last_snapshot.luns[A].get("no_path_retry"), "queueing-kept" in [note.code for note in outcome.notes]
+
+
+@pytest.mark.parametrize(
+    ("before", "winner", "value"),
+    [
+        ({"own": "120"}, {}, "120"),
+        ({"own": "120"}, {"own": "12"}, "120"),
+        ({"own": "120"}, {"own": "fail"}, "120"),
+        ({"own": "queue"}, {"own": "120"}, "queue"),
+        ({"defaults": "120"}, {"defaults": "5"}, "120"),
+        ({"overrides": ARRAY}, {}, "120"),
+    ],
+)
+async def test_a_map_in_use_keeps_its_longer_queueing_until_the_conflict_ends(host, before, winner, value):
+    await apply(host, state(**before))
+    host.used[A] = "open 1 times"
+    contested = state(**winner, contested=[A])
+    assert "queueing-kept" in [note.code for note in (await host.agent().preview(contested)).deferred]
+    assert await apply(host, contested) == (value, True)
+    host.asked.clear()
+    assert await apply(host, contested) == (value, True) and host.reconfigures == 0
+    assert await apply(host, replace(contested, contested=frozenset())) == (winner.get("own"), False)
+
+
+@pytest.mark.parametrize(
+    ("winner", "use"), [({"own": "5"}, ""), ({"own": "queue"}, "open"), ({"own": "1000"}, "open"), ({"defaults": "120"}, "open")]
+)
+async def test_the_winner_applies_to_an_unused_map_and_if_it_shortens_nothing(host, winner, use):
+    await apply(host, state(own="120"))
+    host.used[A] = use
+    assert await apply(host, state(**winner, contested=[A])) == (winner.get("own"), False)
