@@ -39,7 +39,7 @@ from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.resize_inspection import inspect_with_resize_risks
 from apply.tasks.retire.stale_paths import stale_path_errors
-from apply.volumes.direct_use import direct_use, paths_used_by_kernel
+from apply.volumes.direct_use import direct_use, open_paths, paths_used_by_kernel
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from apply.volumes.names.obstacles import HostRenameCheck
 from store.codes.finding import Finding
@@ -114,6 +114,7 @@ class HostAccess:
             facts=self.sysfs,
             sizes=_sysfs_of(self.guarded_root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
             direct_use=partial(direct_use, root=self.guarded_root),
+            open_paths=partial(open_paths, root=self.guarded_root),
             stale_paths=self._stale_path_errors,
         )
 

@@ -106,7 +106,7 @@ class AllowListOwnership:
         )
 
     async def withdraw(self, wwids: Collection[str]) -> None:
-        """Remove newly added lines whose LUNs will get no drop-in. This is best effort and needs no free disk space."""
+        """Remove managed lines whose LUNs will get no drop-in, or no map yet. This is best effort and needs no free disk space."""
         with contextlib.suppress(PathmeshError):
             await disable(self._path, wwids)
             await self._store.update_ownership({}, wwids)

@@ -42,6 +42,7 @@ class Attempt:
     - `retained_names`: the name and user of each map in use whose LUN is no longer configured, by WWID.
     - `unmanaged_names`: the names that the managed files have preserved so far for maps that were never configured.
     - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
+    - `lines_to_withdraw`: the deferred maps whose managed lines must leave the allow-list before a `reconfigure`.
     - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
     - `longer_queueing`: the note about each LUN that retains its `no_path_retry` because of a conflict, by WWID.
     - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
@@ -64,6 +65,7 @@ class Attempt:
     before: DaemonSnapshot | None = None
     queueing: Mapping[str, str] = field(default_factory=dict)
     longer_queueing: Mapping[str, Finding] = field(default_factory=dict)
+    lines_to_withdraw: tuple[str, ...] = ()
     restart_pid: int = 0
     prunable: tuple[str, ...] = ()
     added: tuple[str, ...] = ()

@@ -30,6 +30,8 @@ class ReconcileHost:
     facts: PathFacts = field(default_factory=NoFacts)
     sizes: KernelSizes | None = None
     direct_use: DirectUse | None = None
+    open_paths: MapCheck | None = None
+    """The check for users of path devices. It precedes the `map_checks`, and also covers LUNs that are in the allow-list."""
     map_checks: Sequence[MapCheck] = ()
     """The sources of reasons to defer the new map of a LUN. The first reason counts."""
     stale_paths: StalePathCheck | None = None

@@ -93,6 +93,7 @@ from store.codes.host import (
     WRITE_FAILED,
     WWID_CREATE_FAILED,
 )
+from store.document import keys_not_in
 from store.errors import MonitorModeError, PathmeshError
 from store.failpoints import failpoint
 from store.kv import Records
@@ -151,7 +152,9 @@ class Reconciler:
             host.arriving,
         )
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
-        self._missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.map_checks, host.node)
+        self._open_paths = host.open_paths
+        map_checks = [host.open_paths, *host.map_checks] if host.open_paths else host.map_checks
+        self._missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, map_checks, host.node)
         self._transaction = ApplyTransaction(
             paths,
             self._store,
@@ -400,8 +403,22 @@ class Reconciler:
         return await self._transaction.write(attempt)
 
     async def _defer_new_maps(self, attempt: Attempt, live: DaemonSnapshot) -> None:
-        if deferred := await self._missing.deferred(attempt.plan.append, live):
+        deferred = await self._missing.deferred(attempt.plan.append, live)
+        if opened := await self._allowed_with_open_paths(attempt, live):
+            attempt.lines_to_withdraw = tuple(opened)
+            deferred |= opened
+        if deferred:
             await self._plan_again(attempt, replace(attempt.desired, deferred_maps=deferred))
+
+    async def _allowed_with_open_paths(self, attempt: Attempt, live: DaemonSnapshot) -> dict[str, Finding]:
+        """Return the LUNs that must leave the allow-list, because a `reconfigure` would create their missing maps beside an open path."""
+        if self._open_paths is None or attempt.desired.find_multipaths.host_decides:
+            return {}
+        missing = keys_not_in(attempt.names, live.maps).difference(attempt.plan.append)
+        opened = await self._missing.deferred([wwid for wwid in missing if wwid in attempt.records.owned], live, self._open_paths)
+        # A LUN without a map is in use only if the next boot needs it, and that boot needs the line.
+        needed = await names_in_use({wwid: attempt.names[wwid] for wwid in opened}, self._in_use)
+        return {wwid: error for wwid, error in opened.items() if wwid not in needed}
 
     async def _protect_names(self, attempt: Attempt, live: DaemonSnapshot, keeper: NameKeeper) -> list[Finding]:
         """Extend the attempt so that no map loses a name that it needs. Return errors for the names that no file can protect."""

@@ -176,6 +176,9 @@ class ReconcileSteps:
         present = {wwid: state.name for wwid, state in states.maps.items()}
         if errors := await self.names.last_check(attempt, present, installed):
             raise NamesAtRisk(errors)
+        if attempt.lines_to_withdraw:
+            await self.ownership.withdraw(attempt.lines_to_withdraw)
+            attempt.lines_to_withdraw = ()
         attempt.has_reconfigured = True
         await self.daemon.reconfigure()
 

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+import pytest
+
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import WWIDS, Node, begin, make_cluster, wait_in_sync
 from scripts.hostlab.san import lun
@@ -142,3 +144,29 @@ def test_a_blacklist_of_the_map_is_refused_and_a_local_one_is_overridden(guests:
         assert done.code != 0 and "devnode" in done.err, done
         assert OTHER in n1.maps()
         disk.check("a refused blacklist")
+
+
+@pytest.mark.nightly
+def test_no_map_is_created_beside_an_open_path(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+    with guests("n1") as nodes:
+        (n1,) = nodes
+        n1.san.up(2)
+        begin(nodes, ("lun", "add", OTHER, "--alias", "other"))
+        device = n1.san.paths(ROOT)[0].device
+
+        def defers(alias: str, *commands: tuple[str, ...]) -> None:
+            pid = n1.guest.start(["sh", "-c", f"exec sleep 600 < /dev/{device}"], "/tmp/holder.log")
+            wait_for("the path device is open", lambda: n1.guest.read(f"/proc/{pid}/comm") == "sleep\n")
+            for command in (*commands, ("lun", "set", OTHER, f"alias={alias}")):
+                n1.run(*command)
+            wait_for("the other change is applied", lambda: n1.maps().get(OTHER) == alias, 30)
+            answer = n1.run("apply", "--now", check=False)
+            assert f"{device} is opened by sleep" in " ".join((answer.out + answer.err).split()) and ROOT not in n1.maps()
+            n1.guest.run(f"kill {pid}")
+            wait_for("the path device is closed", lambda: n1.guest.run(f"test -e /proc/{pid}/fd/0", check=False).code != 0)
+            n1.run("apply", "--now")
+            assert n1.maps()[ROOT] == "db"
+
+        defers("first", ("lun", "add", ROOT, "--alias", "db"))
+        wait_for("the map is removed", lambda: n1.guest.run("multipathd del map db", check=False).code == 0)
+        defers("second")

@@ -10,6 +10,7 @@ from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
+from apply.volumes.direct_use import STOP_USING
 from apply.volumes.names.model import Obstacle
 from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
@@ -31,11 +32,14 @@ class MissingMaps:
         self._checks = checks
         self._node = node
 
-    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot) -> dict[str, Finding]:
-        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID."""
+    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot, only: MapCheck | None = None) -> dict[str, Finding]:
+        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID.
+
+        `only` is a check to ask instead of all.
+        """
         disks = {wwid: live.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in live.lun_paths and wwid not in live.maps}
         errors = {}
-        for check in self._checks:
+        for check in [only] if only else self._checks:
             remaining = {wwid: devices for wwid, devices in disks.items() if wwid not in errors}
             if not remaining:
                 break
@@ -62,7 +66,7 @@ class MissingMaps:
             if wwid in snapshot.maps or wwid in skipped or not paths:
                 continue
             if self._direct_use is not None and (use := await self._direct_use(paths)):
-                skipped[wwid] = self._skipped(wwid, use, "Stop using the path device directly")
+                skipped[wwid] = self._skipped(wwid, use, STOP_USING)
             elif wwid in stale:
                 skipped[wwid] = stale[wwid]
             elif sizes_differ(paths):

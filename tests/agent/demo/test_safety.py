@@ -49,6 +49,7 @@ def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
     guards, paths = access.reconcile_host(), access.paths
     assert isinstance(guards.in_use, StackUsageCheck) and not access.has_tools
     roots = [access.sysfs.root, access.task_host.root, guards.in_use.root, guards.sizes.root, guards.direct_use.keywords["root"]]
+    roots.append(guards.open_paths.keywords["root"])
     assert all(path.is_relative_to(directory) for path in (*roots, paths.mapper, paths.sysfs, paths.root, paths.main_conf))
     assert paths.machine_id.is_relative_to(directory)
     assert access.notes() == ()

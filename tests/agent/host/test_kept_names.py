@@ -294,7 +294,16 @@ def test_a_guest_refuses_a_rename_and_its_silent_node_keeps_the_name(cluster):
     write_on_host(n2, "etc/libvirt/qemu/billing.xml", domain.format(link))
     n2.run("apply", "--now")
     assert name_on(n2) == "books"
-    n1.run("lun", "set", "books", "alias=journal")
+    edit = ask(n1, "lun", "set", "books", "alias=journal")["edit"]
+    assert rollout(cluster) == APPLIED
+
+    write_on_host(n2, "etc/libvirt/qemu/billing.xml", domain.format("/dev/mapper/journal"))
+    refusal = n1.run("config", "revert", edit, check=False)
+    assert refusal.returncode == 1 and "billing" in refusal.stderr
+    for node in cluster.nodes:
+        node.luns.write_text(re.sub(r'(hcil = "\d:0:0:0")', r'\1\nstate = "faulty"', node.luns.read_text()))
+    cluster.wait(30)
+    n1.run("lun", "retire", A, "--dead", "--yes", "--no-wait", "--lose-queued-writes")
 
 
 def test_a_dry_run_knows_the_device_lines_of_mdadm(cluster):

@@ -32,6 +32,7 @@ class OldHost(SimulatedHost):
         self.filtered: dict[str, RenameVerdict] = {}
         """The verdicts that a quick check does not find."""
         self.map_obstacles: dict[str, Obstacle] = {}
+        self.opened: dict[str, Obstacle] = {}
         self.renamed: list[tuple[str, str]] = []
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
@@ -55,6 +56,9 @@ class OldHost(SimulatedHost):
     async def check_new_maps(self, disks):
         return {wwid: self.map_obstacles[wwid] for wwid in disks if wwid in self.map_obstacles}
 
+    async def open_paths(self, disks):
+        return {wwid: self.opened[wwid] for wwid in disks if wwid in self.opened}
+
     async def verdicts(self, renames):
         """Return the `obstacles`. This makes the host its own check of renames."""
         filtered = {rename.wwid: self.filtered[rename.wwid] for rename in renames if rename.wwid in self.filtered and not rename.is_quick}
@@ -74,6 +78,7 @@ class OldHost(SimulatedHost):
             host=ReconcileHost(
                 in_use=self,
                 renames=self,
+                open_paths=self.open_paths,
                 map_checks=[self.check_new_maps],
                 on_rename=lambda rename: self.renamed.append((rename.old, rename.new)),
             ),

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from apply.host.sysfs import Sysfs
-from apply.volumes.direct_use import direct_use
+from apply.volumes.direct_use import direct_use, open_paths
+from tests.apply.volumes.device_uses import USES, WWID, LunHost
 from tests.apply.volumes.disk_host import DiskHost
 
 pytestmark = pytest.mark.anyio
@@ -52,3 +53,22 @@ def test_disks_that_multipathd_does_not_list_are_read_each_time(root: Path) -> N
     assert sysfs.disks_except({"sda"}) == {"sdb": "36001"}
     (root / "sys/block/sdb/device/wwid").write_text("naa.6002\n")
     assert sysfs.disks_except({"sda"}) == {"sdb": "36002"}
+
+
+@pytest.mark.parametrize("dev", ["sdb", "sdb1"])
+@pytest.mark.parametrize("kind", USES)
+async def test_only_a_use_beside_which_the_kernel_allows_a_map_defers_it(tmp_path: Path, kind: str, dev: str) -> None:
+    host = LunHost(tmp_path)
+    assert await open_paths({WWID: ["sdb"]}, tmp_path) == {}
+    host.use(kind, dev)
+    assert bool(await open_paths({WWID: ["sdb"]}, tmp_path)) == (kind in ("open", "loop", "lio", "nvme target"))
+
+
+async def test_an_open_path_names_its_program_unless_another_path_is_mounted(tmp_path: Path) -> None:
+    host = DiskHost(tmp_path)
+    host.disks("sda sdb sdc")
+    host.process(7, "dd", "sdb")
+    disks = {"1": ["sda", "sdb"], "2": ["sdc"]}
+    assert {wwid: item.reason for wwid, item in (await open_paths(disks, tmp_path)).items()} == {"1": "sdb is opened by dd"}
+    host.write("proc/self/mountinfo", "36 1 8:0 / / rw - ext4 /dev/sda rw")
+    assert await open_paths(disks, tmp_path) == {}

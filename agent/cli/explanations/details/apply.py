@@ -53,8 +53,9 @@ DETAILS: Mapping[str, str] = {
         "too while a running unit is bound to a path device of a new LUN, because the map would stop that unit."
     ),
     "wwid-create-failed": (
-        "The next change creates the map too. Pathmesh requests no map for a LUN whose path device is in use, but a reload of "
-        "multipathd creates it even if a program has opened the path. Stop that program first."
+        "The next change creates the map too. While a program has a path device open, the LUN stays out of the allow-list, and the "
+        "rest of the configuration applies. The node adds it within five minutes after the program has ended. A reload of multipathd "
+        "still creates the map if the host's own line or `find_multipaths` allows the LUN, or if the next boot needs its line."
     ),
     "map-differs": (
         "Each node compares its maps once a minute, and the apply still counts as successful. A map loses its queueing if multipathd "

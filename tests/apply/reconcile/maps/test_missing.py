@@ -1,9 +1,12 @@
 """Applies on a simulated multipathd, while a LUN must not get its map."""
 
+from dataclasses import replace
+
 import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
+from apply.files.find_multipaths import FindMultipaths
 from apply.volumes.names.model import Obstacle
 
 pytestmark = pytest.mark.anyio
@@ -46,3 +49,37 @@ async def test_an_existing_map_is_not_deferred_and_a_removed_one_is_not_added(ho
     await host.client.ask("del map a")
     [error] = (await host.converge(*LUNS, force=True)).errors
     assert OBSTACLE.reason in error.message and await host.names() == {B: "b"}
+
+
+async def test_a_reconfigure_creates_no_map_beside_an_open_path(host):
+    host.opened = {A: OBSTACLE}
+    await host.converge(*LUNS)
+    assert await host.names() == {B: "b"}
+    host.opened = {}
+    await host.converge(*LUNS)
+
+    await host.client.ask("del map a")
+    host.opened = {A: OBSTACLE}
+    await host.converge(*LUNS)
+    assert A in host.active and host.reconfigures == 0
+    changed = (LUNS[0], Lun(B, alias="new"), LUNS[2])
+    assert (await host.preview(*changed)).made == ()
+    for reconfigures in (1, 0):
+        [error] = (await host.converge(*changed)).errors
+        assert OBSTACLE.reason in error.message and (await host.names(), host.reconfigures) == ({B: "new"}, reconfigures)
+    host.opened = {}
+    assert (await host.converge(*changed)).state is ApplyState.IN_SYNC
+    assert await host.names() == {A: "a", B: "new"}
+
+
+@pytest.mark.parametrize("cause", ["unmanaged line", "boot entry", "host decides"])
+async def test_an_open_path_removes_no_line_that_the_host_owns_or_needs(host, cause):
+    if cause == "unmanaged line":
+        host.paths.wwids.write_text(f"/{A}/\n")
+    await host.converge(*LUNS)
+    await host.client.ask("del map a")
+    host.opened = {A: OBSTACLE}
+    host.used[A] = "listed in fstab" if cause == "boot entry" else ""
+    desired = replace(host.desired(*LUNS[:2]), find_multipaths=FindMultipaths(pinned=cause != "host decides"))
+    assert (await host.agent().converge(desired)).state is ApplyState.IN_SYNC
+    assert A in host.active
