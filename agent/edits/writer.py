@@ -24,7 +24,7 @@ from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
-from agent.edits.names.checks import moves_a_name, rename_errors
+from agent.edits.names.checks import check_none_too_old, moves_a_name, rename_errors
 from agent.edits.names.guests import guest_errors, takes_a_name
 from agent.edits.renames import Renames, find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
@@ -324,6 +324,8 @@ class EditWriter:
             refreshed = await self._refresh_names()
             proposal = await self._validate(request)
             renames = self._renames(proposal.draft)._replace(refreshed=refreshed)
+        if not any(key.startswith(TASK_PREFIXES) for key in proposal.draft.changes):  # a retirement has its own rule
+            check_none_too_old(renames, self._view, self._view.config.members)
         self._reject(guest_errors(renames, self._view, self._view.fresh_nodes()))
         self._reject(rename_errors(renames, self._view, proposal.draft.after))
         return await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)

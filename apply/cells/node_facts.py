@@ -53,6 +53,8 @@ class NodeFacts(Detail, frozen=True):
     """The highest feature level that the agent supports."""
     version: str | UnsetType = UNSET
     """The agent's version."""
+    series: str | UnsetType = UNSET
+    """The agent's series (`store.series`). The series 0.1 does not report it."""
     asks_for_paths: bool | UnsetType = UNSET
     """Whether the node has lost its path baselines and requests them from its peers."""
     initiators: Sequence[str] | UnsetType = UNSET

@@ -88,7 +88,7 @@ class DiskUsers(Detail, frozen=True):
     """The users of a LUN as a whole on one node: of its map, its partitions and its paths, but not of its logical volumes."""
 
     known: bool = False
-    """Whether there are no further users. Otherwise `unknown` has the reasons."""
+    """Whether the users are known well enough for a write. `unknown` has the reasons why there may be more."""
     unknown: Sequence[str] = ()
     guests: Sequence[str] = ()
     """The running and the stopped guests that have the LUN as their disk."""
@@ -135,14 +135,14 @@ class LunInspection(Detail, frozen=True):
     foreign_allow_list_entry: bool = False
     """Whether the allow-list has an entry for the LUN that Pathmesh did not write."""
     contents: Mapping[str, str] | None = None
-    """The descriptions of the LUN's other contents by their IDs. None in older versions, which do not probe the LUN."""
+    """The descriptions of the LUN's other contents by their IDs. None if the inspection has failed."""
     silent_paths: Sequence[str] = ()
     rechecks_wwid: bool = False
     """Whether `recheck_wwid` is in effect for the map."""
     rescanned_by: Sequence[str] = ()
     """The Proxmox VE storages whose periodic scans will find the LUN again."""
     disk_users: DiskUsers | None = None
-    """None if the inspection has failed, and in older versions."""
+    """None if the inspection has failed."""
     map_restored_by: Sequence[str] = ()
     """The Proxmox VE storages that would create the LUN's map again while the array presents the LUN."""
     lacks_lvm_entry: bool = False

@@ -16,6 +16,7 @@ from apply.multipathd.releases import VERSION_COMMAND, parse_version
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING
 from store.health.cells import NODE_FACTS, Cell
+from store.series import SERIES
 
 FACTS_ID = "node"
 _PID = re.compile(r"pid ([0-9]{1,10})(?![0-9])\s*(.*)")
@@ -105,6 +106,7 @@ def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[Vis
         list(notes),
         visible,
         answered=answered,
+        series=SERIES,
         guarded_tasks=True,
         guarded_writes=True,
         omitted_maps=omitted_maps or UNSET,

@@ -88,7 +88,7 @@ async def _ask_for_guests(context: TaskContext) -> bool | None:
         answers = await context.inspect_everywhere() if wwid else {}
     except PathmeshError:
         return None
-    return is_guest_disk([disk_users(wwid, answer) for answer in answers.values()])
+    return is_guest_disk([disk_users(answer) for answer in answers.values()])
 
 
 async def _note(context: TaskContext, group: str, activated: Sequence[str], of_guest: bool | None) -> str:

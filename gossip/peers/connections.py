@@ -18,6 +18,7 @@ from store.codes.cluster import BAD_PEER, CLONE, VERSION_MISMATCH
 from store.limits import limit
 from store.replica.auth.members import Member, MemberState
 from store.replica.feature_level import TRUST_LEVEL
+from store.series import SERIES
 
 EARLY_PROBES = "early-probes"
 """Feature flag: the node probes a member before suspecting it, and replies even to a probe that failed."""
@@ -190,6 +191,7 @@ class Mesh:
             features=(EARLY_PROBES, EARLY_EDITS),
             ask=ask or peer.hello is None,
             hears=peer.sessions.active_session(now_ms),
+            series=SERIES,
         )
 
     def accept_session(self, peer: Peer, session: bytes, hello: bool, now_ms: int) -> bool:

@@ -1,4 +1,4 @@
-"""The build version, derived from git as `0.1.TIME.N+gCOMMIT`. Run this file to print it.
+"""The build version, derived from git as `SERIES.TIME.N+gCOMMIT`. Run this file to print it.
 
 TIME is the time of the newest commit (UTC), which is also available in a shallow clone. N counts the commits since the first one
 with that time, because a rebase creates many commits per second and a clock may be wrong. An sdist records its version, and
@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-SERIES = "0.1"
+SERIES = runpy.run_path(str(ROOT / "store/series.py"))["SERIES"]
 ARCHIVED = "$Format:%ct %H$"
 """Filled in by `git archive`. See export-subst in gitattributes(5)."""
 

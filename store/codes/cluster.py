@@ -81,6 +81,12 @@ LEVEL_ABOVE = MEMBERSHIP_CODES.error(
     "diese Version unterstützt die Funktionsstufe des Clusters nicht",
     "Upgrade Pathmesh on this node",
 )
+NODE_TOO_OLD = MEMBERSHIP_CODES.error(
+    "node-too-old",
+    "the node's version is too old for this cluster, so renames and writes to LUNs are refused",
+    "die Version des Knotens ist für diesen Cluster zu alt, daher werden Umbenennungen und Schreibzugriffe auf LUNs abgelehnt",
+    "Upgrade Pathmesh on that node. If it is gone for good, retire it with `pathmesh node retire NODE`",
+)
 DIVERGED = MEMBERSHIP_CODES.error(
     "diverged",
     "two nodes have the same changes but different configurations",

@@ -10,10 +10,10 @@ from gossip.wire.messages import Delta, Hello, WireMessage
 from gossip.wire.transport import MessageReceived
 from scripts.cluster.nodes import wait_for
 from store.document import Options
-from store.health.cells import NODE_FACTS, Cell
 from store.health.streams import OwnStream
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.edits import CHANGE, Edit, encode_body, seal, sorted_changes
+from tests.support.node_facts import node_facts_cell
 
 A = "360014050000000100004000800000000"
 
@@ -58,7 +58,7 @@ class Peer:
     def report(self, highest: int, epoch: int) -> None:
         """Report the highest feature level that this peer supports."""
         own = OwnStream(self.name, self.actor, epoch, self.keys.sign, 0)
-        own.report([Cell(NODE_FACTS, "node", "healthy", (), {"level": highest})], 0)
+        own.report([node_facts_cell(level=highest)], 0)
         self.send(Delta(health=(own.stream.delta(None, 0),)))
 
 

@@ -36,6 +36,7 @@ from agent.cluster.view.queries.display_names import command_aliases, display_na
 from agent.cluster.view.queries.file_owners import reported_owners
 from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
+from agent.cluster.view.queries.too_old import is_too_old
 from agent.cluster.view.queries.trials import overdue_trials
 from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
@@ -46,7 +47,7 @@ from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
-from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, STORAGE_FAILED
+from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, DISK_HANGS
@@ -165,6 +166,7 @@ class Problems:
         found, config, own = self.rows(including=including), self.view.config, self.own()
         weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
         notes = {name: [*_notes(self.view, name), *_lag_notes(self.view, name)] for name in _fresh(found.reporters)}
+        notes |= {name: [*notes.get(name, ()), NODE_TOO_OLD] for name in found.reporters if is_too_old(self.view, name)}
         whole = replace(
             self._evidence(found),
             notes=notes,

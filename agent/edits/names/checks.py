@@ -3,14 +3,14 @@
 Each node decides for itself (`apply.reconcile.names.keeper`), so an outdated report cannot harm a node that has that rule.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 
+from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.cluster.view.queries.unapplied import apply_detail
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.edits.names.guests import NodeGuests
-from agent.edits.renames import NameChange, Renames, configured_name, map_name
-from apply.cells.audit.facts import read_facts
+from agent.edits.renames import NameChange, Renames, configured_name, map_name, name_facts
 from apply.cells.map_names import KeptName, MapNameFacts
 from apply.cells.multipath_map import MapDetail
 from apply.volumes.names.filters import filter_obstacle
@@ -23,11 +23,9 @@ from store.codes.host import NAME_KEPT
 from store.codes.table import hint_for
 from store.document import WWID_PREFIX, Document
 from store.errors import abbreviate_list
-from store.health.cells import AUDIT_FACTS
 
 _MAX_LISTED = 8
 _MAX_STEPS = 4
-_UPGRADE = "Upgrade Pathmesh there first"
 
 
 class _Node:
@@ -36,7 +34,6 @@ class _Node:
     def __init__(self, name: str, renames: Renames, cells: ReportedCells) -> None:
         self.name = name
         self.maps = renames.maps[name]
-        self.is_older = cells.cell(name, AUDIT_FACTS, MapNameFacts.SUBJECT) is None
         self._cells = cells
 
     @cached_property
@@ -51,9 +48,7 @@ class _Node:
 
     @cached_property
     def _facts(self) -> MapNameFacts:
-        # An agent that has not read its facts yet must not look like an older one.
-        cell = self._cells.cell(self.name, AUDIT_FACTS, MapNameFacts.SUBJECT)
-        return read_facts(cell, MapNameFacts).facts or MapNameFacts(cluster_tools={})
+        return name_facts(self._cells, self.name)
 
     @cached_property
     def _guests(self) -> NodeGuests:
@@ -63,11 +58,6 @@ class _Node:
         """Return why the node keeps a name for its guests, or None."""
         disks = self._guests.disks(rename.wwid, rename.old) if self._guests.keeps_names else []
         return guest_obstacle(rename, disks) if disks else None
-
-    @property
-    def checks_cluster_files(self) -> bool:
-        """Whether the node's agent knows of Pacemaker, SBD and LVM's filters."""
-        return self._facts.cluster_tools is not None
 
     def uses(self, wwid: str) -> list[str]:
         """Return the users of a map in the form of `apply.volumes.usage`."""
@@ -123,46 +113,30 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
             message = f"the name {change.new!r} would mean two disks: on {node.name}, the map of {holder} keeps it, because {reason}"
             hint = f"Choose another alias, or first rename or remove the old LUN and wait until {node.name} has released the name"
             errors.append(finding_at("name-still-used", WWID_PREFIX + change.wwid, message, "alias", hint))
-    for change, node in _renamed_maps(renames, cells):
-        # A LUN that is added without an alias usually keeps the name from the host's own files, which an older agent does not report.
-        is_certain = bool(change.old) or change.new != change.wwid
-        if node.is_older and is_certain and (reason := node.obstacle(change.wwid)):
-            message = f"LUN {change.wwid}: the older agent on {node.name} would rename the map although {reason}, which can end that mount"
-            hint = f"Upgrade Pathmesh on {node.name}, or unmount the file system there first"
-            errors.append(finding_at("rename-ends-mount", WWID_PREFIX + change.wwid, message, "alias", hint))
     return errors
 
 
+def check_none_too_old(renames: Renames, cells: ReportedCells, members: Collection[str]) -> None:
+    """Raise `UsageError` if a member that is too old would rename a map. A map in use outlasts its LUN's removal, but loses its alias."""
+    nodes = {node.name for _, node in _renamed_maps(renames.with_local_names(cells), cells)}
+    removed = [change.wwid for change in renames.changes if not change.new and change.old != change.wwid]
+    nodes.update(node.name for node in _managing_nodes(renames, cells) if any(map(node.uses, removed)))
+    refuse_if_too_old(cells, nodes.intersection(members), "rename a map")
+
+
 def rename_warnings(renames: Renames, cells: ReportedCells) -> Iterator[Finding]:
-    """Yield a warning for each LUN whose rename waits somewhere, and for each that an older agent renames without a check."""
+    """Yield a warning for each LUN whose rename waits somewhere."""
     waiting: dict[str, list[str]] = {}
     steps: dict[str, dict[str, list[str]]] = {}
-    unguarded: dict[str, list[str]] = {}
-    partly_guarded: dict[str, list[str]] = {}
     for change, node in _renamed_maps(renames, cells):
-        if node.is_older:
-            unguarded.setdefault(change.wwid, []).append(node.name)
-        elif obstacles := node.obstacles(change.wwid, renames.next_name(change, node.name)):
+        if obstacles := node.obstacles(change.wwid, renames.next_name(change, node.name)):
             reasons = "; ".join(obstacle.reason for obstacle in obstacles)
             waiting.setdefault(change.wwid, []).append(f"{node.name} keeps the name {map_name(node.maps, change.wwid)!r} ({reasons})")
             for obstacle in obstacles:
                 steps.setdefault(change.wwid, {}).setdefault(obstacle.step, []).append(node.name)
-        if not node.checks_cluster_files:
-            partly_guarded.setdefault(change.wwid, []).append(node.name)
     for wwid, places in waiting.items():
         message = f"LUN {wwid}: the rename will wait: {abbreviate_list(places, _MAX_LISTED)}"
         yield finding_at("rename-waits", WWID_PREFIX + wwid, message, "alias", _joined_steps(steps[wwid]), Severity.WARNING)
-        # The nodes of a cluster usually have the same filters and resources.
-        if wwid in partly_guarded and any(steps[wwid]):
-            names = abbreviate_list(partly_guarded[wwid], _MAX_LISTED)
-            message = f"LUN {wwid}: the older agent on {names} checks neither LVM's filters, nor Pacemaker, nor SBD before a rename"
-            yield finding_at("rename-unguarded", WWID_PREFIX + wwid, message, "alias", _UPGRADE, Severity.WARNING)
-    for wwid, nodes in unguarded.items():
-        message = (
-            f"LUN {wwid}: the older agent on {abbreviate_list(nodes, _MAX_LISTED)} renames the map immediately, "
-            f"which closes an encrypted volume on it and ends any mount that the node has not reported"
-        )
-        yield finding_at("rename-unguarded", WWID_PREFIX + wwid, message, "alias", _UPGRADE, Severity.WARNING)
 
 
 def _joined_steps(nodes_by_step: Mapping[str, Sequence[str]]) -> str:

@@ -8,6 +8,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.cluster.view.queries.retired_luns import has_map
+from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.features.tasks.report import TaskState, shown_name, task_report
 from agent.features.tasks.resize_risks import (
     activation_warnings,
@@ -91,9 +92,13 @@ def plan_resize(
     """
     wwid, answers = resizable_wwid(view, lun), answers or {}
     check_node_names(ignore_nodes, view.node_names())
+    if pvresize:
+        refuse_if_too_old(
+            view, view.config.members, "take part in pvresize", "Upgrade Pathmesh there. To grow only the maps, omit --pvresize"
+        )
     inspections = {name: answer for name, answer in answers.items() if isinstance(answer, LunInspection)}
     with_map = {name: inspections.get(name, LunInspection()) for name in sorted(view.config.members) if has_map(view, name, wwid)}
-    users = {name: disk_users(wwid, answer) for name, answer in complete_answers(view, wwid, answers).items()}
+    users = {name: disk_users(answer) for name, answer in complete_answers(view, wwid, answers).items()}
     runner = choose_pvresize_node(view, wwid, with_map) if pvresize else ""
     ignored = tuple(name for name in sorted(set(ignore_nodes)) if name != runner and not users[name].known)
     nodes = tuple(sorted({*view.config.members, *ignored}))

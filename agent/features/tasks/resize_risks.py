@@ -11,8 +11,7 @@ from apply.cells.tasks import DiskUsers, LunInspection, StepState
 from apply.tasks.task import Task
 from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users
 from apply.volumes.vg_commands import autoactivation_advice
-from store.codes.resize import PVRESIZE_FAILED
-from store.errors import ConflictError, UnavailableError, UsageError, abbreviate_list, list_nodes
+from store.errors import ConflictError, UnavailableError, list_nodes
 from store.health.cells import MULTIPATH_MAP
 from store.shell import shell_command
 
@@ -24,21 +23,14 @@ Inspected = Mapping[str, LunInspection]
 
 
 def choose_pvresize_node(view: ClusterView, wwid: str, inspected: Inspected) -> str:
-    """Choose the node that runs `pvresize` or shows its command. Raises `UsageError` if only older agents could do that.
+    """Choose the node that runs `pvresize` or shows its command.
 
     If Proxmox VE has the LUN, only its hosts can decide on the storage lock.
     """
     locking = [name for name, inspection in inspected.items() if inspection.needs_storage_lock]
     candidates: Sequence[str] = locking or [name for name in proxmox_nodes(view, wwid) if name in inspected] or list(inspected)
-    upgraded = [name for name in candidates if name == view.own_name or view.node_facts(name).guarded_writes is True]
-    if not upgraded:
-        raise UsageError(
-            f"pvresize would run on an older agent, which can damage data: {abbreviate_list(candidates, _MAX_NAMED)}",
-            code=PVRESIZE_FAILED,
-            hint="Upgrade Pathmesh on one of these nodes. To grow only the maps, omit --pvresize",
-        )
     reachable = set(view.fresh_nodes())
-    return min(upgraded, key=lambda name: (name not in reachable, view.node_facts(name).monitor_only, name != view.own_name, name))
+    return min(candidates, key=lambda name: (name not in reachable, view.node_facts(name).monitor_only, name != view.own_name, name))
 
 
 def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
@@ -121,5 +113,5 @@ def _reported_lock(inspection: LunInspection, group: str) -> StorageLock | None:
         return None
     if inspection.needs_storage_lock:
         return StorageLock(unknown="an inspection does not name the storages")
-    # An older agent reports neither fact. No inspection shows that its node runs Proxmox VE, so none can answer for another node.
+    # No inspection shows that its node runs Proxmox VE, so none can answer for another node.
     return None if inspection.autoactivated_groups is None else StorageLock(is_proxmox_host=False)

@@ -9,6 +9,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.retired_luns import has_map
+from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.write_errors import EditRejected
 from agent.features.tasks.dependents import dependents
@@ -17,16 +18,16 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection
 from apply.options.wwid_notations import resembles_wwid
 from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, with_dead_hint
-from apply.tasks.task import CONTENT_PREFIX, Operation, Task
+from apply.tasks.task import Operation, Task
 from store.codes.finding import Finding, finding_at
 from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAP_RESTORED, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
 from store.errors import UsageError, abbreviate_list, amount, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import Freshness
 from store.limits import limit
 from store.shell import shell_command
 
 _CONFIRMABLE = frozenset({RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE})
-_UNPROBED = {f"{CONTENT_PREFIX}unknown/0": "unknown contents, because only nodes with an older version can read the LUN"}
 
 
 class RetirementRefused(EditRejected):
@@ -43,6 +44,8 @@ def draft_retirement(view: ClusterView, task_id: str, lun: str, *, dead: bool, i
     if not dead:
         check_may_retire(view)
     check_node_names(ignore_nodes, nodes)
+    running = [name for name, state in view.freshness_by_node().items() if state in (Freshness.FRESH, Freshness.STALE)]
+    refuse_if_too_old(view, running, "retire a LUN", "Upgrade Pathmesh there, or stop that agent and add `--ignore-node NODE`")
     check_no_active_task(view, wwid, dead=dead)
     operation, ignored = Operation.RETIRE_DEAD if dead else Operation.RETIRE, tuple(sorted(set(ignore_nodes)))
     return Task(id=task_id, operation=operation, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), ignored_nodes=ignored)
@@ -78,7 +81,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     check_no_active_task(view, request.wwid, dead=request.operation is Operation.RETIRE_DEAD)
     silence = {name: "it did not answer" if name in view.config.members else "it has left the cluster" for name in view.node_names()}
     inspections = {name: _inspection(view, name, request.wwid, answers.get(name, reason)) for name, reason in silence.items()}
-    inspections = _with_guests_on_their_nodes(_with_unprobed_contents(inspections))
+    inspections = _with_guests_on_their_nodes(inspections)
     found = {name: refusals(request, inspection) for name, inspection in inspections.items()}
     unknown = [name for name, problems in found.items() if any(problem.code == RETIRE_UNKNOWN for problem in problems)]
     task = replace(request, nodes=tuple(inspections), ignored_nodes=tuple(name for name in unknown if name in request.ignored_nodes))
@@ -120,15 +123,6 @@ def _inspection(view: ClusterView, node: str, wwid: str, answer: LunInspection |
         return answer
     detail = _map_detail(view, node, wwid) if node in view.fresh_nodes() else MapDetail()
     return LunInspection(unknown=[answer], users=detail.used_by or (), usable_paths=detail.path_ids("active", "standby", "marginal"))
-
-
-def _with_unprobed_contents(inspections: dict[str, LunInspection]) -> dict[str, LunInspection]:
-    """Require a confirmation if no node has probed the LUN, so that it does not get the plan of a blank one."""
-    readers = {name: item for name, item in inspections.items() if item.lvm_known and item.usable_paths}
-    if any(item.contents is not None or item.inactive_volumes for item in readers.values()):
-        return inspections
-    unprobed = {name: msgspec.structs.replace(item, contents=_UNPROBED, inactive_volumes=list(_UNPROBED)) for name, item in readers.items()}
-    return inspections | unprobed
 
 
 def _with_guests_on_their_nodes(inspections: dict[str, LunInspection]) -> dict[str, LunInspection]:
@@ -193,7 +187,7 @@ def _actions(task: Task, node: str, inspection: LunInspection) -> list[str]:
     steps = []
     if inspection.map_name and task.operation is Operation.RETIRE_DEAD:
         steps.append("End queueing, so that all waiting I/O fails.")
-        if inspection.users and inspection.contents is not None:
+        if inspection.users:
             steps.append("Delete the path devices whose LUN number is free or reused, so that no write reaches another disk.")
         if inspection.silent_paths:
             silent = abbreviate_list(_bounded(inspection.silent_paths), MAX_NAMED)
@@ -227,10 +221,6 @@ def _warnings(view: ClusterView, task: Task, *, needs_override: bool) -> Iterato
 def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
     node_count = len(view.config.members)
     advice = "do not reuse the LUN's number on the array until the task is done"
-    older = [name for name, item in inspections.items() if item.contents is None and not view.node_facts(name).guarded_tasks]
-    if older:
-        nodes = list_nodes(older, node_count, MAX_NAMED)
-        yield f"the older agent on {nodes} can let writes reach another disk: upgrade it first, or {advice}"
     if unprotected := [name for name, item in inspections.items() if item.map_name and item.silent_paths and not item.rechecks_wwid]:
         nodes = list_nodes(unprotected, node_count, MAX_NAMED)
         yield f"recheck_wwid is not in effect on {nodes}, so nothing protects the silent paths: {advice}"
@@ -243,8 +233,6 @@ def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) 
 
 
 def _plain_warnings(task: Task, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
-    if older := [name for name, item in inspections.items() if item.complete and item.contents is None]:
-        yield f"the older agent on {list_nodes(older, len(task.nodes), MAX_NAMED)} has not checked the configurations of stopped guests"
     if storages := sorted({storage for item in inspections.values() for storage in _bounded(item.rescanned_by)}):
         yield rescan_advice(task, storages)
 

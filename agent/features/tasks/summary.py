@@ -14,10 +14,6 @@ from store.shell import shell_command
 
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
 RETIRED_AGAIN = "Retired on all nodes. Unmap it on the array, unless you have already done so."
-LEGACY_NOT_GROWN_PREFIXES = ("the map already has", "the LUN has no map")
-"""How an older agent, which does not send `grown`, begins its message if no map grew. This is a wire format: never reword it."""
-LEGACY_REUSED_PREFIX = "left alone, because the array has given the LUN's number"
-"""How an older agent, which does not send `retire-number-reused`, begins its note about that. This is a wire format too."""
 _MAX_NAMED = 5
 _VERBS = {Operation.RESCAN: "Scanned", Operation.RESIZE: "Resized", Operation.RETIRE: "Retired", Operation.RETIRE_DEAD: "Retired"}
 _REASONS = {"pending": "not started yet", "running": "still running", "manual": "the commands must be run by hand"}
@@ -77,9 +73,7 @@ def _progress(task: Task, done: _Nodes, node_count: int) -> list[str]:
 
 
 def _has_grown(node: TaskNodeJson) -> bool:
-    if node["grown"] is None:
-        return not node["message"].startswith(LEGACY_NOT_GROWN_PREFIXES)
-    return bool(node["grown"])
+    return node["grown"] is not False
 
 
 def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _Nodes) -> Summary:
@@ -109,17 +103,13 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
 
 def _unmapping_advice(task: Task, nodes: _Nodes) -> str:
     """Return the message of a plain retirement that all nodes have done."""
-    if reused := [node["node"] for node in nodes if _number_is_reused(node)]:
+    if reused := [node["node"] for node in nodes if node["code"] == RETIRE_NUMBER_REUSED]:
         names = list_nodes(reused, len(nodes), _MAX_NAMED)
         return f"Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on {names}."
     if kept := [node["node"] for node in nodes if node["code"] == RETIRE_DEVICES_KEPT]:
         names = list_nodes(kept, len(nodes), _MAX_NAMED)
         return f"{RETIRED_EVERYWHERE} Then run `{repeat_command(task)}` once more, to delete its path devices on {names}."
     return RETIRED_EVERYWHERE
-
-
-def _number_is_reused(node: TaskNodeJson) -> bool:
-    return node["code"] == RETIRE_NUMBER_REUSED or any(note.startswith(LEGACY_REUSED_PREFIX) for note in node["notes"])
 
 
 def _unfinished(nodes: _Nodes, node_count: int) -> list[str]:

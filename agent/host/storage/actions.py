@@ -14,6 +14,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import map_problem_codes
 from agent.cluster.view.queries.agentless_nodes import agentless_users
 from agent.cluster.view.queries.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
+from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.edits.trial_writes import TrialInProgress
 from agent.edits.write_errors import ConflictOpen
 from agent.host.removal_gate import RemovalGate
@@ -202,6 +203,7 @@ class StorageActions:
         `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
         """
         self._require_writable("create volume groups")
+        refuse_if_too_old(self._view, self._view.config.members, "check a LUN for a new volume group")
         async with self._lock:
             model, storage = self._usable_storage(storage_id)
             if storage.type != Scope.LVM:

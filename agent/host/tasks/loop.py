@@ -33,7 +33,7 @@ from agent.host.tasks.peers import PeerReports
 from agent.host.tasks.recency import answered_age, is_recent
 from agent.host.tasks.report import TaskReport, open_retirements
 from agent.host.tasks.rules import AGE_STEP_SECONDS, Clearance, known_age
-from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
+from apply.cells.tasks import TASK_PROGRESS, Answers, DiskUsers, LunInspection, StepState, TaskProgress
 from apply.host.scsi.scan_scope import ExpectedLinks
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
@@ -158,7 +158,8 @@ class TaskLoop:
             if self._view.config.level >= TASKS_LEVEL:
                 return complete_answers(self._view, wwid, await self._inspections.ask_all(wwid, WRITE_INSPECTION_SECONDS))
             # The other nodes cannot be asked. The caller checks the users in their health reports.
-            answers = dict.fromkeys(self._view.node_names(), LunInspection(complete=True))
+            unasked = DiskUsers(known=True, unknown=[f"the feature level is below {TASKS_LEVEL}"])
+            answers = dict.fromkeys(self._view.node_names(), LunInspection(complete=True, disk_users=unasked))
             return answers | {self._state.name: await self._inspections.inspect_here(wwid)}
 
     async def open_retirements(self, config: ConfigView) -> list[Task]:

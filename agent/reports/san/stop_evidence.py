@@ -2,20 +2,18 @@
 
 from collections.abc import Iterator, Set
 
-from msgspec import UNSET
-
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
 from agent.cluster.san.checks.dependence import WAIT, Doubt
 from agent.cluster.san.paths import InUse, LunAccess, SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.too_old import is_too_old
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, UsableFacts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
-from store.replica.feature_level import ARRAYS_LEVEL
 from store.shell import shell_command
 
 UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
@@ -25,10 +23,9 @@ def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:
     """Yield the reasons to distrust a node's report, as clauses that follow its name."""
     if view.cell(name, NODE_FACTS, "node") is None:
         return  # the snapshot has this gap
-    facts = view.node_facts(name)
-    if facts.level is UNSET or facts.level < ARRAYS_LEVEL:
-        yield Doubt("runs an older version of Pathmesh, which does not report all users of its paths", "Upgrade it")
-    elif facts.daemon == "busy":
+    if is_too_old(view, name):
+        yield Doubt("runs a version of Pathmesh that is too old, so its report does not count", "Upgrade it")
+    elif view.node_facts(name).daemon == "busy":
         yield Doubt("has only earlier path states, because its multipathd is busy", WAIT)
     if unknown := {kind for kind, cell_id in view.entries(name) if kind not in KNOWN_KINDS and view.cell(name, kind, cell_id)}:
         yield Doubt(f"sends reports that this version cannot read ({abbreviate_list(sorted(unknown), 3)})", UPGRADE_HERE)

@@ -104,11 +104,11 @@ class WriteGuard:
             else:
                 return
 
-    def _check_users(self, answers: Answers, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
+    def _check_users(self, answers: Answers, users_in: Callable[[LunInspection | str], DiskUsers]) -> list[str]:
         answers = {self.host.node: "it is not a member of the cluster", **answers}
-        users = {node: users_in(self.wwid, answer) for node, answer in answers.items()}
+        users = {node: users_in(answer) for node, answer in answers.items()}
         check_users(users, lun=self.name, writer=self.host.node, ignored=self.ignored)
-        return unchecked_users(self.wwid, answers)
+        return unchecked_users(users)
 
     async def _check_paths(self) -> list[str]:
         """Check that the map leads to this LUN now, and return the warnings.

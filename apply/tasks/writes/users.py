@@ -4,16 +4,13 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from apply.cells.tasks import LISTED_IN, Answers, DiskUsers, LunInspection
+from apply.cells.tasks import LISTED_IN, DiskUsers, LunInspection
 from store.codes.storages import USERS_UNKNOWN
 from store.errors import UnavailableError, UsageError, abbreviate_list
 from store.shell import shell_command
 
 GUEST_DISK_HINT = "When all maps have the new size, grow the disk in the hypervisor, and run pvresize in the guest"
 _MAX_NAMED = 4
-_LEGACY_IRRELEVANT = ("only SCSI devices", "its contents", "no path serves I/O")
-_LEGACY_GUEST = "the configuration of "
-"""How the texts of an agent without `disk_users` begin, if they are about something else than users, or about a stopped guest."""
 
 
 class LunInUse(UsageError):
@@ -24,25 +21,16 @@ class LunInUse(UsageError):
         self.by_guest = by_guest
 
 
-def disk_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
+def disk_users(answer: LunInspection | str) -> DiskUsers:
     """Return the users of the LUN as a whole, which forbid every write. Those of its logical volumes are left out."""
     if isinstance(answer, str):
         return DiskUsers(unknown=[answer])
-    if answer.disk_users is not None:
-        return answer.disk_users
-    # The inspection has failed, or is from an older agent. That agent's texts no longer change, so they can be interpreted.
-    unknown = [reason for reason in answer.unknown if not reason.startswith(_LEGACY_IRRELEVANT)]
-    own_names = tuple(filter(None, (answer.map_name, *answer.devices)))
-    names_in_files = (wwid[1:], *(f"/{name})" for name in own_names))
-    stopped = [entry for entry in answer.listed_in if entry.startswith(_LEGACY_GUEST) and any(name in entry for name in names_in_files)]
-    others = [user for user in answer.users if user.startswith(own_names) and not user.startswith("logical volume ")]
-    has_answered = answer.complete or bool(answer.unknown)
-    return DiskUsers(known=has_answered and not unknown, unknown=unknown, guests=stopped, others=others)
+    return answer.disk_users or DiskUsers(unknown=answer.unknown)
 
 
-def all_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
+def all_users(answer: LunInspection | str) -> DiskUsers:
     """Return everything that uses or names the LUN or its contents, which forbids the creation of a volume group."""
-    users = disk_users(wwid, answer)
+    users = disk_users(answer)
     if isinstance(answer, str):
         return users
     groups = [f"it belongs to volume group {answer.volume_group}"] if answer.volume_group else []
@@ -82,18 +70,14 @@ def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignore
         raise UnavailableError(f"cannot verify that no other node uses LUN {lun}: {reasons}", code=USERS_UNKNOWN, hint=hint)
 
 
-def unchecked_users(wwid: str, answers: Answers) -> list[str]:
+def unchecked_users(users: Mapping[str, DiskUsers]) -> list[str]:
     """Return a warning for each part of the question that is still open after `check_users` has passed."""
-    warnings, older = [], []
-    for node, answer in sorted(answers.items()):
-        users = disk_users(wwid, answer)
-        if not users.known:
-            warnings.append(f"{node} is ignored, so its users of the LUN were not checked: {_reasons(users)}")
-        elif isinstance(answer, LunInspection) and answer.disk_users is None:
-            older.append(node)
-    if older:
-        nodes = abbreviate_list(older, _MAX_NAMED)
-        warnings.append(f"the guests on {nodes} were not fully checked, because the agent there is older or the feature level is below 6")
+    warnings = []
+    for node, found in sorted(users.items()):
+        if not found.known:
+            warnings.append(f"{node} is ignored, so its users of the LUN were not checked: {_reasons(found)}")
+        elif found.unknown:
+            warnings.append(f"the guests on {node} were not fully checked, because {_reasons(found)}")
     return warnings
 
 

@@ -28,6 +28,7 @@ from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.sample import LUN_A, write_luns
 from scripts.reference import dump
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from store.series import SERIES
 from tests.agent.api.generated_client import GeneratedClient, generate
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.features.incidents.seeding import seed_incident
@@ -107,6 +108,7 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
             "node",
             "healthy",
             NodeFacts(
+                series=SERIES,
                 daemon="running",
                 visible=[VisibleLun(C, paths=2, retired=True)],
                 offline_sessions=[OfflineSession("iqn.a", "10.0.0.1:3260")],

@@ -5,7 +5,6 @@ import re
 
 import pytest
 
-from agent.host.readers import map_names
 from store.limits import limit
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
@@ -163,20 +162,11 @@ def test_the_dry_run_prints_the_rule_that_lets_a_filtered_group_be_renamed(clust
     assert [(event["wwid"], event["old_name"], event["new_name"]) for event in renames][-1] == (A, "ledger", "books")
 
 
-def test_the_dry_run_has_the_step_for_pacemaker_and_names_an_agent_that_does_not_check_it(cluster, monkeypatch):
+def test_the_dry_run_has_the_step_for_pacemaker(cluster):
     n1, n2 = cluster.nodes
     write_on_host(n2, "var/lib/pacemaker/cib/cib.xml", '<nvpair name="device" value="/dev/mapper/ledger"/><nvpair value="s3cret"/>')
-    read = map_names.MapNameReader.read
-
-    async def read_as_released_on_n1(reader, requested):
-        facts = await read(reader, requested)
-        return map_names.MapNameFacts(facts.obstacles) if reader._host.node == "n1" else facts
-
-    monkeypatch.setattr(map_names.MapNameReader, "read", read_as_released_on_n1)
     found = {warning["code"]: warning for warning in ask(n1, "lun", "set", "ledger", "alias=books", "--dry-run")["warnings"]}
     assert found["rename-waits"]["hint"].startswith("Stop the Pacemaker resource")
-    assert "older agent on n1" in found["rename-unguarded"]["message"]
-    assert "rename-unguarded" not in warnings(n1, "lun", "set", "spare", "alias=extra", "--dry-run")
     assert "s3cret" not in n1.run("dump").stdout
 
 
@@ -187,21 +177,6 @@ def test_names_that_do_not_fit_into_the_report_still_fail_their_rollout(cluster,
     n1.run("lun", "set", "ledger", "alias=books")
     n1.run("lun", "set", "spare", "alias=extra")
     assert rollout(cluster) == KEPT
-
-
-def test_an_older_agent_is_not_allowed_to_rename_a_mounted_map(cluster, monkeypatch):
-    n1, n2 = cluster.nodes
-
-    class OtherFacts(map_names.MapNameFacts, frozen=True):
-        SUBJECT = "other"
-
-    monkeypatch.setattr("agent.host.loops.MAP_NAMES", map_names.MAP_NAMES._replace(facts=OtherFacts))
-    n2.stop()
-    n2.start_agent()
-    cluster.wait(40)
-    refused = n1.run("lun", "set", "ledger", "alias=books", check=False)
-    assert refused.returncode != 0 and "older agent on n2" in refused.stderr
-    assert "n2" in warnings(n1, "lun", "set", "spare", "alias=extra")["rename-unguarded"]
 
 
 def test_the_table_of_values_has_the_name_that_a_node_keeps(cluster):

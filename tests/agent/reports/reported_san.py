@@ -18,9 +18,10 @@ from agent.reports.check import check_document
 from agent.reports.metrics import metrics_text
 from apply.cells.multipath_map import no_paths
 from store.codes.maps import ALL_PATHS_FAILED, PATH_FAILED, RECOVERING, SINGLE_PATH
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
+from tests.support.node_facts import node_facts_cell
 from tests.support.waiting import until
 
 NODES = ("n1", "n2", "n3")
@@ -63,7 +64,7 @@ class San:
     async def report(self, is_down: IsDown, recovering: bool = False) -> None:
         cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] + self.extra.get(name, []) for name in NODES}
         for name in NODES:
-            self._cluster[name].runner.observe([*cells[name], Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
+            self._cluster[name].runner.observe([*cells[name], node_facts_cell(daemon="running")])
 
         def arrived() -> bool:
             for node in self._cluster.nodes.values():

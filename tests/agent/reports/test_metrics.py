@@ -12,9 +12,10 @@ from apply.health.sick.monitor import PathIo
 from scripts.reference.situations import GROUP, SUBSYSTEM, iscsi_cell, lun_cell, subsystem_cell, vg_cell
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding
-from store.health.cells import NODE_FACTS, Cell
+from store.health.cells import Cell
+from tests.support.node_facts import node_facts_cell
 
-FACTS = Cell(NODE_FACTS, "node", "healthy")
+FACTS = node_facts_cell()
 PATHS = no_paths() | {"usable": 1, "expected": 2}
 
 

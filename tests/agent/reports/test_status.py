@@ -21,12 +21,13 @@ from agent.reports.status import grouped_status_body, node_json, status_body
 from gossip.events import Publish
 from store.codes.finding import Finding
 from store.codes.maps import ALL_PATHS_FAILED
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.health.streams import OwnStream
 from store.replica.auth.members import MemberState
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.view.random_maps import NODES, RandomMaps
+from tests.support.node_facts import node_facts_cell
 from tests.support.nodes import make_settings
 from tests.support.stand_ins import make_view
 from tests.support.waiting import until
@@ -41,7 +42,7 @@ def healthy() -> list[Cell]:
     return [
         Cell(MULTIPATH_MAP, A, "healthy", (), {"alias": None, "vendor": "PURE", "size_bytes": 5}, {}, 1_783_082_760.0),
         Cell(MULTIPATH_APPLY, "config", "healthy", (), apply, {}, 1_783_082_760.0),
-        Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "tools_version": "0.9.4", "notes": []}, {}, 1_783_082_760.0),
+        node_facts_cell(daemon="running", tools_version="0.9.4", notes=[]),
     ]
 
 
@@ -65,7 +66,7 @@ async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory
     await cluster.converged()
     assert cluster["n1"].status()["findings"] == []
     cells = healthy()
-    cluster["n2"].runner.observe([*cells[:2], Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "notes": [], "level": 1})])
+    cluster["n2"].runner.observe([*cells[:2], node_facts_cell(daemon="running", notes=[], level=1)])
 
     def named() -> bool:
         for node in cluster.nodes.values():

@@ -32,6 +32,7 @@ from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_fac
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
+from store.series import SERIES
 from tests.apply.health.captured_node import OTHER, FakeDaemon, Node, W
 from tests.support.stand_ins import make_collector
 
@@ -50,6 +51,7 @@ async def test_one_poll() -> None:
         ("multipath.apply", "config", "healthy"),
     ]
     assert cells["node"].detail == {
+        "series": SERIES,
         "guarded_tasks": True,
         "guarded_writes": True,
         "tools_version": "0.9.4",

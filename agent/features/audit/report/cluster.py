@@ -11,6 +11,7 @@ from agent.cluster.problems.collector import Problems, stale_view_reason
 from agent.cluster.problems.documents import listed_problem_json, problems_including
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.too_old import is_too_old
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
 from agent.edits.writer import EditWriter
@@ -43,9 +44,10 @@ from store.threads import run_query
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
 _LATE = Doubt(
-    "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date",
-    "Repeat the audit. If the node is late again, run `pathmesh doctor` there, and check its version",
+    "the node did not read its facts again in time, so its warnings may be out of date",
+    "Repeat the audit. If the node is late again, run `pathmesh doctor` there",
 )
+_TOO_OLD = Doubt("the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
 _NO_REPORT = Doubt("the node has no current report", steps.START_NODE)
 _IN_MAINTENANCE = Doubt("the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node")
 _REPORTED_ELSEWHERE = SETUP_CODES.union(check.code for check in CHECKS)
@@ -95,9 +97,11 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
     The node named by `including` is checked even in maintenance.
     """
     san = await audit_json(view)
-    nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH)
+    too_old = {name for name in status.reporters if is_too_old(view, name)}
+    nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH and name not in too_old)
     skipped = dict.fromkeys(late, _LATE)
     skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), _NO_REPORT)
+    skipped |= dict.fromkeys(too_old, _TOO_OLD)
     skipped |= dict.fromkeys(set(view.maintenance()) - {including}, _IN_MAINTENANCE)
     if reason := stale_view_reason(status):
         skipped[view.own_name] = Doubt(reason, "Run the audit on another node, and `pathmesh doctor` on this one")

@@ -7,13 +7,14 @@ from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from apply.config.model import Lun, Model
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from tests.agent.features.audit.evidence import evidence_of
+from tests.support.node_facts import node_facts_cell
 
 CODE, A = "lun-with-one-path", "3600a"
 FC = [f"fc:0x2100000e1e00010{port}>0x207000c0ff3a000{port}" for port in (1, 2)]
 NVME = [f"nvme:tcp:10.0.{net}.11>10.0.{net}.10:4420" for net in (1, 2)]
-DAEMON = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
+DAEMON = node_facts_cell(daemon="running")
 POD = ["mount:/var/lib/kubelet/plugins/x"]
 
 

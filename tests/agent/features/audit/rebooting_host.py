@@ -16,12 +16,12 @@ from agent.host.storage.volume_groups import volume_history
 from apply.cells.audit.facts import facts_cell
 from scripts.cluster.sample import write_luns
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
-from store.health.cells import NODE_FACTS, Cell
 from tests.agent.features.audit.mount_host import GROUP_UUID, MountHost, verdict
+from tests.support.node_facts import node_facts_cell
 
 FSTAB = {"etc/fstab": "UUID=u1 /srv ext4 _netdev,nofail"}
 VM, DISK = "etc/pve/nodes/n1/qemu-server/150.conf", "scsi1: /dev/mapper/data"
-RUNNING = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
+RUNNING = node_facts_cell(daemon="running")
 
 
 def attach(cluster, name, user=None):

@@ -16,13 +16,14 @@ from scripts.cluster.sample import LUN_A, LUN_B
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
 from store.codes.maps import MAP_VANISHED, NOT_VISIBLE
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.mount_host import OTHER
 from tests.agent.features.audit.rebooting_host import DISK, FSTAB, VM, RebootingHost, attach
+from tests.support.node_facts import node_facts_cell
 
 pytestmark = pytest.mark.anyio
 
@@ -201,7 +202,7 @@ async def test_a_mount_that_has_moved_to_another_node_is_silent(host, kind, cell
         (Cell(MULTIPATH_MAP, WWID, "failed", (MAP_VANISHED,), {}), [], "Warn"),
         (Cell(MULTIPATH_MAP, WWID, "missing", (NOT_VISIBLE,), {}), ["n1"], "Warn"),
         (Cell(MULTIPATH_MAP, WWID, "missing", (NOT_VISIBLE,), {}), ["n2"], "error"),
-        (Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "down"}), [], "Warn"),
+        (node_facts_cell(daemon="down"), [], "Warn"),
     ],
 )
 async def test_a_loss_that_the_status_already_reports_is_no_second_problem(host, cell, nodes, expected):
@@ -217,7 +218,7 @@ async def test_missing_luns_are_one_problem_that_accept_ends_until_they_are_lost
 
     def problems(last_boot):
         facts = NeededLunFacts(absent=[AbsentLun(WWID, ["/srv"], last_boot), AbsentLun(OTHER, ["VM 150"], last_boot)])
-        node.runner.observe([facts_cell(facts.SUBJECT, facts), Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
+        node.runner.observe([facts_cell(facts.SUBJECT, facts), node_facts_cell(daemon="running")])
         return node.status()["problems"]
 
     [problem] = problems("boot-1")

@@ -13,9 +13,10 @@ from apply.cells.audit.repairs import Repair, RepairFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.maps import PATH_LOST, SINGLE_FAILURE_DOMAIN, SINGLE_PATH
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
+from tests.support.node_facts import node_facts_cell
 
 pytestmark = pytest.mark.anyio
 
@@ -44,7 +45,7 @@ async def node(memory_cluster: Any) -> Any:
 
 async def report(node: Any, *cells: Cell) -> list[str]:
     """Report the cells, and return the IDs of the audit's entries that the status warns about."""
-    node.runner.observe([*cells, Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
+    node.runner.observe([*cells, node_facts_cell(daemon="running")])
     return [item["id"] for item in (await audit_json(node.view))["findings"] if item["in_status"]]
 
 

@@ -13,8 +13,9 @@ from agent.features.tasks.returned import ReturnedLuns
 from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers, LunInspection
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
+from store.health.cells import MULTIPATH_MAP, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
 from tests.agent.features.tasks.planning import ID, A, B, Site, free, map_of
+from tests.support.node_facts import node_facts_cell
 
 pytestmark = pytest.mark.anyio
 
@@ -33,18 +34,9 @@ async def test_the_plan_lists_the_steps_of_each_node(site: Site) -> None:
     ]
 
 
-async def test_a_lun_that_only_older_agents_can_read_needs_a_confirmation(site: Site) -> None:
-    older = free(contents=None, usable_paths=["sdb"])
-    assert site.retire(older).warnings == ["the older agent on n2 has not checked the configurations of stopped guests"]
-    assert "unknown contents" in site.refusal(older, first=free())[0]
-    confirmed = tuple(site.retire(older, first=free(), dry_run=True).inactive_volumes)
-    assert site.retire(older, first=free(), confirmed_volumes=confirmed).task.confirmed_volumes == ("-unknown/0",)
-
-
 @pytest.mark.parametrize(
     ("facts", "warning"),
     [
-        ({"contents": None}, "the older agent on n2 can let writes reach another disk"),
         ({"silent_paths": ["sdc"]}, "recheck_wwid is not in effect on n2"),
         ({"silent_paths": ["sdc"], "rechecks_wwid": True}, ""),
         ({"listed_in": ["/etc/fstab"]}, "on n2, the LUN stays listed in /etc/fstab"),
@@ -208,7 +200,7 @@ async def test_a_scan_that_finds_the_kept_devices_does_not_withdraw_the_advice_t
 
 async def test_a_leftover_must_exist_and_must_not_be_an_internal_disk(site: Site) -> None:
     leftover, local, nothing = A[:-1] + "7", A[:-1] + "8", LunInspection(complete=True, lvm_known=True)
-    facts = Cell(NODE_FACTS, "node", "healthy", (), {"visible": [{"wwid": local, "paths": 1, "local": True}]})
+    facts = node_facts_cell(visible=[{"wwid": local, "paths": 1, "local": True}])
     await site.report("n2", map_of(leftover, alias="mpathq"), facts)
     plan = site.retire(free(), "mpathq")
     assert plan.task.wwid == leftover and "not in the configuration" in plan.warnings[0] and "leftover" not in plan.warnings[0]
@@ -222,14 +214,14 @@ async def test_pvresize_runs_on_a_node_that_has_the_map_and_may_change_its_host(
     with pytest.raises(PathmeshError, match="no map of LUN pool is known, but these nodes have not reported yet: n1, n2"):
         plan_resize(site.view, ID, "pool", pvresize=True)
     for node in site.view.config.members:
-        await site.report(node, Cell(NODE_FACTS, "node", "healthy", (), {}))
+        await site.report(node, node_facts_cell())
     with pytest.raises(PathmeshError, match="no node has a map of LUN pool"):
         plan_resize(site.view, ID, "pool", pvresize=True)
-    await site.report("n2", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"guarded_writes": True}))
+    await site.report("n2", map_of(A), node_facts_cell())
     await site.report("n1", map_of(A))
     assert plan_resize(site.view, ID, "pool", pvresize=False).task.pvresize_node == ""
     assert plan_resize(site.view, ID, "pool", pvresize=True).task.pvresize_node == "n1"
-    await site.report("n1", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"mode": "monitor"}))
+    await site.report("n1", map_of(A), node_facts_cell(mode="monitor"))
     plan = plan_resize(site.view, ID, "pool", pvresize=True)
     assert plan.task.pvresize_node == "n2" and "monitor mode" in plan.actions["n1"][0]
 
@@ -250,7 +242,7 @@ async def test_a_retirement_says_when_a_problem_is_on_all_nodes(site: Site, monk
 
 
 def node_facts(daemon: str, *visible: dict[str, Any]) -> Cell:
-    return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon, "visible": list(visible)})
+    return node_facts_cell(daemon=daemon, visible=list(visible))
 
 
 @pytest.mark.parametrize(("daemon", "state"), [("running", "failed"), ("busy", "waiting")])

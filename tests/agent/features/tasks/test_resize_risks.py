@@ -10,13 +10,12 @@ from agent.features.tasks.plans import plan_resize
 from agent.features.tasks.resize_risks import activation_warnings
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers
 from store.errors import PathmeshError
-from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
+from store.health.cells import PROXMOX_STORAGES, Cell
 from tests.agent.features.tasks.planning import ID, A, B, free, map_of
 from tests.agent.pasting import commands_in
 
 pytestmark = pytest.mark.anyio
 
-UPGRADED = Cell(NODE_FACTS, "node", "healthy", (), {"guarded_writes": True})
 GROUP = free(volume_group="vms")
 
 
@@ -24,20 +23,9 @@ def plan(site, second=GROUP, pvresize=True, **request):
     return plan_resize(site.view, ID, "pool", pvresize=pvresize, answers={"n1": GROUP, "n2": second}, **request)
 
 
-async def test_an_older_agent_is_never_chosen(site):
-    await site.report("n2", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"guarded_tasks": True}))
-    with pytest.raises(PathmeshError, match=r"older agent.*: n2"):
-        plan(site)
-    await site.report("n1", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"mode": "monitor"}))
-    assert plan(site).task.pvresize_node == "n1"
-    await site.report("n2", map_of(A), Cell(PROXMOX_STORAGES, "storages", "healthy", (), {}))
-    with pytest.raises(PathmeshError, match=r"older agent.*: n2"):
-        plan(site)
-
-
 async def test_the_plan_says_who_must_not_change_a_shared_group(site):
     await site.report("n1", map_of(A))
-    await site.report("n2", map_of(A), UPGRADED)
+    await site.report("n2", map_of(A))
     [warning] = plan(site).warnings
     assert warning.startswith("several nodes see volume group vms")
     locked = plan(site, free(volume_group="vms", needs_storage_lock=True))

@@ -22,9 +22,6 @@ def part(state="done", **progress):
     ("second", "message"),
     [
         (part(grown=False), NOTHING),
-        # Older agents send these exact messages instead of `grown`.
-        (part(message="the map already has the LUN's size of 1 GiB"), NOTHING),
-        (part(message="the LUN has no map on this node"), NOTHING),
         (part(grown=True, message="the map already has grown"), "Resized on n2. No map had to grow on n1."),
         (part(grown=True), "Resized on n2. No map had to grow on n1."),
         (part("running"), "No map had to grow on n1. Not done on n2: still running."),
@@ -55,13 +52,8 @@ def test_nobody_is_told_to_unmap_a_dead_lun(others):
     assert "unmap" not in result["message"] + result["hint"] and succeeded(result) == (not others)
 
 
-@pytest.mark.parametrize(
-    "second",
-    [part(code="retire-number-reused"), part(notes=["left alone, because the array has given the LUN's number to another disk: sda"])],
-    ids=["code", "note of an older agent"],
-)
-def test_nobody_is_told_to_unmap_a_number_that_belongs_to_another_disk(second):
-    result = report({"n1": DONE, "n2": second}, RETIRE)
+def test_nobody_is_told_to_unmap_a_number_that_belongs_to_another_disk():
+    result = report({"n1": DONE, "n2": part(code="retire-number-reused")}, RETIRE)
     assert result["message"] == "Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on n2."
     assert succeeded(result)
 

@@ -6,10 +6,11 @@ import pytest
 
 from agent.host.health.map_format import MapFormat
 from apply.cells.map_reports import MapWriter, placeholder
-from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, Cell
 from store.health.streams import Truncation, truncate_cell
 from store.replica.feature_level import GROUPED_MAPS_LEVEL, LEVEL_KEY, MAP_PLACEHOLDERS_LEVEL, level_value
 from tests.agent.cluster.events.recorder import EventRecorder
+from tests.support.node_facts import node_facts_cell
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -17,7 +18,7 @@ MAP = Cell(MULTIPATH_MAP, "360001", "degraded", ("path-lost",), {"missing_paths"
 
 
 def facts(level: int = MAP_PLACEHOLDERS_LEVEL) -> Cell:
-    return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "level": level})
+    return node_facts_cell(daemon="running", level=level)
 
 
 def plain_maps(encoder: MapFormat) -> list[Cell]:

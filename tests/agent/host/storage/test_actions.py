@@ -30,7 +30,7 @@ from apply.volumes.vg_report import PVS_FIELDS
 from scripts.cluster.patience import patient
 from store.codes.finding import Finding
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.clocks import Dot
@@ -201,6 +201,13 @@ async def test_an_lvm_that_cannot_disable_autoactivation_is_reported(rig: Rig) -
         [warning] = answer["warnings"]
         assert answer["autoactivation"] and warning["code"] == "shared-autoactivation" and "auto_activation_volume_list" in warning["hint"]
     assert rig.changes() == [f"lvm vgcreate vg {DEVICE} --config global/wait_for_locks=0"]
+
+
+async def test_nothing_is_created_beside_a_member_that_is_too_old(rig: Rig) -> None:
+    rig.cells["n2", "node"] = Cell(NODE_FACTS, "node", "healthy", (), {"version": "0.1.0"})
+    with pytest.raises(PathmeshError, match="on n2 is too old"):
+        await rig.actions.create_group("vm", dry_run=False, ignored=["n2"])
+    assert rig.changes() == []
 
 
 async def test_a_dry_run_creates_nothing(rig: Rig) -> None:

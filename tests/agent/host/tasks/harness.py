@@ -17,12 +17,12 @@ from gossip.sync.actor_choice import Continuity
 from scripts.memory_records import MemoryRecords
 from store.codes.host import WRITE_FAILED
 from store.errors import UnavailableError
-from store.health.cells import NODE_FACTS, Cell
+from tests.support.node_facts import node_facts_cell
 from tests.support.waiting import until
 
 LUN_A, LUN_B = "3600000000000000a", "3600000000000000b"
 DONE, WAITING = Outcome(StepState.DONE, TaskProgress()), Outcome(StepState.WAITING, TaskProgress(step="wait"))
-FACTS = Cell(NODE_FACTS, "node", "healthy")
+FACTS = node_facts_cell()
 
 
 class Disk(MemoryRecords):

@@ -17,6 +17,7 @@ from store.codes.maps import TRUNCATED
 from store.errors import UsageError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
 from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
+from store.series import SERIES
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, lun_cell, ports
 from tests.support.waiting import until
 
@@ -29,9 +30,9 @@ class Site:
     def __init__(self, node):
         self.node, self.view, self._reports = node, node.view, 0
 
-    async def report(self, *cells, level=ARRAYS_LEVEL, **detail):
+    async def report(self, *cells, series=SERIES, **detail):
         self._reports += 1
-        facts = {"daemon": "running", "level": level, "check_interval": 120, "version": str(self._reports)}
+        facts = {"daemon": "running", "series": series, "check_interval": 120, "version": str(self._reports)}
         lun = lun_cell("n1", LUNS[0], ports())
         lun.detail.update(detail)
         own = [Cell(NODE_FACTS, "node", "healthy", (), facts), Cell(*LINK_AGES_CELL, "healthy", (), {"others": 3600.0})]
@@ -63,8 +64,8 @@ async def site(memory_cluster):
 
 
 async def test_other_versions_prevent_a_yes(site, monkeypatch):
-    await site.report(level=ARRAYS_LEVEL - 1)
-    assert "older version" in site.ask("C0")["reasons"][0]
+    await site.report(series="")
+    assert "too old" in site.ask("C0")["reasons"][0]
     await site.report(Cell("later.kind", "1", "healthy"))
     assert "later.kind" in site.ask("C0")["reasons"][0]
     await site.report()

@@ -18,11 +18,12 @@ from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
 from scripts.golden.host import audit_layers
-from store.health.cells import NODE_FACTS, Cell
+from store.health.cells import Cell
 from store.limits import limit
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
+from tests.support.node_facts import node_facts_cell
 
 [CHECK] = CHECKS
 SOUND, DOUBT = returns("it returns"), not_checked("script", "a script may start it", "Check the script")
@@ -106,7 +107,7 @@ async def test_accept_takes_the_id_of_a_layer_that_is_not_checked(memory_cluster
     node = memory_cluster("n1")["n1"]
     await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
     facts = layer_facts([Layer(Kind.UNKNOWN, "cache", DOUBT)])
-    node.runner.observe([facts_cell(facts.SUBJECT, facts), Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
+    node.runner.observe([facts_cell(facts.SUBJECT, facts), node_facts_cell(daemon="running")])
 
     async def report():
         audit = await run_audit(node.view, await node.shown().problems.copy())
