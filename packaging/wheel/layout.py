@@ -46,8 +46,8 @@ def stage(root: Path, packages: Collection[str], top: Path, version: str) -> Non
         (top / file).write_bytes(re.sub(rb"(?m)^__version__ = .*", f'__version__ = "{version}"'.encode(), source))
     (top / "__init__.py").write_text('"""Pathmesh is a program: its modules are no interface."""\n')
     shutil.copyfile(root / "packaging/requirements.txt", top / "requirements.txt")
-    # `pathmesh init --print-unit` and `pathmesh explain` need these.
-    for path in (root / "packaging/pathmesh.service", *root.glob("docs/**/*.md")):
+    # `pathmesh init --print-unit` and `pathmesh explain` need the unit and the manual.
+    for path in (root / "packaging/pathmesh.service", root / "CHANGELOG.md", *root.glob("docs/**/*.md")):
         copy = top / path.relative_to(root)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, copy)

@@ -104,7 +104,7 @@ def _documents(version: str, release: DebianRelease, timestamp: int) -> dict[str
         f"{DOCS}/copyright": (FILES / "copyright").read_text(),
         LINTIAN_OVERRIDES: (FILES / "lintian-overrides").read_text(),
         f"{DOCS}/changelog.Debian.gz": f"pathmesh ({version}) {release.name}; urgency=medium\n\n"
-        f"  * Built for Debian {release.number}. The changes are in the history of the repository.\n\n"
+        f"  * Built for Debian {release.number}. CHANGELOG.md has the changes.\n\n"
         f" -- {_maintainer()}  {email.utils.formatdate(timestamp)}\n",
     }
 

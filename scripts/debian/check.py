@@ -148,7 +148,7 @@ class LifecycleTest:
             instructions = self._sh(self._install_command).partition("To switch to the package")[2]
             _expect("the agent from /opt", self._property("MainPID"), pid)
             commands = "\n".join(re.findall(r"(?m)^    (\S.*)", instructions))
-            documented = "\n".join(step.command for step in parse((TREE / "docs/how-to/upgrade.md").read_text()))
+            documented = "\n".join(step.command for step in parse((TREE / "docs/getting-started/install.md").read_text()))
             _expect("the manual has the same commands", commands in documented, True)
             self._sh(f"{commands}\nrm -r /opt/pathmesh; test -e /etc/systemd/system/multi-user.target.wants/pathmesh.service")
         self._sh(f"grep -a /usr/bin/pathmesh /proc/{self._property('MainPID')}/cmdline")
