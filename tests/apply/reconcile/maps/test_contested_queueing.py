@@ -55,7 +55,8 @@ async def test_a_map_in_use_keeps_its_longer_queueing_until_the_conflict_ends(ho
     assert "queueing-kept" in [note.code for note in (await host.agent().preview(contested)).deferred]
     assert await apply(host, contested) == (value, True)
     host.asked.clear()
-    assert await apply(host, contested) == (value, True) and host.reconfigures == 0
+    host.points.clear()
+    assert await apply(host, contested) == (value, True) and host.reconfigures == 0 and not host.points
     assert await apply(host, replace(contested, contested=frozenset())) == (winner.get("own"), False)
 
 
