@@ -197,7 +197,8 @@ def _build_servers(node: Node, listeners: Listeners) -> tuple[LocalServer, PageS
     from agent.web.app import WebApp
     from agent.web.page import page_files
 
-    return server, PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), node.events.end_streams)
+    app = WebApp(logins, api, page_files())
+    return server, PageService(logins.listen, listeners.page, logins, app, node.events.end_streams, node.settings.api)
 
 
 def _first_error(errors: BaseExceptionGroup[PathmeshError]) -> PathmeshError:

@@ -3,7 +3,7 @@
 Security depends on the order of the checks:
 
 1. The origin of the request.
-2. Whether the request requires a session, and has one.
+2. Whether the request requires a session, and has both its cookie and its key.
 3. The API's own access control, applied to the client on whose behalf the session acts.
 """
 
@@ -22,7 +22,7 @@ from agent.api.requests import body_as
 from agent.base.access.clients import Client
 from agent.base.access.logins import Logins
 from agent.base.access.web_sessions import SECRET_CHARS, WebSession
-from agent.web.headers import HTTPS_COOKIE_PREFIX, SECURITY_HEADERS, check_origin, cookie_of, is_public_host, set_cookie
+from agent.web.headers import HTTPS_COOKIE_PREFIX, SECURITY_HEADERS, SESSION_KEY_HEADER, check_origin, cookie_of, is_public_host, set_cookie
 from agent.web.static_files import StaticFile
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
@@ -85,17 +85,24 @@ class WebApp:
 
     async def _handle_page_request(self, request: Request, session: WebSession | None) -> Response | None:
         """Handle login, logout and static files. Return None for a request that the API must handle."""
-        path, is_read = request.url.path, request.method in ("GET", "HEAD")
+        path = request.url.path
         if path == LOGOUT and request.method == "POST":
             return self._logout(request, session)
         if path == LOGIN and request.method == "POST":
             return await self._login(request)
-        name = _PAGES.get(path) or path.removeprefix("/static/")
-        if not is_read or name not in self._files or path == f"/{name}":
+        file = self._requested_file(request)
+        if file is None:
             return None
         if path == "/" and session is None:
             return RedirectResponse(LOGIN, HTTPStatus.SEE_OTHER)
-        return self._files[name].response(request.headers.get("if-none-match", ""))
+        return file.response(request.headers.get("if-none-match", ""))
+
+    def _requested_file(self, request: Request) -> StaticFile | None:
+        path = request.url.path
+        name = _PAGES.get(path) or path.removeprefix("/static/")
+        if request.method not in ("GET", "HEAD") or path == f"/{name}":
+            return None
+        return self._files.get(name)
 
     async def _login(self, request: Request) -> Response:
         seconds = limit("request_head_seconds")
@@ -105,7 +112,8 @@ class WebApp:
         except TimeoutError:
             raise UsageError(f"the request body was not received within {seconds} s", code="malformed") from None
         session = self._logins.redeem(body.link)
-        headers = {"set-cookie": set_cookie(self._cookie_name(request), session.secret, limit("web_session_seconds"))}
+        cookie = set_cookie(self._cookie_name(request), session.secret, limit("web_session_seconds"))
+        headers = {"set-cookie": cookie, SESSION_KEY_HEADER: session.key}
         return Response(status_code=HTTPStatus.NO_CONTENT, headers=headers)
 
     def _logout(self, request: Request, session: WebSession | None) -> Response:
@@ -115,8 +123,12 @@ class WebApp:
         return Response(status_code=HTTPStatus.NO_CONTENT, headers={"set-cookie": set_cookie(self._cookie_name(request), "", 0)})
 
     def _find_session(self, request: Request) -> WebSession | None:
+        """Return the request's session. A browser loads the static files itself, and so without the key."""
         secret = cookie_of(request.headers.get("cookie", ""), self._cookie_name(request))
-        return self._logins.find(secret) if secret else None
+        session = self._logins.find(secret) if secret else None
+        if session is None or self._requested_file(request) is not None:
+            return session
+        return session if session.has_key(request.headers.get(SESSION_KEY_HEADER, "")) else None
 
     def _cookie_name(self, request: Request) -> str:
         """Return the name of the session cookie. The loopback port has no TLS, so its cookie cannot be `Secure`."""
@@ -135,5 +147,5 @@ def _no_session() -> Response:
 def _session_scope(scope: Scope, session: WebSession) -> dict[str, Any]:
     """Return the request's scope as if the process that requested the session's login link had sent it."""
     client = Client(session.owner.pid, session.owner.uid, frozenset(session.owner.groups), session.label)
-    headers = [(name, value) for name, value in Headers(scope=scope).raw if name != b"cookie"]
+    headers = [(name, value) for name, value in Headers(scope=scope).raw if name not in (b"cookie", SESSION_KEY_HEADER.encode())]
     return {**scope, "headers": headers, "state": {**scope["state"], "client": client}}

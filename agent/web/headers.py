@@ -8,6 +8,9 @@ The port is reachable by every local process and, through the browser, by every 
 
 `Forwarded` and `X-Forwarded-*` are never read, because any local process can send them.
 
+Browsers send a cookie to every port of a host, so the cookie alone gets only the page's static files. A request to the API also needs the
+session key in `SESSION_KEY_HEADER`. The response to a login has that key in the same header.
+
 At the public address, the cookie is `Secure` and has the prefix `__Host-`, so that other hosts of the domain cannot set it. The cookie
 for a loopback address is not `Secure`, because that port has no TLS. The agent keeps only a hash of it, in memory, so a cookie that an
 impostor collects while the agent is stopped is useless.
@@ -47,6 +50,8 @@ SECURITY_HEADERS: tuple[tuple[bytes, bytes], ...] = (
     (b"cross-origin-embedder-policy", b"require-corp"),
     (b"permissions-policy", b"camera=(), geolocation=(), microphone=()"),
 )
+
+SESSION_KEY_HEADER = "pathmesh-session-key"
 
 HTTPS_COOKIE_PREFIX = "__Host-"
 """Browsers accept a cookie with this prefix only over HTTPS and from the host itself, so other hosts of the domain cannot plant one."""

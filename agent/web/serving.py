@@ -15,6 +15,8 @@ from starlette.types import ASGIApp
 from agent.api.operations.monitoring import get_metrics
 from agent.api.server import LocalServer, make_server
 from agent.base.access.logins import Logins
+from agent.base.access.reader_check import ReaderCheck
+from agent.base.settings.schema import ApiSettings
 from agent.node import Node
 from agent.web.connections import PageProtocol, ProxiedPageProtocol, detach_session
 from store.codes.cluster import METRICS_FAILED
@@ -92,13 +94,27 @@ class PageService(PortService):
     description = "the web page"
 
     def __init__(
-        self, listen: str, port: Callable[[str], socket.socket], logins: Logins, app: ASGIApp, finishing: Callable[[], None]
+        self,
+        listen: str,
+        port: Callable[[str], socket.socket],
+        logins: Logins,
+        app: ASGIApp,
+        finishing: Callable[[], None],
+        api: ApiSettings,
     ) -> None:
         super().__init__(listen, port, app, finishing)
         self._logins = logins
+        self._reader_check = ReaderCheck(logins, api)
         if logins.public_url is not None:
             self.protocol = ProxiedPageProtocol
         logins.on_session_end = self._detach_session
+
+    async def run(self) -> None:
+        """Serve the page, and meanwhile end the sessions of users who lose their access."""
+        async with asyncio.TaskGroup() as group:
+            checking = group.create_task(self._reader_check.run())
+            await super().run()
+            checking.cancel()
 
     def _report_bind_error(self, reason: str) -> None:
         self._logins.server_error = reason and f"the web page is not served on web.listen {self._listen}: {reason}"

@@ -146,7 +146,9 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
             made.page.wait_for_selector("#connection[data-state=live]")
         elif log_in:
             # This saves each test the login page and the Overview.
-            assert context.request.post(f"{home}/login", data={"link": login_link(node).partition("#")[2]}, headers={"Origin": home}).ok
+            login = context.request.post(f"{home}/login", data={"link": login_link(node).partition("#")[2]}, headers={"Origin": home})
+            key = login.headers["pathmesh-session-key"]
+            context.add_init_script(f"if (location.origin === '{home}') localStorage['Pathmesh-Session-Key'] ??= '{key}';")
             made.page.goto(f"{home}/#/multipath")
             made.page.wait_for_selector("body:has(#connection[data-state=live]) .multipath h1")
             if at:

@@ -10,6 +10,7 @@ from playwright.sync_api import Locator, Page, expect
 from scripts.cluster.nodes import Cluster, Node
 from scripts.cluster.sample import LUN_A, LUN_B
 from tests.browser.configuration_panel import DEVICE, STALE, Held, go, option, save, saved, sections, see, seen_wwid, write_overrides
+from tests.browser.visit import status_of
 
 REFUSED = r"status of 422"
 MARKUP = '<script>alert(1)</script><img src=x onerror="alert(1)">'
@@ -530,7 +531,7 @@ def test_a_draft_survives_switching_panels_and_is_discarded_only_after_confirmat
     question = page.get_by_role("dialog")
     expect(question).to_contain_text("unsaved changes in: Configuration")
     question.get_by_role("button", name="Cancel").click()
-    assert page.evaluate("fetch('/v1/whoami').then(answer => answer.status)") == 200
+    assert status_of(page, "GET", "/v1/whoami") == 200
 
     with page.expect_event("dialog") as asked:
         page.close(run_before_unload=True)

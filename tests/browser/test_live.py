@@ -271,7 +271,7 @@ def test_the_matrix_is_read_again_if_another_version_was_announced_before_it_arr
             await new Matrix({ on() {}, ...live }).load();
             return performance.getEntriesByName("matrix-received").length - before;
           };
-          const version = async () => (await (await fetch("/v1/matrix?brief=true")).json()).version;
+          const version = async () => (await (await import("/static/api.js")).get("/v1/matrix?brief=true")).version;
           for (let tries = 0; ; tries++) {
             const current = await version();
             const found = [await loads({}), await loads({ matrixVersion: "another" }), await loads({ matrixVersion: current })];

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.patience import patient
+from tests.browser.visit import status_of
 
 
 def home(node: Any) -> str:
@@ -166,8 +167,8 @@ def test_a_read_only_user_sees_the_page_and_can_change_nothing(cluster: Any, vis
     page.goto(f"{home(node)}/#/configuration")
     page.get_by_text("You have read-only access").wait_for()
     accessible(page)
-    assert page.evaluate("fetch('/v1/apply', { method: 'POST' }).then((answer) => answer.status)") == 403
-    assert page.evaluate("fetch('/v1/web/links', { method: 'POST' }).then((answer) => answer.status)") == 403
+    assert status_of(page, "POST", "/v1/apply") == 403
+    assert status_of(page, "POST", "/v1/web/links") == 403
 
 
 @pytest.fixture
@@ -191,6 +192,18 @@ def evil_site() -> Iterator[str]:
     server.shutdown()
     thread.join()
     server.server_close()
+
+
+def test_another_port_gets_the_cookie_but_not_the_session(cluster: Any, visit: Any, evil_site: str) -> None:
+    node = cluster.nodes[0]
+    page = visit(node, first_screen=True).page
+    other = page.context.new_page()
+    assert "pathmesh-" in other.goto(evil_site).request.all_headers()["cookie"]
+    assert other.evaluate("localStorage.length") == 0
+    assert page.context.request.get(f"{home(node)}/v1/whoami").status == 401, "this request has only the cookie"
+    page.reload()
+    page.wait_for_selector("#connection[data-state=live]")
+    assert status_of(page, "GET", "/v1/whoami") == 200
 
 
 def test_another_site_cannot_read_write_or_frame(cluster: Any, visit: Any, evil_site: str) -> None:

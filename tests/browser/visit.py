@@ -26,3 +26,12 @@ class Visit:
     def unexpected(self) -> list[str]:
         """Return the recorded errors that match no allowed pattern."""
         return [error for error in self.errors if not any(re.search(pattern, error) for pattern in self.allowed)]
+
+
+def status_of(page: Page, method: str, path: str) -> int:
+    """Send a request with the page's session, and return the status of the response."""
+    script = """async ([method, path]) => {
+      const { sessionKeyHeader } = await import("/static/session_key.js");
+      return (await fetch(path, { method, headers: sessionKeyHeader() })).status;
+    }"""
+    return int(page.evaluate(script, [method, path]))

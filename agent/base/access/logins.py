@@ -33,6 +33,8 @@ class Logins:
         """Why the page is not being served although it is enabled. Set by the page's server."""
         self.on_session_end: Callable[[str], None] = lambda session_id: None
         """Called with the id of each session that ends. Clients that presented that session are unauthenticated from then on."""
+        self.session_opened = asyncio.Event()
+        """Set by each login, and cleared by the `ReaderCheck`."""
         self._wall = wall
         self._sessions = WebSessions(secrets.token_bytes)
         self._request_timeouts: dict[str, set[asyncio.Timeout]] = {}
@@ -68,6 +70,7 @@ class Logins:
         for session_id in opened.ended:
             self._cancel_requests(session_id)
         log.info("session opened", session=opened.session.label, uid=opened.session.owner.uid)
+        self.session_opened.set()
         return opened
 
     def find(self, secret: str) -> WebSession | None:

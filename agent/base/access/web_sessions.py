@@ -1,7 +1,8 @@
 """One-time login links and web sessions. This module does no I/O: the time and the random source are arguments.
 
-A link's secret is issued once and opens one session, within a few minutes. A session's secret is stored in one browser's cookie.
-Only the SHA-256 hash of either secret is kept, so neither can be recovered from the node's tables.
+A link's secret is issued once and opens one session, within a few minutes. A session has two secrets: that of its cookie, and
+the *session key*, which the page keeps where only its own origin can read it. Only the SHA-256 hash of each secret is kept, so none can
+be recovered from the node's tables.
 
 A session acts for the process that requested the link. It ends a fixed time after it began, or when the agent exits. Secrets that
 another process captures on the port while no agent is listening are therefore useless.
@@ -9,6 +10,7 @@ another process captures on the port while no agent is listening are therefore u
 
 import base64
 import hashlib
+import hmac
 from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
@@ -33,17 +35,22 @@ class SessionOwner(NamedTuple):
 
 
 class WebSession(NamedTuple):
-    """An open session. `id` is the hex hash of its secret. Times are wall-clock seconds."""
+    """An open session. `id` and `key_hash` are the hex hashes of its two secrets. Times are wall-clock seconds."""
 
     id: str
     owner: SessionOwner
     began: float
     expires: float
+    key_hash: str
 
     @property
     def label(self) -> str:
         """The short id that is shown in logs and to users."""
         return self.id[:8]
+
+    def has_key(self, key: str) -> bool:
+        """Return whether this is the session's key."""
+        return hmac.compare_digest(hash_secret(key), self.key_hash)
 
     def is_valid_at(self, now: float) -> bool:
         """Return whether the session is valid at `now`. Setting the clock back does not extend a session."""
@@ -51,9 +58,10 @@ class WebSession(NamedTuple):
 
 
 class OpenedSession(NamedTuple):
-    """A new session, the secret for its cookie, and the ids of the sessions that expired or were evicted when it was opened."""
+    """A new session, the secret for its cookie, its key, and the ids of the sessions that expired or were evicted when it was opened."""
 
     secret: str
+    key: str
     session: WebSession
     ended: tuple[str, ...]
 
@@ -104,9 +112,10 @@ class WebSessions:
             del self._sessions[evicted]
             ended += (evicted,)
         cookie = self._new_secret()
-        session = WebSession(hash_secret(cookie), link.owner, now, now + limit("web_session_seconds"))
+        session_key = self._new_secret()
+        session = WebSession(hash_secret(cookie), link.owner, now, now + limit("web_session_seconds"), hash_secret(session_key))
         self._sessions[session.id] = session
-        return OpenedSession(cookie, session, ended)
+        return OpenedSession(cookie, session_key, session, ended)
 
     def find(self, secret: str, now: float) -> WebSession | None:
         """Return the session for a cookie's secret, or None if it is unknown or has expired."""

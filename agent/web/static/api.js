@@ -1,5 +1,6 @@
 // Client for the agent's HTTP API: requests with timeouts, and errors as `Problem` objects.
 
+import { keepSessionKey, sessionKeyHeader } from "./session_key.js";
 import { t } from "./strings.js";
 
 /** An API error, or a failure to reach the agent. `code` is stable, `detail` is a human-readable line, and `hint` may be empty. */
@@ -46,7 +47,7 @@ export function traceRequest(callback) {
 /** Send a request and return the result of `parse(response)`. The body may only be read while `parse` runs. */
 async function request(method, path, parse, { body, text, digest, accept = "application/json", waitsMs = 0 } = {}) {
   lastRequestPath = path;
-  const headers = { Accept: accept };
+  const headers = { Accept: accept, ...sessionKeyHeader() };
   let content;
   if (text !== undefined) {
     headers["Content-Type"] = "text/plain; charset=utf-8";
@@ -129,7 +130,7 @@ export async function write(method, path, { body, text, digest, dryRun = false, 
 export async function stream(path, { headers, signal }) {
   let response;
   try {
-    response = await fetch(path, { ...FETCH_OPTIONS, headers: { Accept: "text/event-stream", ...headers }, signal });
+    response = await fetch(path, { ...FETCH_OPTIONS, headers: { Accept: "text/event-stream", ...sessionKeyHeader(), ...headers }, signal });
   } catch (error) {
     throw error instanceof Problem ? error : unreachableProblem(path);
   }
@@ -139,7 +140,7 @@ export async function stream(path, { headers, signal }) {
 
 /** Exchange a one-time login link for a session. */
 export async function logIn(link) {
-  await request("POST", "/login", () => null, { body: { link } });
+  await request("POST", "/login", keepSessionKey, { body: { link } });
 }
 
 /** End the session. */

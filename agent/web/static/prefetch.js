@@ -1,4 +1,6 @@
-// Prefetches the data and the modules of the first panel while the rest of the page is still loading, so this module has no imports.
+// Prefetches the data and the modules of the first panel while the rest of the page is still loading, so this module imports only the key.
+
+import { sessionKeyHeader } from "./session_key.js";
 
 export const HEADLINES_PATH = "/v1/status/headlines";
 export const MATRIX_PATH = "/v1/matrix?brief=true";
@@ -29,7 +31,7 @@ function start(path, modules) {
 
 async function prefetch(path) {
   try {
-    const response = await fetch(path, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await fetch(path, { cache: "no-store", headers: sessionKeyHeader(), signal: AbortSignal.timeout(TIMEOUT_MS) });
     return response.ok ? { body: await response.json(), at: Date.now() } : null;
   } catch {
     return null; // the regular loader retries and reports the error

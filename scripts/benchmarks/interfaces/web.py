@@ -39,17 +39,16 @@ MEAN_FRAME = """async () => {
 
 
 class _Site(NamedTuple):
-    """An agent's page, and the cookies of a login."""
+    """An agent's page, and the cookies and the local storage of a login."""
 
     browser: Browser
     url: str
-    cookies: Any
+    session: Any
 
     @contextlib.contextmanager
     def page(self, address: str) -> Iterator[Page]:
         """Open the address in a new browser context, whose cache is empty."""
-        with self.browser.new_context(viewport=VIEWPORT) as context:
-            context.add_cookies(self.cookies)
+        with self.browser.new_context(viewport=VIEWPORT, storage_state=self.session) as context:
             page = context.new_page()
             page.goto(self.url + address)
             yield page
@@ -102,7 +101,7 @@ def _log_in(browser: Browser, node: Node) -> _Site:
         page = context.new_page()
         page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
         page.wait_for_selector("#connection[data-state=live]", timeout=1000 * WAIT_SECONDS)
-        return _Site(browser, f"http://127.0.0.1:{node.web_port}/", context.cookies())
+        return _Site(browser, f"http://127.0.0.1:{node.web_port}/", context.storage_state())
 
 
 def _first_paint_rows(title: str, sites: tuple[_Site, _Site], loads: int, baseline: Baseline) -> list[ResultRow]:

@@ -30,31 +30,34 @@ def _link(node: Node) -> dict[str, str]:
         return {"link": client.ask("POST", "/v1/web/links").json["url"].partition("#")[2]}
 
 
-def _log_in(node: Node, link: dict[str, str]) -> str:
-    return _visit(node, "/login", link).headers["set-cookie"].partition(";")[0]
+def _log_in(node: Node, link: dict[str, str]) -> dict[str, str]:
+    """Return the headers with the two secrets of a new session."""
+    headers = _visit(node, "/login", link).headers
+    return {"cookie": headers["set-cookie"].partition(";")[0], "pathmesh-session-key": headers["pathmesh-session-key"]}
 
 
 @drill(17, "the web port rejects or limits clients without a valid login", need=Requirement.ROOT, long=True)
 def web_strangers(rig: DrillHarness) -> str:
     node, readers, _ = node_with_groups(rig)
     for _ in range(35):
-        cookie = _log_in(node, _link(node))
+        session = _log_in(node, _link(node))
     session_count = len(node.get("/v1/web/sessions")["sessions"])
     assert session_count <= limit("web_sessions"), f"{session_count} logins are kept"
     with as_nobody(readers):
         link = _link(node)
     statuses = {
         "no login": _visit(node, "/v1/status").status,
-        "reader writes": _visit(node, "/v1/members/tokens", {}, cookie=_log_in(node, link)).status,
+        "only the cookie": _visit(node, "/v1/status", cookie=session["cookie"]).status,
+        "reader writes": _visit(node, "/v1/members/tokens", {}, **_log_in(node, link)).status,
         "link twice": _visit(node, "/login", link).status,
-        "wrong Host": _visit(node, "/v1/status", cookie=cookie, host="other.invalid").status,
-        "wrong Origin": _visit(node, "/v1/members/tokens", {}, cookie=cookie, origin="http://other.invalid").status,
+        "wrong Host": _visit(node, "/v1/status", host="other.invalid", **session).status,
+        "wrong Origin": _visit(node, "/v1/members/tokens", {}, origin="http://other.invalid", **session).status,
     }
     assert all(400 <= status < 500 for status in statuses.values()), statuses
     with rig.timed_recovery(), contextlib.ExitStack() as stack:
         silent = [stack.enter_context(socket.create_connection(("127.0.0.1", node.web_port), DRILL_WAIT_SECONDS)) for _ in range(30)]
         silent[-1].sendall(b"GET / HT")
-        assert _visit(node, "/v1/members/tokens", {}, cookie=cookie).status == 200, "anonymous clients lock out a user"
+        assert _visit(node, "/v1/members/tokens", {}, **session).status == 200, "anonymous clients lock out a user"
         for connection in silent:
             with contextlib.suppress(ConnectionError), connection.makefile("rb") as stream:
                 stream.read()

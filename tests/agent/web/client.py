@@ -6,6 +6,7 @@ import json
 import socket
 from typing import Any
 
+from agent.web.headers import SESSION_KEY_HEADER
 from scripts.cluster.patience import patient
 from store.limits import limit
 
@@ -16,6 +17,7 @@ class Browser:
     def __init__(self, address: str) -> None:
         self.address = address
         self.cookie = ""
+        self.key = ""
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str | None) -> tuple[int, dict[str, str], bytes]:
         host, _, port = self.address.rpartition(":")
@@ -25,6 +27,8 @@ class Browser:
             sent["origin"] = f"http://{self.address}"
         if self.cookie:
             sent["cookie"] = self.cookie
+        if self.key:
+            sent[SESSION_KEY_HEADER] = self.key
         data = json.dumps(body) if body is not None else None
         if data is not None:
             sent["content-type"] = "application/json"
@@ -47,7 +51,12 @@ class Browser:
         status, headers, _ = self.ask("POST", "/login", {"link": url.partition("#")[2]})
         assert status == 204
         assert headers["set-cookie"].endswith("; HttpOnly; SameSite=Strict")
+        self.keep_session(headers)
+
+    def keep_session(self, headers: dict[str, str]) -> None:
+        """Keep the two secrets from the response to a login."""
         self.cookie = headers["set-cookie"].partition(";")[0]
+        self.key = headers[SESSION_KEY_HEADER]
 
 
 def connects(address: str) -> bool:

@@ -49,7 +49,8 @@ def event_stream(browser: Browser) -> Iterator[socket.socket]:
     """Open a connection to the event stream."""
     host, _, port = browser.address.rpartition(":")
     with socket.create_connection((host, int(port)), 10) as stream:
-        head = f"GET /v1/events HTTP/1.1\r\nHost: {browser.address}\r\nAccept: text/event-stream\r\nCookie: {browser.cookie}\r\n\r\n"
+        head = f"GET /v1/events HTTP/1.1\r\nHost: {browser.address}\r\nAccept: text/event-stream\r\nCookie: {browser.cookie}\r\n"
+        head += f"Pathmesh-Session-Key: {browser.key}\r\n\r\n"
         stream.sendall(head.encode())
         assert b"200 OK" in stream.recv(4096)
         yield stream
@@ -80,6 +81,20 @@ def test_nothing_is_answered_without_a_session(stranger: Browser) -> None:
     assert stranger.code("GET", "/v1/no-such") == stranger.code("GET", "/static/../app.py") == (401, "no-session")
     status, headers, _ = stranger.ask("GET", "/")
     assert status == 303 and headers["location"] == "/login"
+
+
+def test_neither_secret_opens_the_session_alone(browser: Browser, stranger: Browser, web_node: Any) -> None:
+    other = Browser(browser.address)
+    other.log_in(link(web_node))
+    routes = [*((operation.method, operation.path) for operation in OPERATIONS), ("POST", "/logout"), ("GET", "/static/../v1/status")]
+    for method, path in routes:
+        assert stranger.code(method, path, cookie=browser.cookie) == (401, "no-session"), path
+    for key in ("", other.key, browser.cookie.partition("=")[2], "\xff"):
+        assert browser.code("GET", "/v1/status", pathmesh_session_key=key) == (401, "no-session")
+    assert browser.code("GET", "/v1/status", cookie=None) == (401, "no-session")
+    status, headers, body = stranger.ask("GET", "/", cookie=browser.cookie)
+    assert status == 200 and browser.key not in f"{headers}{body!r}", "a reload has only the cookie"
+    assert browser.code("GET", "/v1/status") == (200, "")
 
 
 def test_the_login_page_and_static_files_are_public(stranger: Browser) -> None:
@@ -138,6 +153,19 @@ def test_a_session_loses_the_rights_that_its_user_loses(web_node: Any, monkeypat
     groups.clear()
     assert not may_write(member)
     assert member.ask("GET", "/v1/status")[0] == 200, "it may still read"
+
+
+def test_the_session_of_a_user_who_is_removed_from_the_group_ends(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    readers = 4_000_002
+    members = [pwd.getpwuid(STRANGER).pw_name]
+    monkeypatch.setattr("agent.base.access.name_service.LOOKUP_CACHE_SECONDS", 0)
+    monkeypatch.setattr("agent.base.access.reader_check.CHECK_SECONDS", 0.05)
+    monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "", readers, members)))
+    browser = acting_for(web_node, STRANGER, readers)
+    with event_stream(browser) as stream:
+        members.clear()
+        wait_for("the session has ended", lambda: browser.code("GET", "/v1/status") == (401, "no-session"))
+        wait_until_closed(stream)
 
 
 def test_a_deleted_user_may_not_write(web_node: Any) -> None:

@@ -65,7 +65,7 @@ def status(connection: socket.socket) -> int:
 
 
 def log_in(web_node: Any) -> str:
-    """Open a session and return its cookie header."""
+    """Open a session and return the headers with its cookie and its key."""
     secret = web_node.ask("POST", "/v1/web/links").json["url"].partition("#")[2]
     body = f'{{"link": "{secret}"}}'
     with connected(web_node) as connection:
@@ -73,7 +73,8 @@ def log_in(web_node: Any) -> str:
         answer = connection.recv(65536).decode()
     assert " 204 " in answer
     (line,) = (line for line in answer.splitlines() if line.lower().startswith("set-cookie:"))
-    return f"Cookie: {line.partition(':')[2].partition(';')[0].strip()}"
+    (key,) = (line for line in answer.splitlines() if line.lower().startswith("pathmesh-session-key:"))
+    return f"Cookie: {line.partition(':')[2].partition(';')[0].strip()}\r\n{key}"
 
 
 @pytest.fixture

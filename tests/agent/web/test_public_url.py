@@ -106,9 +106,10 @@ def test_a_proxy_that_rewrites_the_host_is_explained(client: Browser) -> None:
 def test_the_public_cookie_is_secure(node: Any, client: Browser) -> None:
     page, _, secret = link(node).partition("#")
     assert page == f"{PUBLIC}/login"
-    cookie = client.ask("POST", "/login", {"link": secret}, **PROXIED)[1]["set-cookie"]
+    headers = client.ask("POST", "/login", {"link": secret}, **PROXIED)[1]
+    cookie = headers["set-cookie"]
     assert cookie.startswith("__Host-pathmesh-") and "; Secure;" in cookie
-    client.cookie = cookie.partition(";")[0]
+    client.keep_session(headers)
     assert client.code("GET", "/v1/whoami", **PROXIED) == (200, "")
     assert client.code("GET", "/v1/whoami", cookie=client.cookie.removeprefix("__Host-"), **PROXIED) == (401, "no-session")
     removal = client.ask("POST", "/logout", **PROXIED)[1]["set-cookie"]
@@ -118,9 +119,10 @@ def test_the_public_cookie_is_secure(node: Any, client: Browser) -> None:
 def test_the_loopback_still_works_without_tls(node: Any, client: Browser) -> None:
     page, _, secret = node.ask("POST", "/v1/web/links").json["local_url"].partition("#")
     assert page == f"http://{client.address}/login"
-    cookie = client.ask("POST", "/login", {"link": secret}, **FORWARDED)[1]["set-cookie"]
-    assert "Secure" not in cookie
-    assert client.code("GET", "/v1/whoami", cookie=cookie.partition(";")[0]) == (200, "")
+    headers = client.ask("POST", "/login", {"link": secret}, **FORWARDED)[1]
+    assert "Secure" not in headers["set-cookie"]
+    client.keep_session(headers)
+    assert client.code("GET", "/v1/whoami") == (200, "")
 
 
 def test_simultaneous_connections_of_a_proxy_do_not_evict_each_other(client: Browser) -> None:

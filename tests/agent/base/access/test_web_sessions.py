@@ -52,7 +52,7 @@ def test_a_link_opens_one_session() -> None:
     secret = sessions.issue_link(OWNER, NOW)
     opened = sessions.redeem(secret, NOW + 1)
     assert len(secret) == len(opened.secret) == SECRET_CHARS and secret != opened.secret
-    assert opened.session == WebSession(hash_secret(opened.secret), OWNER, NOW + 1, NOW + 1 + SESSION)
+    assert opened.session == WebSession(hash_secret(opened.secret), OWNER, NOW + 1, NOW + 1 + SESSION, hash_secret(opened.key))
     assert sessions.find(opened.secret, NOW + 2) == opened.session
     assert refusal(sessions, secret, NOW + 2) == "link-used"
     assert len(sessions) == 1
