@@ -30,7 +30,7 @@ from agent.edits.renames import Renames, find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.edits.write_result import WriteResult
-from apply.config.login_portals import PortalPolicy
+from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy, newly_named_portals
 from apply.config.message_aliases import findings_with_aliases
 from apply.health.nvme.standby import STANDBY_PREFIX
 from gossip.engine import Engine
@@ -40,6 +40,7 @@ from store.codes.cluster import STORAGE_FAILED
 from store.codes.finding import Finding
 from store.document import OVERRIDES, SAN_PREFIX, TASK_PREFIXES, TRIAL_KEY, Changes, Options, in_document, is_config_key
 from store.errors import ConflictError, UnavailableError, UsageError
+from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
@@ -94,6 +95,8 @@ class _Proposal(NamedTuple):
     context: ValidationContext
     is_large: bool
     covers: Covers | None = None
+    approvals: Sequence[Changes] = ()
+    """The edits that allow the iSCSI portals which an admin names in the draft."""
 
 
 class EditWriter:
@@ -341,7 +344,20 @@ class EditWriter:
             # Remote edits keep arriving. Block the loop once, so that they cannot starve this write.
             proposal = await self._propose(request, may_yield=False)
         self._reject(proposal.draft.errors)
-        return proposal
+        return proposal._replace(approvals=self._portal_approvals(proposal))
+
+    def _portal_approvals(self, proposal: _Proposal) -> list[Changes]:
+        """Return the approvals of the portals that an admin newly names, unless an admin has already allowed or revoked them.
+
+        They are edits of their own, because an edit with a key below `cluster/` cannot be reverted.
+        """
+        if not proposal.context.admin:
+            return []
+        registers = self._engine.replica.registers
+        named = sorted(newly_named_portals(self._view.config.document, proposal.draft.changes))
+        keys = [PORTAL_PREFIX + portal for portal in named if not registers.siblings(PORTAL_PREFIX + portal)]
+        size = limit("edit_keys")
+        return [{key: {"login": "yes"} for key in keys[start : start + size]} for start in range(0, len(keys), size)]
 
     async def _propose(self, request: _WriteRequest, *, may_yield: bool) -> _Proposal:
         """Build the draft from the current state. A large one is built in a worker thread if the call `may_yield`."""
@@ -413,7 +429,9 @@ class EditWriter:
             raise UnavailableError(message, code=STORAGE_FAILED, hint="Make the change on another node")
         if len(edits) > 1:
             edits = [replace(edit, reason=_part_reason(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
-        dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()
+        approvals = [_local_edit(changes, "allow the portals of the next change") for changes in proposal.approvals]
+        dots = await self._runner.submit_parts([*approvals, *edits], dry_run=dry_run) if edits else ()
+        dots = dots[len(approvals) :]
         # This runs after the edit is sent, so only the client waits for it.
         summarize = partial(summarize_draft, before, proposal.draft, proposal.context)
         summary = await run_in_worker(summarize) if proposal.is_large else summarize()

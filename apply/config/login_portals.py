@@ -9,16 +9,21 @@ from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
 
 from apply.config.expected_portals import is_enabled_on, target_of
-from apply.config.model import Model, Storage
+from apply.config.model import Model, Storage, build_model
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
-from store.document import STORAGE_PREFIX
+from store.document import STORAGE_PREFIX, Changes, Document
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
 PORTAL_PREFIX = "cluster/portal/"
 """The key prefix for an admin's decision on a portal (the option `login`, yes or no). Only admins can write below `cluster/`."""
+PORTAL_RECORD_KIND = "iscsi.portals"
+"""The kind of a node's own records. It has one empty record per portal, and the two markers below."""
+IMPORT_STARTED = "started"
+IMPORT_COMPLETE = "whole"
+"""The markers of the two imports in `agent.host.storage.allowed_portals`. A new database starts with both, and so imports nothing."""
 _MAX_LISTED = 8
 
 
@@ -43,6 +48,20 @@ def login_portals(storages: Iterable[Storage]) -> frozenset[str]:
     """Return the portals of the storages that have `login yes`."""
     targets = (target_of(storage) for storage in storages if storage.options.get("login") == "yes")
     return frozenset(portal for target in targets if target is not None for portal in target.portals)
+
+
+def newly_named_portals(before: Document, changes: Changes) -> set[str]:
+    """Return the login portals that the changes add to enabled storages. A portal that a storage merely keeps is not included."""
+    written = {key: value for key, value in changes.items() if key.startswith(STORAGE_PREFIX) and value and "portals" in value}
+    if not written:
+        return set()
+    previous = build_model({key: before[key] for key in written if key in before}, {}).storages
+    portals: set[str] = set()
+    for storage in build_model(written, {}).storages.values():
+        kept = login_portals([previous[storage.id]] if storage.id in previous else [])
+        if storage.enabled:
+            portals |= login_portals([storage]) - kept
+    return portals
 
 
 def allow_portals_hint(portals: Iterable[str]) -> str:

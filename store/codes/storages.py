@@ -151,6 +151,12 @@ PORTAL_NOT_ALLOWED = ISCSI_SESSION_CODES.warning(
     "kein Admin hat Anmeldungen an diesem Portal erlaubt",
     "If the portal belongs to your array, run `pathmesh storage allow PORTAL` on an admin node",
 )
+APPROVAL_NOT_STORED = ISCSI_SESSION_CODES.info(
+    "approval-not-stored",
+    "this node may log in to a portal whose approval the cluster has not stored",
+    "dieser Knoten darf sich an einem Portal anmelden, dessen Freigabe der Cluster nicht gespeichert hat",
+    "If the portal belongs to your array, run `pathmesh storage allow PORTAL` on an admin node",
+)
 SESSIONS_STAY = ISCSI_SESSION_CODES.info(
     "sessions-stay",
     "the hosts keep the sessions and records of a removed target or portal",

@@ -121,8 +121,9 @@ async def post_allow_portals(node: Node, request: Request) -> JsonResponse[Allow
     if engine.member is None or engine.member.role is not Role.ADMIN:
         raise PathmeshError("only an admin node can allow or revoke portals", code="forbidden", hint="Run the command on an admin node")
     registers, value = engine.replica.registers, {"login": "no" if body.revoke else "yes"}
-    changes = {PORTAL_PREFIX + portal: value for portal in portals if registers.value(PORTAL_PREFIX + portal) != value}
-    edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run) if changes else None
+    keys = [PORTAL_PREFIX + portal for portal in portals]
+    changes = {key: value for key in keys if registers.value(key) != value or registers.in_conflict(key)}
+    edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run, over_conflict=True) if changes else None
     return json_response({"portals": sorted(portals), "allowed": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 

@@ -43,6 +43,7 @@ from agent.base.statedir.watermark import (
     read_watermark,
     write_watermark,
 )
+from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_RECORD_KIND
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store.codes.finding import Finding
@@ -187,6 +188,8 @@ async def _open_existing(
             identity = msgspec.structs.replace(identity, bootstrap=updated.members)
         if not is_staged:
             notices += await detect_original(settings, updated, keys)
+        if not epoch:
+            await _skip_portal_import(database)
         watermark_file = await _start_epoch(database, updated, {})
     except BaseException:
         await database.close()
@@ -233,6 +236,7 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
     notices = (notice, *await detect_original(settings, updated, keys))
     database = await Database.open(directory)
     try:
+        await _skip_portal_import(database)
         watermark_file = await _start_epoch(database, updated, {"node": encode_node_identity(identity)})
     except BaseException:
         await database.close()
@@ -250,6 +254,11 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
         notices,
         is_marked_copy(directory),
     )
+
+
+async def _skip_portal_import(database: Database) -> None:
+    """Keep a database on which no agent has run from importing the configured iSCSI portals as allowed. That import is for upgrades."""
+    await database.change_records(PORTAL_RECORD_KIND, {IMPORT_STARTED: b"", IMPORT_COMPLETE: b""})
 
 
 async def _start_epoch(database: Database, watermark: Watermark, meta: dict[str, bytes]) -> WatermarkFile:

@@ -19,8 +19,7 @@ from agent.base.statedir.clone_guard import COPY_MARKER
 from agent.base.statedir.node_identity import encode_node_identity
 from agent.base.statedir.recovery import OpenedState, open_state
 from agent.cluster.view.config_view import ConfigView
-from agent.host.storage.allowed_portals import PORTAL_RECORD_KIND
-from apply.config.login_portals import PORTAL_PREFIX, login_portals
+from apply.config.login_portals import PORTAL_PREFIX, PORTAL_RECORD_KIND, login_portals
 from apply.health.maps.disk_risks import DISK_PREFIX
 from apply.health.nvme.standby import STANDBY_PREFIX
 from gossip.join.tokens import TOKEN_RECORD_KIND

@@ -1,10 +1,11 @@
 """The iSCSI portals at which this node may log in, and their durable record.
 
-Portals that an admin's edit names are recorded, because an editor may change the storage later and the admin's edit is then compacted away.
+An admin node stores an approval with each edit that names a new portal (`agent.edits.writer`). For edits without one, each node records
+the portals that an admin has named, because an editor may change the storage later and the admin's edit is then compacted away.
 
 Portals that were configured before this node distinguished admins from editors are recorded too, so that an upgrade removes no LUN
 from a host. They are imported twice: at the first start, because the host may boot while no peer is reachable, and when the node
-first has the complete configuration.
+first has the complete configuration. A node with a new database skips both imports.
 """
 
 import asyncio
@@ -15,24 +16,21 @@ import structlog
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer, wait_for_event
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.removal_gate import RemovalGate
-from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy, login_portals
+from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_PREFIX, PORTAL_RECORD_KIND, PortalPolicy, login_portals
 from apply.config.model import build_model
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.document import STORAGE_PREFIX
+from store.document import STORAGE_PREFIX, TRIAL_KEY, Changes
 from store.errors import PathmeshError
 from store.kv import Records
 from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
 from store.replica.clocks import Vector
-from store.replica.edits import SignedEdit, decode_edit
+from store.replica.edits import decode_edit
 
 PORTAL_RETRY_SECONDS = 10.0
 PORTAL_IDLE_SECONDS = 60.0
-PORTAL_RECORD_KIND = "iscsi.portals"
-"""The record kind. It has one empty record per portal, and the two markers below for the two imports."""
-_STARTED, _COMPLETE = "started", "whole"
 
 log = structlog.get_logger("host")
 
@@ -62,7 +60,7 @@ class AllowedPortals:
         if any(key.startswith((STORAGE_PREFIX, CONFIRMATION_KEY)) for key in change.keys):
             self._scan_edits()
             self._wake_soon.trigger()
-        elif change.settled and _COMPLETE not in self._recorded:
+        elif change.settled and IMPORT_COMPLETE not in self._recorded:
             self._wake_soon.trigger()
 
     def cached(self) -> PortalPolicy | None:
@@ -79,14 +77,18 @@ class AllowedPortals:
                 self._recorded |= self._stored
             self._scan_edits()
             named = login_portals(config.model.storages.values())
-            if _STARTED not in self._recorded:
-                self._recorded |= {_STARTED, *named}
+            if IMPORT_STARTED not in self._recorded:
+                self._recorded |= {IMPORT_STARTED, *named}
             config = self._view.config  # the completeness check must use the current configuration
-            if _COMPLETE not in self._recorded and self._removal_gate.hold_reason() is None and await self._removal_gate.may_remove(config):
-                self._recorded |= {_COMPLETE, *login_portals(config.model.storages.values())}
+            if (
+                IMPORT_COMPLETE not in self._recorded
+                and self._removal_gate.hold_reason() is None
+                and await self._removal_gate.may_remove(config)
+            ):
+                self._recorded |= {IMPORT_COMPLETE, *login_portals(config.model.storages.values())}
             self._recorded -= self._revoked_portals() - named
             if len(self._recorded) > limit("portals_noted"):
-                self._recorded &= {_STARTED, _COMPLETE, *login_portals(self._view.config.model.storages.values())}
+                self._recorded &= {IMPORT_STARTED, IMPORT_COMPLETE, *login_portals(self._view.config.model.storages.values())}
             await self._store(self._stored)
             return self._allowed()
 
@@ -97,7 +99,7 @@ class AllowedPortals:
             done = False
             try:
                 await self.current()
-                done = _COMPLETE in self._recorded and frozenset(self._recorded) == self._stored
+                done = IMPORT_COMPLETE in self._recorded and frozenset(self._recorded) == self._stored
             except PathmeshError as error:
                 log.error("failed to load the allowed portals", code=error.code, why=error.message)
             await wait_for_event(self._wake, PORTAL_IDLE_SECONDS if done else PORTAL_RETRY_SECONDS)
@@ -116,26 +118,47 @@ class AllowedPortals:
 
     def _allowed(self) -> PortalPolicy:
         registers = self._engine.replica.registers
-        values = {key.removeprefix(PORTAL_PREFIX): registers.value(key) for key in self._decision_keys}
-        decided = {portal: value.get("login") == "yes" for portal, value in values.items() if value is not None}
+        decided = {}
+        for key in self._decision_keys:
+            values = [sibling.value for sibling in registers.siblings(key) if sibling.value is not None]
+            if values:  # in a conflict, the revocation wins
+                decided[key.removeprefix(PORTAL_PREFIX)] = all(value.get("login") == "yes" for value in values)
         return PortalPolicy(self._networks, decided, frozenset(self._recorded))
 
     def _scan_edits(self) -> None:
         replica = self._engine.replica
-        raws = replica.raw_edits() if replica.needs_snapshot(self._scanned) else replica.edits_since(self._scanned, replica.log_bytes)[0]
+        is_behind_log = replica.needs_snapshot(self._scanned)
+        if is_behind_log:
+            self._recorded |= _enabled_portals(self._storages_written_by_admins())
+        raws = replica.raw_edits() if is_behind_log else replica.edits_since(self._scanned, replica.log_bytes)[0]
         for signed in (decode_edit(raw) for raw in raws if b"portals" in raw):  # few edits match, and decoding all is slow
             author = replica.author(signed)
-            if author is not None and author.role is Role.ADMIN and not replica.is_void(signed):
-                self._recorded |= _portals_in_edit(signed)
+            is_by_admin = author is not None and author.role is Role.ADMIN and not replica.is_void(signed)
+            # The abort of a trial writes the earlier values again, whoever has chosen them.
+            if is_by_admin and TRIAL_KEY not in signed.edit.changes:
+                self._recorded |= _enabled_portals(signed.edit.changes)
         self._scanned = dict(replica.registers.clock)
+
+    def _storages_written_by_admins(self) -> Changes:
+        """Return the storages whose current value is an admin's. Its edit may have been compacted before this node could scan it."""
+        replica = self._engine.replica
+        storages = {}
+        for key in replica.registers:
+            winner = replica.registers.winner(key) if key.startswith(STORAGE_PREFIX) else None
+            if winner is None or winner.of_trial:
+                continue
+            roles = {author.role for author in replica.authors.get(winner.dot.actor, ())}
+            if roles == {Role.ADMIN}:
+                storages[key] = winner.value
+        return storages
 
     def _revoked_portals(self) -> set[str]:
         """Return the portals named by revoked edits whose revocation is confirmed."""
         replica = self._engine.replica
         raws = (replica.raw(dot) or b"" for dot in replica.revoked if dot not in replica.unconfirmed)
-        return {portal for raw in raws if b"portals" in raw for portal in _portals_in_edit(decode_edit(raw))}
+        return {portal for raw in raws if b"portals" in raw for portal in _enabled_portals(decode_edit(raw).edit.changes)}
 
 
-def _portals_in_edit(signed: SignedEdit) -> frozenset[str]:
-    sections = {key: value for key, value in signed.edit.changes.items() if value and key.startswith(STORAGE_PREFIX)}
+def _enabled_portals(changes: Changes) -> frozenset[str]:
+    sections = {key: value for key, value in changes.items() if value and key.startswith(STORAGE_PREFIX)}
     return login_portals(storage for storage in build_model(sections, {}).storages.values() if storage.enabled)

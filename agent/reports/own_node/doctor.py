@@ -15,6 +15,7 @@ from agent.node import Node
 from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from agent.reports.own_node.node_findings import list_names
 from agent.responses.service import DoctorFindingJson, DoctorJson
+from apply.config.login_portals import allow_portals_hint, login_portals
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
@@ -28,6 +29,7 @@ from store.codes.maps import FLAPPING
 from store.codes.node_lifecycle import FILE_LIMIT
 from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
+from store.codes.storages import APPROVAL_NOT_STORED
 from store.codes.table import RISKS_DATA
 from store.database.pending_calls import RECENT_SECONDS
 from store.errors import PathmeshError
@@ -108,6 +110,7 @@ def recommendations(node: Node, of_files: Iterable[Finding]) -> list[Finding]:
         *_check_disk_speed(node),
         *_offline_sessions(node),
         *_check_alert_senders(node),
+        *_check_portal_approvals(node),
         *join_listener_advice(node),
     ]
     return [*_retired_paths(node), *advice]
@@ -144,6 +147,18 @@ def _check_alert_senders(node: Node) -> Iterator[Finding]:
         yield finding(FEW_ALERT_SENDERS, "no node has an alert destination")
     elif len(senders) == 1 < len(members):
         yield finding(FEW_ALERT_SENDERS, f"only {senders[0]} has an alert destination, so no alert is sent while it is down")
+
+
+def _check_portal_approvals(node: Node) -> Iterator[Finding]:
+    """Yield the portals that only this node's own records allow. The others that lack an approval are `portal-not-allowed`."""
+    policy = node.host.portals.cached()
+    if policy is None:
+        return
+    configured = login_portals(node.view.config.model.storages.values())
+    if portals := configured.intersection(policy.noted).difference(policy.decided):
+        message = f"no approval is stored for {list_names(portals)}, so a node that joins later may not log in there"
+        hint = f"{allow_portals_hint(portals)}. Add `--revoke` for a portal that you do not know"
+        yield finding(APPROVAL_NOT_STORED, message, hint)
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:

@@ -10,22 +10,26 @@ from click.testing import CliRunner
 
 from agent.base.settings.file import check_settings
 from agent.base.statedir.bootstrap import init_cluster
+from agent.base.statedir.recovery import open_state
 from agent.cli.root import root
 from agent.cluster.view.config_view import ConfigView
+from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_errors import EditRejected
 from agent.edits.writer import ExpectedDigests
 from agent.host.storage import allowed_portals
 from agent.host.storage.allowed_portals import AllowedPortals
 from agent.host.storage.iscsi_logins import IscsiLogins
 from apply.config.expected_portals import target_of
-from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy
+from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_PREFIX, PORTAL_RECORD_KIND, PortalPolicy
 from scripts.cluster.seed_database import seed_database
 from scripts.memory_records import MemoryRecords
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Role
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
+from store.replica.feature_level import LEVEL_KEY, TRIALS_LEVEL, level_value
 from tests.support.edits import Story
-from tests.support.nodes import LiveNode, make_settings
+from tests.support.nodes import LiveNode, make_settings, plant
 from tests.support.stand_ins import make_writer
 
 IQN = "iqn.2001-05.com.example:a"
@@ -96,6 +100,99 @@ async def test_an_admins_edit_counts_after_it_was_replaced_and_compacted(site: S
     assert await site.allowed() == [ONE, THREE]
 
 
+def as_new_node(site: Site) -> None:
+    """Compact the log, and start again with the records of a new database."""
+    replica = site.cluster["admin"].engine.replica
+    replica.apply_compaction(replica.plan_compaction(dict(replica.registers.clock)))
+    site.records = MemoryRecords()
+    site.start()
+    site.portals._recorded |= {IMPORT_STARTED, IMPORT_COMPLETE}
+
+
+@pytest.mark.anyio
+async def test_a_new_node_allows_only_what_an_admin_has_named(site: Site) -> None:
+    await site.write("admin", storage(ONE))
+    await site.write("editor", storage(ONE, TWO))
+    await site.cluster["admin"].writer.record({"storage/old": storage(THREE)["storage/tgt"]})  # without an approval
+    as_new_node(site)
+    assert await site.allowed() == [ONE, THREE]
+
+
+@pytest.mark.anyio
+async def test_only_a_newly_named_portal_gets_an_approval(site: Site) -> None:
+    admin = site.cluster["admin"]
+    await site.write("editor", storage(ONE))
+    await admin.writer.record({PORTAL_PREFIX + TWO: {"login": "no"}})
+    assert await site.allowed() == [ONE], "the import of an upgrade"
+    await site.write("admin", {"storage/off": storage("127.0.0.4:3260", disable="1")["storage/tgt"]})
+    written = await admin.writer.change(storage(ONE, TWO, THREE), ExpectedDigests())
+    site.start()
+    assert (await site.portals.current()).decided == {TWO: False, THREE: True}
+    assert [list(admin.engine.replica.signed(dot).edit.changes) for dot in written.edits] == [["storage/tgt"]], "it can be reverted"
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("order", [("yes", "no"), ("no", "yes")])
+async def test_a_concurrent_approval_does_not_undo_a_revocation(order: tuple[str, str]) -> None:
+    s = Story(t="admin")
+    replica = s.replica()
+    for signed in [s.write(name, {PORTAL_PREFIX + ONE: {"login": value}}) for name, value in zip("ft", order, strict=True)]:
+        replica.commit(signed)
+    assert ONE not in await portals_of(replica).current()
+
+
+@pytest.mark.anyio
+async def test_the_end_of_a_trial_allows_no_portal(site: Site) -> None:
+    await site.allowed()
+    await site.write("editor", storage(ONE))
+    await site.cluster["admin"].writer.record({LEVEL_KEY: level_value(TRIALS_LEVEL)})
+    await site.cluster.converged()
+    trial = TrialRequest(["editor"], 60)
+    await site.cluster["editor"].writer.change(storage(ONE, comment="tried"), ExpectedDigests(), trial=trial)
+    await site.cluster.converged()
+    await site.cluster["admin"].writer.end_trial(None, abort=True)
+    assert await site.allowed() == []
+    as_new_node(site)
+    assert await site.allowed() == []
+
+
+@pytest.mark.slow
+def test_a_new_database_imports_no_portal(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
+    init_cluster(settings, "n1", "san")
+
+    async def markers() -> set[str]:
+        state = await open_state(settings)
+        found = await state.database.load_records(PORTAL_RECORD_KIND)
+        await state.database.change_records(PORTAL_RECORD_KIND, {}, found)
+        await state.database.close()
+        return set(found)
+
+    assert asyncio.run(markers()) == {IMPORT_STARTED, IMPORT_COMPLETE}
+    plant(settings, {"n2": {"ack/x": {"n": "1"}}})
+    assert asyncio.run(markers()) == set(), "a database from before the approvals keeps its import"
+    (settings.node.state_dir / DATABASE_FILE_NAME).unlink()
+    assert asyncio.run(markers()) == {IMPORT_STARTED, IMPORT_COMPLETE}
+
+
+@pytest.mark.slow
+def test_doctor_lists_the_portals_without_a_stored_approval(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
+    init_cluster(settings, "n1", "san")
+    plant(settings, {"n1": storage(ONE, TWO)})
+
+    def hints() -> list[str]:
+        node.run(node.node.host.portals.current())
+        return [each["hint"] for each in node.get("/v1/doctor").get("recommendations", ()) if each["code"] == "approval-not-stored"]
+
+    with LiveNode(settings) as node:
+        [hint] = hints()
+        assert f"`pathmesh storage allow {ONE} {TWO}`" in hint
+        assert node.ask("POST", "/v1/portals/allow", {"portals": [ONE, TWO]}).status == 200
+        node.call(node.node.dispatcher.flush)
+        assert hints() == []
+
+
 @pytest.mark.anyio
 async def test_an_upgrade_keeps_all_portals_allowed(site: Site) -> None:
     site.caught_up = False
@@ -152,7 +249,7 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path) -> None:
     with LiveNode(settings) as node:
         node.run(node.node.host.portals.current())
 
-    async def plant() -> None:
+    async def plant_editor() -> None:
         async with seed_database(settings, 1_700_000_000.0) as planted:
             planted.join("n2", Role.EDITOR)
             planted.write({"n2": storage(ONE)})
@@ -162,7 +259,7 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path) -> None:
         assert result.exit_code == status, result.output
         return ONE in node.run(node.node.host.portals.current())
 
-    asyncio.run(plant())
+    asyncio.run(plant_editor())
     with LiveNode(settings) as node:
         tgt = node.call(lambda: node.node.view.config.model.storages["tgt"])
         node.observe(IscsiLogins(asyncio.Event(), float).cell(tgt, target_of(tgt), {}, 1.0))
@@ -188,20 +285,23 @@ def test_the_networks_in_the_settings_take_precedence(tmp_path: Path) -> None:
         assert [fault.key for fault in check_settings(file)[1]] == ["multipath.iscsi_portals"]
 
 
-@pytest.mark.anyio
-async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirmed():
-    s = Story(t="admin")
-    replica = s.replica()
-
+def portals_of(replica):
     async def nothing(*_):
         return False
 
     view = SimpleNamespace(prepare_config=nothing, config=ConfigView(replica.registers, (), {}))
-    portals = AllowedPortals(
+    return AllowedPortals(
         (), MemoryRecords(), view, SimpleNamespace(replica=replica), SimpleNamespace(hold_reason=lambda: None, may_remove=nothing)
     )
+
+
+@pytest.mark.anyio
+async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirmed():
+    s = Story(t="admin")
+    replica = s.replica()
+    portals = portals_of(replica)
     named, evicted = s.write("t", storage(ONE)), s.end("f", "t")
     for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, named, evicted), False)):
         replica.commit(signed)
-        view.config = ConfigView(replica.registers, (), {})
+        portals._view.config = ConfigView(replica.registers, (), {})
         assert (ONE in await portals.current()) is allowed
