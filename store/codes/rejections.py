@@ -112,6 +112,7 @@ MEMBERSHIP_ERRORS = described_codes(
         "bad-name": "the name is not a valid node or cluster name",
         "bad-role": "there is no such role",
         "bad-endpoint": "the address cannot be used to listen or to connect",
+        "last-admin": "the only admin node cannot leave while other nodes remain",
         "already-member": "this node is already in a cluster, or has started to join one",
         "keys-exist": "the key files already exist, and are never overwritten",
         "not-self": "a node cannot retire or evict itself",

@@ -279,7 +279,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "ended-writes": "A removed node is still running and making changes, or its keys are being used elsewhere.",
     "slowed": "The node's agent restarts in a loop, or the node makes an unusually large number of changes.",
     "split": "During a network partition, an admin on each side retired the nodes of the other side.",
-    "no-admin": "The last admin node left the cluster or was removed.",
+    "no-admin": "The last admin node was removed, or two admin nodes left at the same time.",
     "names-alike": "Nodes joined with names such as `n1` and `N1`.",
     "edits-damaged": "A stored change no longer matches its signature, which points to a disk or memory error.",
     "edits-mended": "A disk or memory error corrupted a stored change, and another node had an intact copy.",

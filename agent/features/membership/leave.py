@@ -7,6 +7,7 @@ import msgspec
 import structlog
 
 from agent.edits.writer import EditWriter
+from agent.features.membership.admins import admin_names
 from agent.host.loops import Host
 from agent.responses.membership import LeaveJson
 from gossip.engine import Engine
@@ -15,8 +16,8 @@ from gossip.runner import Runner
 from store.codes.cluster import JOINING, LEAVE_UNHEARD, RETIRED
 from store.codes.table import hint_for
 from store.database.sqlite import Database
-from store.errors import MonitorModeError, PathmeshError, UnavailableError
-from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.errors import MonitorModeError, PathmeshError, UnavailableError, UsageError, abbreviate_list
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.clocks import Dot, covers
 
 DEPARTED_META_KEY = "departed"
@@ -86,7 +87,7 @@ class Departure:
         """Leave the cluster and wait until another member knows. With `purge`, first remove what apply wrote to this host.
 
         Raises UnavailableError `leave-unheard` if no member has the edit in time. The node has still left and keeps trying to send
-        the edit. The call can be repeated.
+        the edit. The call can be repeated. Raises UsageError `last-admin` if the remaining members would have no admin.
         """
         async with self._lock:
             member, name = self._engine.member, self._engine.identity.name
@@ -99,6 +100,7 @@ class Departure:
             if purge and self._host.monitor_only:
                 hint = "Leave without `--purge`. Before that, run `pathmesh doctor` to list any files that Pathmesh wrote earlier"
                 raise MonitorModeError("remove anything from its host", hint)
+            self._require_another_admin()
             warnings, reason = self._warnings(), reason or f"{name} left"
             change = {MEMBER_PREFIX + name: member_value(msgspec.structs.replace(member, state=MemberState.LEFT))}
             if not self.left:  # check with a dry run first, so that a rejected edit does not leave the host purged
@@ -130,9 +132,17 @@ class Departure:
 
     def _warnings(self) -> list[str]:
         """Return warnings about the consequences for the remaining cluster."""
-        registry, name = self._engine.replica.registry, self._engine.identity.name
         if not self._other_members():
             return ["this is the only node, so the cluster ends when it leaves"]
-        if not any(m.role is Role.ADMIN and m.name != name for m in registry.active):
-            return ["this is the only admin node, so no node can join or be retired until another node is promoted"]
         return []
+
+    def _require_another_admin(self) -> None:
+        others = self._other_members()
+        if others and admin_names(self._engine) == [self._engine.identity.name]:
+            hint = (
+                "First make another admin: run `pathmesh token create --role admin` here, and join a new host with that token. An existing "
+                "node can leave and join again with it (see docs/how-to/nodes.md#let-a-node-join-again). "
+                "To end the cluster, first let the other nodes leave, or remove them with `pathmesh node retire`"
+            )
+            message = f"this is the only admin node, so {abbreviate_list(others, 5)} could no longer add or retire a node"
+            raise UsageError(message, code="last-admin", hint=hint)

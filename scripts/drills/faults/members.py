@@ -120,14 +120,13 @@ def beyond_role(rig: DrillHarness) -> str:
     return f"{len(responses)} times 403: retire, evict, token, level, an observer's edit"
 
 
-@drill(43, "the only admin is warned when it leaves; the others report it, and can vote for a new one")
+@drill(43, "the only admin cannot leave; if it is lost, the others can vote for a new one")
 def last_admin_leaves(rig: DrillHarness) -> str:
     n1, n2, n3, n4 = rig.start("editor", "editor", "observer")
     response = n1.ask("POST", "/v1/leave", {"wait_seconds": 10})
-    assert "admin" in str(response.json.get("warnings")), response.body
+    assert response.json.get("code") == "last-admin", response.body
+    n1.stop()
     rig.replicas = [n2, n3, n4]
-    for node in rig.replicas:
-        wait_for_finding(node, "no-admin")
     rig.edits.write(n2)
     rig.wait_converged()
     with rig.timed_recovery():
@@ -135,4 +134,4 @@ def last_admin_leaves(rig: DrillHarness) -> str:
         file.write_text(n3.run("member", "vote", "n2").stdout)
         n2.run("member", "promote", str(file))
         create_join_token(n2)
-    return "a warning; no-admin on all; after a vote n2 makes tokens"
+    return "refused; after a vote n2 makes tokens"

@@ -77,12 +77,12 @@ def test_a_large_cluster_shows_only_the_exceptions(run: Run, fake_agent: Any) ->
 def test_leaving(run: Run, fake_agent: Any) -> None:
     errors = [{"code": "in-use", "message": "LUN a is mounted", "hint": "it goes when it is free"}]
     purged = {"state": "teardown", "errors": errors}
-    answer = {"left": "n1", "known_by": ["n2", "n3"], "purged": purged, "warnings": ["this is the only admin"], "dry_run": False}
+    answer = {"left": "n1", "known_by": ["n2", "n3"], "purged": purged, "warnings": ["this is the only node"], "dry_run": False}
     answers(fake_agent, "/v1/leave", answer)
     result = run("leave", "--purge", "--timeout", "7")
     assert result.exit_code == 0 and fake_agent.bodies[-1] == {"purge": True, "wait_seconds": 7}
     assert result.stderr.splitlines() == [
-        "warning: this is the only admin",
+        "warning: this is the only node",
         "warning: LUN a is mounted",
         "  step: it goes when it is free",
         "n1 has left the cluster (received by n2,n3). "

@@ -8,8 +8,9 @@ import msgspec
 import pytest
 
 from agent.features.membership.leave import DEPARTED_META_KEY, Departure
+from scripts.golden.sample_members import sample_member
 from store.errors import PathmeshError, UnavailableError
-from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -88,11 +89,13 @@ async def three(memory_cluster: Any) -> Any:
 
 @pytest.mark.parametrize("name", ["n1", "n2", "n3"])
 async def test_any_role_may_leave_and_waits_for_peers_to_confirm(three: Any, leaver: Any, name: str) -> None:
+    if name == "n1":
+        await three["n1"].writer.record({MEMBER_PREFIX + "n4": member_value(sample_member("n4", Role.ADMIN))})
     leaving = leaver(three[name])
     answer = await leaving.leave(reason="sold")
     others = {"n1", "n2", "n3"} - {name}
     assert answer["left"] == name and set(answer["known_by"]) <= others and answer["known_by"]
-    assert bool(answer["warnings"]) is (name == "n1"), "it was the only admin"
+    assert not answer["warnings"]
     for other in others:
         await until("the others know", lambda other=other: three[other].members.status_of(name, 0) == "left")
     assert leaving.meta == {DEPARTED_META_KEY: b"1"} and leaving.node.log.edits[-1].edit.reason == "sold"
@@ -110,8 +113,21 @@ async def test_leaving_preserves_fields_registered_by_a_later_version(three: Any
 
 
 async def test_a_dry_run_writes_nothing(three: Any, leaver: Any) -> None:
-    answer = await leaver(three["n1"]).leave(dry_run=True, purge=True)
-    assert answer["dry_run"] and "only admin" in answer["warnings"][0] and not three["n1"].log.edits
+    answer = await leaver(three["n2"]).leave(dry_run=True, purge=True)
+    assert answer["dry_run"] and not three["n2"].log.edits
+
+
+@pytest.mark.parametrize("dry_run", [True, False])
+async def test_the_only_admin_cannot_leave_before_the_others(three: Any, leaver: Any, dry_run: bool) -> None:
+    leaving = leaver(three["n1"])
+    with pytest.raises(PathmeshError) as caught:
+        await leaving.leave(dry_run=dry_run, purge=True)
+    assert caught.value.code == "last-admin" and "`pathmesh token create --role admin`" in caught.value.hint
+    assert not leaving.purges and not three["n1"].log.edits
+    for name in ("n2", "n3"):
+        await leaver(three[name]).leave()
+    await until("n1 knows", lambda: len(three["n1"].engine.replica.registry.active) == 1)
+    assert (await leaving.leave(dry_run=dry_run))["left"] == "n1"
 
 
 async def test_a_purge_is_cancelled_if_the_node_cannot_leave(three: Any, leaver: Any) -> None:
