@@ -410,6 +410,14 @@ ALERT_FAILED = NODE_NOTE_CODES.warning(
     "Fix the receiver, or fix `[alerts]` in the node's settings and restart its agent. Then run `pathmesh alerts test`",
     harmless_in_trial=True,
 )
+ALERT_PROGRAM_UNSAFE = NODE_NOTE_CODES.warning(
+    "alert-program-unsafe",
+    "the alert program is not run, because other users can replace it",
+    "das Benachrichtigungsprogramm wird nicht ausgeführt, weil andere Benutzer es ersetzen können",
+    "Check that nobody has changed the program, and protect it as `pathmesh settings check` on that node shows. "
+    "Then run `pathmesh alerts test`",
+    harmless_in_trial=True,
+)
 NO_ALERTS = NODE_NOTE_CODES.info(
     "no-alerts",
     "the node has no alert destination to test",

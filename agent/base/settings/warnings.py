@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from agent.base.settings.file import SettingIssue
+from agent.base.settings.program_writers import program_issues
 from agent.base.settings.schema import Settings
 from store.codes.finding import Finding, finding
 from store.codes.node_lifecycle import SECRET_FILE_OWNER, SETTING_IGNORED
@@ -16,11 +17,11 @@ from store.shell import shell_command
 
 def settings_warnings(settings: Settings) -> list[SettingIssue]:
     """Return the warnings for `pathmesh settings check`."""
-    return [*_ignored_settings(settings), *_secrets_of_other_users(settings)]
+    return [*_ignored_settings(settings), *_secrets_of_other_users(settings), *program_issues(settings)]
 
 
 def settings_findings(settings: Settings) -> list[Finding]:
-    """Return the same warnings for `pathmesh doctor`."""
+    """Return these warnings for `pathmesh doctor`, except that about the alert program, which is more than a recommendation."""
     checks = ((SETTING_IGNORED, _ignored_settings), (SECRET_FILE_OWNER, _secrets_of_other_users))
     return [finding(code, f"{issue.key} {issue.message}", issue.hint) for code, check in checks for issue in check(settings)]
 

@@ -50,14 +50,14 @@ from store.codes.advice import Hint
 from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, Subject, decode_note, encode_note
-from store.codes.host import ALERT_FAILED, DISK_HANGS
+from store.codes.host import ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS
 from store.codes.node_lifecycle import DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL, STARTUP_CODES
 from store.codes.table import OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, Row
 
-_ABOUT_THE_AGENT = frozenset({ALERT_FAILED, DISK_HANGS, *STARTUP_CODES.entries})
+_ABOUT_THE_AGENT = frozenset({ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS, *STARTUP_CODES.entries})
 """The codes of the notes that do not concern multipath. Those of the startup include the errors of the database."""
 _PREVENTS_WRITES = frozenset({DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL})
 _MAX_PROBLEMS_PER_CHECK = 20

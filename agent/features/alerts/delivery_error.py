@@ -30,3 +30,8 @@ def describe_error(error: BaseException) -> str:
     if isinstance(error, OSError) and error.errno:
         return os.strerror(error.errno).lower()
     return f"the connection was interrupted ({type(error).__name__})"
+
+
+def response_text(response: bytes | str) -> str:
+    """Return the beginning of a destination's own error text."""
+    return (response if isinstance(response, str) else response.decode(errors="replace"))[:400]

@@ -17,7 +17,6 @@ from dataclasses import dataclass
 from email.utils import formatdate, make_msgid
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from pathlib import Path
 from typing import Generic, NamedTuple, TypeVar
 from urllib.parse import quote, unquote, unquote_to_bytes
 
@@ -25,16 +24,15 @@ import msgspec
 
 from agent.base.settings.notify_file import SETTING, read_notify_file
 from agent.base.settings.schema import AlertsSettings
-from agent.features.alerts.delivery_error import DeliveryError, describe_error
+from agent.features.alerts.delivery_error import DeliveryError, describe_error, response_text
 from agent.features.alerts.delivery_inputs import MailInputs, Server, WebhookInputs, read_mail_inputs, read_webhook_inputs, webhook_url
 from agent.features.alerts.mail import new_mail
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.notify.client import notify
+from agent.features.alerts.program import AlertProgram
 from agent.features.alerts.short_message import short_document
 from apply.host.run_command import HostProgramRunner
-from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.disk_read import DiskRead
-from store.errors import PathmeshError
 from store.text_decoding import blank_unprintable
 from store.threads import run_in_own_thread, start_daemon
 
@@ -47,6 +45,8 @@ _ID_HASH_ITERATIONS = 50_000
 costly.
 """
 _MAX_RESPONSE_BYTES = 4096
+_PASSWORD_METHODS = frozenset({"CRAM-MD5", "PLAIN", "LOGIN"})
+"""The methods of SMTP authentication that smtplib supports."""
 _MAX_APPRISE_PROCESSES = 4
 """How many deliveries through Apprise run at once. The processes count towards the memory limit of the agent's unit."""
 
@@ -69,6 +69,7 @@ class Destination(NamedTuple):
     label: str
     send: Callable[[AlertMessage], Awaitable[Shortened | None]]
     read_ahead: Callable[[], object] = lambda: None
+    program: AlertProgram | None = None
 
 
 @dataclass
@@ -109,8 +110,9 @@ def configured_destinations(settings: AlertsSettings, cluster: str, seconds: flo
         inputs = DiskRead(partial(read_webhook_inputs, webhook))
         send = _ThreadedSender(inputs, _post_webhook, seconds)
         configured.append(Destination(make_id("webhook", _without_credentials(webhook)), "webhook", send, inputs.start))
-    if (program := settings.program) is not None:
-        configured.append(Destination(make_id("program", program), "program", partial(_run_program, HostProgramRunner(), program, seconds)))
+    if settings.program is not None:
+        program = AlertProgram(settings.program, seconds)
+        configured.append(Destination(make_id("program", settings.program), "program", program.send, program=program))
     return configured
 
 
@@ -151,16 +153,12 @@ def _send_mail(settings: AlertsSettings, to: str, inputs: MailInputs, message: A
             server.send_message(mail, sender, [to])
             with contextlib.suppress(OSError):  # the server has already accepted the mail
                 server.quit()
-    except smtplib.SMTPAuthenticationError as error:
-        raise DeliveryError(
-            f"{settings.smtp} rejected the user name or password ({error.smtp_code})", refused=error.smtp_code >= 500
-        ) from None
     except smtplib.SMTPRecipientsRefused as error:
         code, reply = error.recipients[to]
-        raise DeliveryError(f"{settings.smtp} rejected the recipient ({code})", _response_text(reply), refused=code >= 500) from None
+        raise DeliveryError(f"{settings.smtp} rejected the recipient ({code})", response_text(reply), refused=code >= 500) from None
     except smtplib.SMTPResponseException as error:
         reason = f"{settings.smtp} rejected the mail ({error.smtp_code})"
-        raise DeliveryError(reason, _response_text(error.smtp_error), refused=error.smtp_code >= 500) from None
+        raise DeliveryError(reason, response_text(error.smtp_error), refused=error.smtp_code >= 500) from None
     except OSError as error:
         raise DeliveryError(f"{settings.smtp}: {describe_error(error)}") from None
 
@@ -172,14 +170,25 @@ def _log_in(server: smtplib.SMTP, settings: AlertsSettings, inputs: MailInputs) 
         except smtplib.SMTPNotSupportedError:
             raise DeliveryError(f'{settings.smtp} does not support STARTTLS (set alerts.smtp_tls = "off" to send unencrypted)') from None
     if settings.smtp_user is not None and inputs.password is not None:
-        try:
-            server.login(settings.smtp_user, inputs.password)
-        except smtplib.SMTPNotSupportedError:
-            raise DeliveryError(f"{settings.smtp} does not support authentication") from None
+        _authenticate(server, settings.smtp, settings.smtp_user, inputs.password)
 
 
-def _response_text(response: bytes | str) -> str:
-    return (response if isinstance(response, str) else response.decode(errors="replace"))[:400]
+def _authenticate(server: smtplib.SMTP, address: str, user: str, password: str) -> None:
+    server.ehlo_or_helo_if_needed()
+    if not server.has_extn("auth"):
+        raise DeliveryError(f"{address} does not support authentication")
+    methods = server.esmtp_features["auth"].split()
+    if _PASSWORD_METHODS.isdisjoint(methods):
+        reason = f"{address} offers no login with a password (send through a relay that supports one of its methods)"
+        raise DeliveryError(reason, response_text(f"AUTH {' '.join(methods)}"), refused=True)
+    try:
+        server.login(user, password)
+    except smtplib.SMTPAuthenticationError as error:
+        is_permanent = error.smtp_code >= 500
+        reason = f"{address} refused the login{'' if is_permanent else ' temporarily'} ({error.smtp_code})"
+        encoded = [base64.b64encode(text.encode()).decode() for text in (password, f"\0{user}\0{password}")]
+        reply = error.smtp_error if isinstance(error.smtp_error, str) else error.smtp_error.decode(errors="replace")
+        raise DeliveryError(reason, _without_secrets(reply, {password, *encoded}), refused=is_permanent) from None
 
 
 def _explanation(response: str, url: str) -> str:
@@ -188,9 +197,14 @@ def _explanation(response: str, url: str) -> str:
     login = re.split(r"[/?]", address)[0].rpartition("@")[0]
     parts = {part for text in (address, unquote(address)) for part in re.split(r"[/:@?&=#,]", text) if len(part) >= 4}
     parts |= {login.partition(":")[2], unquote(login.partition(":")[2]), base64.b64encode(unquote_to_bytes(login)).decode()}
-    secrets = sorted(filter(None, parts | {quote(part, safe="") for part in parts}), key=len, reverse=True)
-    hidden = re.sub("|".join(map(re.escape, secrets)), "***", response, flags=re.IGNORECASE) if secrets else response
-    return _response_text(" ".join(blank_unprintable(hidden).split()))
+    return _without_secrets(response, parts | {quote(part, safe="") for part in parts})
+
+
+def _without_secrets(response: str, secrets: set[str]) -> str:
+    """Return a server's response as one line, with asterisks in place of the secrets."""
+    longest_first = sorted(filter(None, secrets), key=len, reverse=True)
+    hidden = re.sub("|".join(map(re.escape, longest_first)), "***", response, flags=re.IGNORECASE) if longest_first else response
+    return response_text(" ".join(blank_unprintable(hidden).split()))
 
 
 def _is_refusal(status: int) -> bool:
@@ -257,21 +271,6 @@ def _post(inputs: WebhookInputs, message: AlertMessage, attempt: _Attempt) -> tu
                 return response.status, _explanation(body.decode(errors="replace"), url.geturl())
     except (OSError, HTTPException) as error:
         raise DeliveryError(describe_error(error)) from None
-
-
-async def _run_program(programs: HostProgramRunner, program: Path, seconds: float, message: AlertMessage) -> None:
-    try:
-        output = await programs.run_with_input(str(program), msgspec.json.encode(message) + b"\n", seconds=seconds)
-    except PathmeshError as error:
-        messages: dict[str, str] = {
-            PROGRAM_MISSING: "alerts.program does not exist or is not executable",
-            PROGRAM_TIMEOUT: f"timed out after {seconds:g} s",
-            PROGRAM_STUCK: "the previous run is still hanging",
-        }
-        raise DeliveryError(messages.get(error.code, "failed to start (check that a script begins with a #! line)")) from None
-    if output.status:
-        cause = f"exited with status {output.status}" if output.status > 0 else f"terminated by signal {-output.status}"
-        raise DeliveryError(cause, _response_text(output.stderr.strip()))
 
 
 class _ThreadedSender(Generic[_Inputs]):

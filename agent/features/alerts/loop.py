@@ -98,6 +98,7 @@ class Alerts:
             _Channel(destination, Schedule(identity.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
             for destination in configured_destinations(settings, identity.cluster_name, limit("alert_seconds"))
         ]
+        self._programs = [channel.destination.program for channel in self._channels if channel.destination.program is not None]
         self._agent_findings = AgentFindings()
         self._quiet_until = time.monotonic() + STARTUP_WAIT_SECONDS
         self._obsolete_records: set[str] = set()
@@ -110,6 +111,8 @@ class Alerts:
             channel.saved = decode_sent(stored.pop(channel.destination.id, b""))
             self._merge_sent(channel, channel.saved)
         self._obsolete_records = set(stored)
+        for program in self._programs:
+            await program.check()
         self._publish()
 
     def on_change(self, _: Publish) -> None:
@@ -121,6 +124,8 @@ class Alerts:
         idle_seconds = 0.0
         async with asyncio.TaskGroup() as group:
             group.create_task(keep_inputs_ready([channel.destination for channel in self._channels]))
+            for program in self._programs:
+                group.create_task(program.watch(self._publish))
             while True:
                 if not await self._debouncer.wait(idle_seconds):
                     self._debouncer.trigger()  # a periodic check is delayed like any other
@@ -266,7 +271,9 @@ class Alerts:
             for channel in self._channels
         ]
         cells.append(Cell(*AGENT_CELL, "healthy", detail=self._agent_findings.to_plain()))
-        self._publish_health(cells, [channel.error for channel in self._channels if channel.schedule.failing])
+        notes = [channel.error for channel in self._channels if channel.schedule.failing]
+        notes += [note for program in self._programs for note in program.notes()]
+        self._publish_health(cells, notes)
 
     async def _save(self) -> None:
         """Save the last alert of each destination. If it never reaches the disk, it may be repeated after a restart."""

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from agent.base.settings.file import DEFAULT_PATH, check_settings
 from agent.base.settings.notify_file import notify_findings
+from agent.base.settings.program_writers import program_issues
 from agent.base.settings.schema import Settings
 from agent.base.settings.warnings import settings_findings
 from agent.base.statedir.node_identity import decode_node_identity
@@ -16,6 +17,7 @@ from agent.base.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDa
 from gossip.wire.keys import NodeKeys
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
+from store.codes.host import ALERT_PROGRAM_UNSAFE
 from store.codes.node_lifecycle import (
     ALREADY_RUNNING,
     DATABASE_CORRUPT,
@@ -47,7 +49,9 @@ def check_offline(config: Path | None) -> list[Finding]:
     file = config or DEFAULT_PATH
     locations = [f"{file}: {error.key}" if error.key else f"{file}" for error in errors]
     invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
-    return [*(invalid or settings_findings(settings)), *notify_findings(settings), *_check_keys(settings), *_check_state_dir(settings)]
+    of_alerts = notify_findings(settings)
+    of_alerts += [finding(ALERT_PROGRAM_UNSAFE, f"{issue.key} {issue.message}", issue.hint) for issue in program_issues(settings)]
+    return [*(invalid or settings_findings(settings)), *of_alerts, *_check_keys(settings), *_check_state_dir(settings)]
 
 
 def _error_finding(error: PathmeshError) -> Finding:

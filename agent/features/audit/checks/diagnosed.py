@@ -13,7 +13,7 @@ from apply.cells.audit.mounts import OMITS_EXCLUSIVE
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject
-from store.codes.host import ALERT_FAILED
+from store.codes.host import ALERT_FAILED, ALERT_PROGRAM_UNSAFE
 from store.codes.maps import SINGLE_POINT_OF_FAILURE
 from store.codes.table import HANGS_IO, LACKS_DEVICE, RISKS_DATA, STOPS_IO, lookup_condition
 
@@ -78,7 +78,7 @@ def _consequence(code: Code) -> str:
         return "The host has no access to the LUNs"
     if code in RISKS_DATA:
         return "A write can damage data"
-    return "You may not learn of the next failure" if code == ALERT_FAILED else ""
+    return "You may not learn of the next failure" if code in (ALERT_FAILED, ALERT_PROGRAM_UNSAFE) else ""
 
 
 def _attachments(evidence: AuditEvidence) -> Iterator[Result]:

@@ -22,6 +22,7 @@ from agent.features.alerts.destinations import DeliveryError, configured_destina
 from agent.features.alerts.short_message import short_title
 from scripts.cluster.patience import patient
 from store import disk_read
+from tests.agent.features.alerts.servers import Mailbox
 from tests.support.certificates import certificate_with_key
 
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
@@ -137,7 +138,29 @@ async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_p
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "pem"))
     assert [await try_delivery(**way) for way in ways] == ["", "", ""]
     write_file(password, "s3cret2")
-    assert "rejected the user name or password" in await try_delivery(**login)
+    assert "refused the login (535)" in await try_delivery(**login)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(
+    ("reply", "reason", "response", "refused"),
+    [
+        ("535 5.7.0 no s3cret or AG1lAHMzY3JldA== here", "refused the login (535)", "5.7.0 no *** or *** here", True),
+        ("454 4.7.0 try later", "refused the login temporarily (454)", "4.7.0 try later", False),
+        ("", "offers no login with a password", "AUTH XOAUTH2", True),
+    ],
+)
+async def test_a_refused_login_has_the_servers_reply(
+    mailbox: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reply: str, reason: str, response: str, refused: bool
+) -> None:
+    monkeypatch.setattr(Mailbox, "auth_XOAUTH2", lambda *_: None, raising=False)
+    result = AuthResult(success=False, handled=False, message=reply)
+    box = mailbox(auth_require_tls=False, authenticator=lambda *_: result, auth_exclude_mechanism=[] if reply else ["PLAIN", "LOGIN"])
+    password = write_file(tmp_path / "pw", "s3cret")
+    settings = AlertsSettings(mail_to=["root"], smtp=box.address, smtp_user="me", smtp_password_file=password)
+    with pytest.raises(DeliveryError) as caught:
+        await configured_destinations(settings, "c", 15)[0].send(MESSAGE)
+    assert reason in caught.value.reason and (caught.value.response, caught.value.refused) == (response, refused)
 
 
 @pytest.mark.anyio
@@ -188,6 +211,9 @@ async def test_program(tmp_path: Path) -> None:
     assert "does not exist" in await try_delivery(program=program)
     assert not await try_delivery(program=write_file(program, '#!/bin/sh\ncat > "$0.got"', 0o700))
     assert json.loads(program.with_suffix(".got").read_text()) == MESSAGE
+    program.with_suffix(".got").unlink()
+    program.chmod(0o707)
+    assert "other users can replace it" in await try_delivery(program=program) and not program.with_suffix(".got").exists()
     assert "status 3" in await try_delivery(program=write_file(program, "#!/bin/sh\necho s3cret >&2; exit 3", 0o700))
     assert "timed out after" in await try_delivery(0.1, program=write_file(program, "#!/bin/sh\nexec sleep 30", 0o700))
 
