@@ -79,6 +79,8 @@ class NodeFacts(Detail, frozen=True):
     """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0, and in older versions."""
     crashes: int | UnsetType = UNSET
     """How often the agent has crashed in its current crash loop. UNSET outside such a loop, and in older versions."""
+    duplicate_peers: Sequence[str] | UnsetType = UNSET
+    """The peers from which the node currently hears two agents. UNSET if there is none, and in older versions."""
     booting: bool | UnsetType = UNSET
     """True in the first two minutes after the host's boot. Older versions do not report it."""
     awaits_disks: bool | UnsetType = UNSET

@@ -44,6 +44,8 @@ class PeerSessions:
     _received_ms: int = 0
     _replaced_ms: int = 0
     _former: bytes = b""
+    _refused_ms: int = 0
+    _both_ran_ms: int | None = None
     _refused: OrderedDict[bytes, None] = field(default_factory=OrderedDict)
 
     def classify(self, session: bytes, hello: bool, now_ms: int) -> SessionVerdict:
@@ -55,11 +57,16 @@ class PeerSessions:
             if now_ms - self._replaced_ms < SESSION_DRAIN_MS:
                 return SessionVerdict.DROPPED
             self._refused[self.current] = None
+            self._refused_ms = now_ms
             while len(self._refused) > limit("refused_sessions"):
                 self._refused.popitem(last=False)
             self.current, self._former, self._received_ms = session, b"", now_ms
             return SessionVerdict.CLONE
         if session in self._refused and now_ms - self._received_ms < SESSION_TAKEOVER_MS:
+            # Late messages of a process that has exited can cause a refusal too, but they do not keep coming.
+            has_outlived_refusal = self._received_ms - self._refused_ms >= SESSION_ACTIVE_MS
+            if has_outlived_refusal and self.active_session(now_ms):
+                self._both_ran_ms = now_ms
             return SessionVerdict.DROPPED
         if not hello:
             return SessionVerdict.UNKNOWN
@@ -71,6 +78,10 @@ class PeerSessions:
     def active_session(self, now_ms: int) -> bytes:
         """Return the accepted session if it was active recently. Otherwise return empty bytes, as a silent session proves nothing."""
         return self.current if now_ms - self._received_ms < SESSION_ACTIVE_MS else b""
+
+    def runs_twice(self, now_ms: int) -> bool:
+        """Return whether both the accepted session and a refused one keep sending. This outlasts a restart of either process."""
+        return self._both_ran_ms is not None and now_ms - self._both_ran_ms < SESSION_TAKEOVER_MS
 
     def refuses(self, session: bytes) -> bool:
         """Return whether this session was refused as the newer of two concurrent ones."""

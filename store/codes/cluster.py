@@ -185,7 +185,7 @@ CLONE = ALARM_CODES.error(
     "two agents used the same node identity, and the newer one was ignored",
     "zwei Agenten nutzten dieselbe Knotenidentität, und der neuere wurde ignoriert",
     "If the copy is still running, stop its agent, or let it join again under another name. To find it, run `pathmesh doctor` on each "
-    "host that was cloned or restored from that node. This problem is shown for an hour, even if the copy has stopped",
+    "host that was cloned or restored from that node. After the copy has stopped, this problem is shown for up to an hour",
 )
 EDITS_REFUSED = ALARM_CODES.warning(
     "edits-refused",

@@ -102,3 +102,31 @@ def test_a_restored_copy_is_a_clone_while_the_original_runs_and_replaces_it_othe
     assert is_allow_listed(second, LUN_B)
     assert write(second, "DELETE", f"/{LUN_B}") != actor
     wait_for("both follow edits as ever", lambda: not is_allow_listed(first, LUN_B) and not is_allow_listed(second, LUN_B))
+
+
+@pytest.mark.nightly
+def test_a_restored_copy_that_displaces_its_original_fails_the_check_and_alerts(members: Any, tmp_path: Path) -> None:
+    first, original, third = members("editor", "editor", hosts=True).nodes
+    program, inbox, file = tmp_path / "alert", tmp_path / "alert.got", tmp_path / "backup"
+    program.write_text('#!/bin/sh\ncat >> "$0.got"\n')
+    program.chmod(0o755)
+    first.stop()
+    first.settings = {**first.settings, "alerts": {"program": str(program), "gather_seconds": 1}}
+    first.prepare()
+    first.start_agent()
+    original.run("backup", str(file))
+    original.stop()
+    mesh, join = free_ports(2)
+    copy = Node("n2", tmp_path / "copy", (mesh, mesh, join), original.settings)
+    copy.prepare()
+    copy.run("restore", str(file))
+    try:
+        copy.start_agent()
+        together(first, copy, third)
+        original.start_agent()
+        for node in (first, third):
+            wait_for("the check fails", lambda node=node: "two agents are running as node n2" in node.run("check", check=False).stdout, 40)
+            assert node.run("check", check=False).returncode == 2
+        wait_for("the alert is sent", lambda: inbox.exists() and '"code":"clone"' in inbox.read_text(), 40)
+    finally:
+        copy.stop()

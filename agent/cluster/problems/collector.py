@@ -7,7 +7,7 @@ person counts them (`agent.cluster.diagnosis.grouped`).
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from itertools import islice
@@ -47,7 +47,7 @@ from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
 from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
-from store.codes.cluster import LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
+from store.codes.cluster import CLONE, LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS
@@ -166,6 +166,8 @@ class Problems:
         found, config, own = self.rows(including=including), self.view.config, self.own()
         weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
         notes = {name: [*_notes(self.view, name), *_lag_notes(self.view, name)] for name in _fresh(found.reporters)}
+        for name, note in _duplicate_agent_notes(self.view, notes.keys()):
+            notes[name].append(note)
         notes |= {name: [*notes.get(name, ()), NODE_TOO_OLD] for name in found.reporters if is_too_old(self.view, name)}
         whole = replace(
             self._evidence(found),
@@ -318,6 +320,21 @@ def _without_explained(alarms: Sequence[Finding], own_notes: Iterable[str]) -> S
     if any(decode_note(note).code in _PREVENTS_WRITES for note in own_notes):
         return [alarm for alarm in alarms if alarm.code != STORAGE_FAILED]
     return alarms
+
+
+def _duplicate_agent_notes(view: ClusterView, counted: Collection[str]) -> list[tuple[str, str]]:
+    """Return a `clone` note for each node that runs twice, with the one of the `counted` nodes that it is a problem of.
+
+    That is the duplicated node itself. If it does not count, for example in maintenance, it is each node that hears both agents.
+    """
+    members = view.node_names()
+    notes = set()
+    for witness in view.fresh_nodes():
+        for name in view.node_facts(witness).duplicate_peers or ():
+            owner = name if name in counted else witness
+            if name in members and owner in counted:
+                notes.add((owner, encode_note(CLONE, f"two agents are running as node {name}, and the health of one is not shown")))
+    return sorted(notes)
 
 
 def _lag_notes(view: ClusterView, name: str) -> list[str]:

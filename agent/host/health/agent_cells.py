@@ -13,6 +13,7 @@ from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from gossip.engine import Engine
+from gossip.runner import boottime_ms
 from store.health.cells import NODE_FACTS, Cell
 from store.replica import feature_level
 
@@ -70,8 +71,14 @@ class AgentCells:
             check_interval=self._probes.check_interval.seconds,
             clock_corrected_by=clock_corrected_by,
             crashes=self._state.crashes_in_loop(),
+            duplicate_peers=self._duplicate_peers(),
         )
         return self._facts_cache.extend(facts, agent, wall)
+
+    def _duplicate_peers(self) -> list[str]:
+        """Return the peers that run twice. They are published because the node that sends the alerts may hear only one agent."""
+        now_ms = boottime_ms()
+        return sorted(peer.name for peer in self._engine.peers.values() if peer.sessions.runs_twice(now_ms))
 
     def _notes(self) -> list[str]:
         notes = list(self._check_notes())

@@ -25,6 +25,7 @@ class AgentFacts(NamedTuple):
     check_interval: int | None
     clock_corrected_by: int
     crashes: int
+    duplicate_peers: Sequence[str] = ()
 
 
 class FactsCellCache:
@@ -58,4 +59,5 @@ def _extended(facts: NodeFacts, agent: AgentFacts) -> NodeFacts:
         check_interval=agent.check_interval or UNSET,
         clock_corrected_by=agent.clock_corrected_by or UNSET,
         crashes=agent.crashes or UNSET,
+        duplicate_peers=agent.duplicate_peers or UNSET,
     )

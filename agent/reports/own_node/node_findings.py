@@ -13,6 +13,7 @@ from gossip.sync.actor_choice import Continuity
 from store.codes.advice import Advice
 from store.codes.cluster import (
     CATCHING_UP,
+    CLONE,
     CONFIG_BEHIND,
     DIVERGED,
     FLOOR_BLOCKED,
@@ -139,6 +140,8 @@ def _check_identity(node: Node) -> Iterator[Finding]:
     if continuity is Continuity.CLONED:
         hint = f"Stop one of the two copies. To keep this copy, {rejoin_steps(node.settings.node, node.identity.name, rename=True)}"
         yield finding(CLONED, hint=hint)
+    elif reporters := node.runner.engine.mesh.clone_reporters:
+        yield finding(CLONE, f"two agents are running as node {node.identity.name}, and this one is ignored by {list_names(reporters)}")
     elif continuity is Continuity.RESTORED and not _has_left(node) and not _has_startup_alarm(node):
         yield finding(RESTORED)
     forgotten = _forgotten_members(node)

@@ -1,9 +1,10 @@
 """Session tracking: which incarnation of a peer's process is accepted."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.peers.peer import SESSION_DRAIN_MS, SESSION_TAKEOVER_MS, PeerSessions, SessionVerdict
+from gossip.peers.peer import SESSION_ACTIVE_MS, SESSION_DRAIN_MS, SESSION_TAKEOVER_MS, PeerSessions, SessionVerdict
 from store.limits import limit
 
 A, B, C = b"a" * 8, b"b" * 8, b"c" * 8
@@ -37,6 +38,22 @@ def test_a_clone_is_detected_and_the_older_session_stays() -> None:
     assert sessions.classify(B, False, 4_000) is SessionVerdict.DROPPED
     assert sessions.classify(B, True, 4_000) is SessionVerdict.DROPPED
     assert sessions.classify(A, False, 5_000) is SessionVerdict.TAKEN
+
+
+@pytest.mark.parametrize(("senders", "runs_twice"), [((A, B), True), ((A,), False), ((B,), False)])
+def test_a_peer_runs_twice_only_while_both_sessions_keep_sending(senders: tuple[bytes, ...], runs_twice: bool) -> None:
+    sessions = PeerSessions()
+    sessions.classify(A, True, 60_000)
+    sessions.classify(B, True, 61_000)
+    for late in (A, A, B):
+        sessions.classify(late, False, 64_000)
+    for now in range(65_000, 100_000, 1_000):
+        for session in senders:
+            sessions.classify(session, True, now)
+        assert sessions.runs_twice(now) is (runs_twice and now >= 64_000 + SESSION_ACTIVE_MS)
+    for now in range(100_000, 100_000 + SESSION_ACTIVE_MS + SESSION_TAKEOVER_MS, 1_000):
+        sessions.classify(B, False, now)
+    assert not sessions.runs_twice(now), "the accepted process has stopped"
 
 
 def test_the_newer_session_is_accepted_when_the_older_is_gone() -> None:

@@ -6,15 +6,14 @@ DETAILS: Mapping[str, str] = {
     "cloned": (
         "At each start, an agent checks for up to 2 seconds whether its original answers at its registered address. Restarting or "
         "restoring the copy does not end this problem, and neither does stopping the original. The check misses an original that is "
-        "unreachable. It also misses one if the copy has its address, or resolves its name to itself. The copy's health is then shown as "
-        "the original's."
+        "unreachable. It also misses one if the copy has its address, or resolves its name to itself. The other nodes then report "
+        "`clone` while both run."
     ),
     "clone": (
-        "A copy that finds its original contacts up to 16 other nodes. Those that it reaches report the problem, but the original "
-        "does not. The problem ends early if the reporting agent restarts. It sends no alert, and `cluster_state` stays `healthy`. "
-        "To be notified, watch "
-        '`pathmesh_node_findings_other{code="clone"}` on all nodes, as the supplied Prometheus rules do. The copy\'s address is not '
-        "recorded, so look for a machine that was started when the problem was logged."
+        "While both agents contact the cluster, the other nodes show only the health of the one that they heard first, which can be the "
+        "copy. The problem then fails `pathmesh check` and sends an alert. A copy that finds its original stays disconnected, and only "
+        "announces itself to up to 16 other nodes. They list that as a failure of the last hour, without an alert. The copy's address "
+        "is not recorded, so look for a machine that was started when the problem was logged."
     ),
     "key-replaced": (
         "The node learns of the rotation when another node contacts it. That cannot happen at an unregistered address, or if all other "
