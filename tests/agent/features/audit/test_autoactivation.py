@@ -14,6 +14,7 @@ from agent.features.audit.facts import shared_groups
 from agent.features.audit.facts.shared_groups import AutoactivationReader
 from agent.features.audit.model.check import Note, Warn
 from agent.features.audit.report.answers import reboot_answer
+from apply.cells.audit.boot import AutoactivationFacts
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
@@ -25,8 +26,10 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.vg_messages import change_hint
 from scripts.golden.__main__ import DIRECTORY
 from scripts.golden.host.storage_lock import AUTOACTIVATION, NEEDED_GROUP, PEERS_GROUP
+from store.codes.maps import IO_HANGS
 from store.codes.storages import SHARED_AUTOACTIVATION
-from store.health.cells import Cell
+from store.errors import UnavailableError
+from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.mount_host import DEAD, OTHER, WORKING, MountHost
@@ -135,6 +138,11 @@ async def test_a_node_is_not_told_to_leave_out_a_volume_that_it_mounts(host):
     evidence = cluster(n1=[*await host.report("pool"), needs], n2=await host.report("pool"))
     assert {warning.node: "volume_list" in warning.cure for warning in results(Warn, evidence)} == {"n1": False, "n2": True}
 
+    host.volumes = [*POOL, *SNAPSHOT]
+    evidence = cluster(n1=[*await host.report(), needs], n2=await host.report("pool", "before"))
+    [step] = [warning.cure for warning in results(Warn, evidence) if "volume_list" in warning.cure]
+    assert '["own", "vg/pool", "vg/thin"]' in step
+
 
 async def test_plain_volumes_get_a_note(host):
     host.volumes = PLAIN
@@ -166,13 +174,25 @@ async def test_less_information_gives_no_yes(host):
     owner, idle = await host.report("pool"), await host.report()
     unread = facts_cell(AUTOACTIVATION.SUBJECT, None, "LVM hangs")
     assert answers(cluster(n1=owner, n2=[*idle[:2], unread])) == {"n2": "cannot-tell"}
-    assert answers(cluster(n1=owner, n2=[DEAD, idle[1], type(AUTOACTIVATION)()])) == {"n2": "cannot-tell"}
+    assert answers(cluster(n1=owner, n2=[DEAD, idle[1], AutoactivationFacts()])) == {"n2": "cannot-tell"}
     assert answers(cluster(older=[WORKING, CurrentMountFacts(pools=[])], n2=idle)) == {"older": "cannot-tell", "n2": "cannot-tell"}
     assert answers(evidence_of(n2=idle)) == {"n2": "cannot-tell"}, "a local audit"
     assert answers(evidence_of(n2=[*idle[:2], unread])) == {"n2": "cannot-tell"}
     assert answers(cluster(n1=[*idle[:2], unread], n2=[*idle[:2], unread])) == {"n1": "cannot-tell", "n2": "cannot-tell"}
     older = [WORKING, CurrentMountFacts(pools=[])]
     assert answers(evidence_of(n1=owner)) == {} and answers(cluster(n1=older, n2=older)) == {}
+
+
+@pytest.mark.parametrize("field", ["omitted_pools", "omitted_snapshots"])
+async def test_a_list_that_was_cut_gives_no_yes(host, field):
+    cut = [WORKING, CurrentMountFacts(pools=[], snapshots=[], **{field: 1}), AutoactivationFacts()]
+    assert answers(cluster(n1=cut, n2=await host.report())) == {"n2": "cannot-tell"}
+
+
+async def test_lvm_is_not_asked_while_a_map_blocks_io(host):
+    host.cells["n1"] = [Cell(MULTIPATH_MAP, WWID, "failed", (), {"flags": [IO_HANGS]})]
+    with pytest.raises(UnavailableError):
+        await host.report()
 
 
 async def test_too_many_volumes_for_a_list_still_give_the_warning(host, monkeypatch):

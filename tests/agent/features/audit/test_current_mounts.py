@@ -449,3 +449,17 @@ def test_a_short_double_use_is_an_event_and_an_incident_and_a_live_migration_is_
         assert double_use_events(node, "--node", "n2") == [("thin-pool-active-twice", WWID, ["n1", "n2"])]
         [incident] = node.get("/v1/incidents")["incidents"]
         assert incident["code"] == "thin-pool-active-twice" and incident["down_seconds"] < MINOR_SECONDS
+
+
+@pytest.mark.slow
+def test_a_short_double_mount_is_an_event_and_an_incident_even_in_maintenance(cluster):
+    n1, n2 = cluster.nodes
+    for node in cluster.nodes:
+        n1.run("node", "maintenance", node.name, "on", "--reason", "x")
+    describe(n2, "/srv/data")
+    cluster.wait_for("the event", lambda: double_use_events(n1), 30, 1)
+    describe(n2)
+    cluster.wait(60)
+    assert double_use_events(n1) == [("mounted-twice", WWID, ["n1", "n2"])]
+    [incident] = n1.get("/v1/incidents")["incidents"]
+    assert incident["code"] == "mounted-twice" and incident["down_seconds"] < MINOR_SECONDS
