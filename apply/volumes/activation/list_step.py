@@ -25,7 +25,8 @@ def list_step(node: str, volume_list: VolumeList | None, groups: Collection[str]
     quoted = ", ".join(f'"{entry}"' for entry in volume_list.entries)
     line = f"{AUTOMATIC_LIST} = [{quoted}]"
     if volume_list.replaces:
-        return f"On {node}, replace the {AUTOMATIC_LIST} in {_LOCAL_FILE} or lvm.conf with this line: {in_sentence(line)}"
+        # At the end of the sentence, the full stop would look like a part of the line.
+        return f"On {node}, write {in_sentence(line)} in place of the present list in {_LOCAL_FILE} or lvm.conf"
     # A second list in the file would be ignored, so the command adds none.
     check = shell_command("lvmconfig", SETTING)
     write = shell_command("printf", r"\n%s\n", f"activation {{ {line} }}")

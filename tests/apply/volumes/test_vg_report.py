@@ -209,6 +209,8 @@ def test_the_active_volumes_of_a_group_that_lvm_has_lost_are_still_reported() ->
     name = cell(LvmState()).detail["vg"]
     lost = cell(LvmState(report(), active_by_name={name: {"b", "a"}, "other": {"c"}}))
     assert (lost.state, lost.detail["names"]) == ("missing", ["a", "b"])
+    doubled = cell(LvmState(report(member(), member("253:1", uuid=OTHER)), active_by_name={name: {"a"}}))
+    assert (doubled.state, doubled.detail["names"]) == ("failed", ["a"])
 
 
 def test_volumes_that_still_use_a_single_path() -> None:
