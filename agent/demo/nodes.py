@@ -118,6 +118,11 @@ class Node:
         """Whether the agent has been started and has not exited."""
         return self.agent is not None and self.agent.poll() is None
 
+    @property
+    def mode_option(self) -> str:
+        """The option for `init` and `join`. Without one, they would choose monitor mode on a host that has maps."""
+        return f"--{self.settings.get('multipath', {}).get('mode', 'manage')}"
+
     def prepare(self) -> None:
         """Write the settings file and create the directories."""
         (self.etc / "conf.d").mkdir(parents=True, exist_ok=True)
@@ -240,13 +245,13 @@ class Cluster:
                 node.start_host()
         first = self.nodes[0]
         progress(f"creating the cluster on {first.name}")
-        first.run("init", "--cluster", "demo")
+        first.run("init", "--cluster", "demo", first.mode_option)
         first.start_agent()
         if len(self.nodes) > 1:
             token = first.run("token", "create", "--uses", str(len(self.nodes) - 1), "--role", "admin").stdout
             for node in self.nodes[1:]:
                 progress(f"joining {node.name}")
-                node.run("join", "-", stdin=token)
+                node.run("join", "-", node.mode_option, stdin=token)
                 node.start_agent(wait=False)
             for node in self.nodes[1:]:
                 node.wait_ready()

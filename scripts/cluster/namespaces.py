@@ -100,7 +100,7 @@ def configure_address(node: Node, address: str) -> None:
 
 def join_in_namespace(node: Node, inside: tuple[str, ...], token: str, program: Path) -> None:
     """Run `pathmesh join` in the node's namespace."""
-    _run(*inside, str(program), "--config", str(node.directory / "pathmesh.toml"), "join", token)
+    _run(*inside, str(program), "--config", str(node.directory / "pathmesh.toml"), "join", "--manage", token)
 
 
 def _run(*command: str, text: str = "") -> None:

@@ -41,9 +41,9 @@ class PackagedCluster:
         self._prepare()
         sh = self._root.sh
         sh("systemctl daemon-reload; systemctl start simulated-host@n{1,2,3}")
-        sh("pathmesh init --name n1 --cluster san --start")
+        sh("pathmesh init --manage --name n1 --cluster san --start")
         for name in ("n2", "n3"):
-            sh(f"pathmesh token create --role admin | pathmesh --config /srv/{name}/pathmesh.toml join -")
+            sh(f"pathmesh token create --role admin | pathmesh --config /srv/{name}/pathmesh.toml join - --manage")
         sh(f"systemctl start {PEERS}; pathmesh lun add {LUN_A} --alias vm-a; pathmesh lun add {LUN_B} --alias vm-b")
         self.change()
 

@@ -41,10 +41,11 @@ class DrillHarness:
     def create_cluster(self, *roles: str, prefix: tuple[str, ...] = ()) -> None:
         """Create the cluster on the first node, join the next nodes with these roles, and write one edit."""
         first, *others = self.replicas = self.cluster.nodes[: 1 + len(roles)]
-        command(first, "init", "--cluster", "rehearsal", prefix=prefix)
+        options = () if prefix else ("--manage",)  # the release of a prefix may lack the option, and then always manages
+        command(first, "init", "--cluster", "rehearsal", *options, prefix=prefix)
         first.start_agent(prefix=prefix)
         for node, role in zip(others, roles, strict=True):
-            command(node, "join", create_join_token(first, role=role), prefix=prefix)
+            command(node, "join", create_join_token(first, role=role), *options, prefix=prefix)
             node.start_agent(wait=False, prefix=prefix)
         self.edits.write(first)
         self.wait_converged()

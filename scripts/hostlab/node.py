@@ -197,14 +197,15 @@ def make_cluster(nodes: "list[Node]", **multipath: Any) -> None:
     """Create a cluster on the first node, join the others, and wait until all agents see each other."""
     first = nodes[0]
     each(nodes, lambda node: node.configure(**multipath))
-    first.run("init", "--cluster", "lab")
+    mode_option = f"--{multipath.get('mode', 'manage')}"
+    first.run("init", "--cluster", "lab", mode_option)
     first.start_agent()
     if len(nodes) > 1:
         result = first.run("token", "create", "--uses", str(len(nodes) - 1), "--role", "admin", "--json")
         token = result.json()["token"]
 
         def join(node: Node) -> None:
-            node.run("join", token)
+            node.run("join", token, mode_option)
             node.start_agent()
 
         each(nodes[1:], join)

@@ -16,6 +16,7 @@ pathmesh() {
 systemctl() {
     case $* in
     "start pathmesh" | "stop pathmesh") pathmesh demo "$1" "$NODE" > /dev/null ;;
+    "enable --now pathmesh") pathmesh demo start "$NODE" > /dev/null ;;
     *) echo "systemctl $*: not simulated" >&2 && return 1 ;;
     esac
 }
@@ -29,5 +30,5 @@ reinstall() {
 
 # Reinstall the current node, and let it join through n1 as an editor.
 rejoin() {
-    ssh n1 pathmesh token create | reinstall join -
+    ssh n1 pathmesh token create | reinstall join - --manage
 }

@@ -21,12 +21,12 @@ COMMAND_SECONDS = 150
 _BOOT = Path(__file__).parent / "host" / "boot"
 _ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "TZ": "UTC"}
 _FORM_CLUSTER = f"""
-pathmesh init --cluster demo --address {ADDRESSES["n1"]}
+pathmesh init --manage --cluster demo --address {ADDRESSES["n1"]}
 systemctl start pathmesh
 token=$(pathmesh token create --uses 2 --role admin)
-ssh n2 pathmesh join - --address {ADDRESSES["n2"]} <<< "$token"
+ssh n2 pathmesh join - --manage --address {ADDRESSES["n2"]} <<< "$token"
 ssh n2 systemctl start pathmesh
-ssh n3 pathmesh join - --address {ADDRESSES["n3"]} <<< "$token"
+ssh n3 pathmesh join - --manage --address {ADDRESSES["n3"]} <<< "$token"
 ssh n3 systemctl start pathmesh
 pathmesh defaults set polling-interval=5 no-path-retry=12 learn-window=0
 pathmesh lun add {LUN_A} --alias vmpool-a

@@ -77,10 +77,10 @@ def members(tmp_path: Path) -> Iterator[Callable[..., Cluster]]:
         for node in joined if hosts else ():
             write_luns(node)
             node.start_host()
-        first.run("init")
+        first.run("init", "--manage")
         first.start_agent()
         for node, role in zip(others, roles, strict=True):
-            node.run("join", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
+            node.run("join", "--manage", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
             node.start_agent(wait=False)
         together(*joined)
         return cluster

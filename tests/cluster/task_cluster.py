@@ -25,10 +25,10 @@ class TaskCluster:
         self.san.write()
         for node in self.nodes:
             node.start_host()
-        first.run("init")
+        first.run("init", "--manage")
         first.start_agent()
         for node, role in zip(others, self._roles, strict=True):
-            node.run("join", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
+            node.run("join", "--manage", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
             node.start_agent(wait=False)
         together(*self.nodes)
         add_luns(self.cluster, self.san)

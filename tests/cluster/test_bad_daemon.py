@@ -103,7 +103,7 @@ def proxied(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator
     with CorruptingProxy(directory / "between.sock", node.host_socket) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True)
         thread.start()
-        node.run("init")
+        node.run("init", "--manage")
         node.start_agent()
         digest = node.ask("GET", "/v1/config").digest
         assert node.ask("POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {"nodes": "n1"}}, if_match=digest).status == 200

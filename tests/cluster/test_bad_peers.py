@@ -33,9 +33,9 @@ def pair(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[tu
     """Two nodes. The first has a host with a healthy LUN, and tests impersonate the second."""
     good, bad = nodes_in(tmp_path_factory.mktemp("peers"), 2)
     good.start_host()
-    good.run("init")
+    good.run("init", "--manage")
     good.start_agent()
-    bad.run("join", json.loads(good.run("token", "create", "--json").stdout)["token"])
+    bad.run("join", "--manage", json.loads(good.run("token", "create", "--json").stdout)["token"])
     bad.start_agent()
     digest = good.ask("GET", "/v1/config").digest
     assert good.ask("POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {"nodes": "n1"}}, if_match=digest).status == 200

@@ -22,7 +22,7 @@ Change = Callable[[Node], Any]
 def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
     """An initialized node with an allow-list whose loss the tests would detect."""
     [node] = nodes_in(tmp_path_factory.mktemp("bad"))
-    node.run("init")
+    node.run("init", "--manage")
     (node.etc / "wwids").write_text(f"/{LUN_A}/\n")
     return node
 
@@ -203,7 +203,7 @@ def test_a_multipath_directory_that_cannot_be_a_directory(tmp_path: Path, nodes_
     (tmp_path / "file").write_text("mine")
     [node] = nodes_in(tmp_path / "nodes", settings={"multipath": {"etc_dir": str(tmp_path / "file" / "multipath")}})
     node.start_host()
-    node.run("init")
+    node.run("init", "--manage")
     node.start_agent()
     write_lun(node)
     error = failed_with(node, "write-failed", "wwids-readonly", "etc-dir")
@@ -219,7 +219,7 @@ def test_a_multipath_directory_on_a_read_only_mount(tmp_path: Path, nodes_in: An
     [node] = nodes_in(tmp_path)
     (node.etc / "wwids").write_text("# by hand\n")
     node.start_host()
-    node.run("init")
+    node.run("init", "--manage")
     before = tree(node.etc)
     mount = f"mount --bind {node.etc} {node.etc} && mount -o remount,ro,bind {node.etc}"
     node.start_agent(prefix=("unshare", "-m", "sh", "-c", f'{mount} && exec "$0" "$@"'))

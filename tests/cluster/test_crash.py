@@ -59,9 +59,9 @@ class Writers:
 
 def two_members(tmp_path: Path, nodes_in: Any) -> tuple[Node, Node]:
     first, second = nodes_in(tmp_path, 2)
-    first.run("init")
+    first.run("init", "--manage")
     first.start_agent()
-    second.run("join", json.loads(first.run("token", "create", "--json").stdout)["token"])
+    second.run("join", "--manage", json.loads(first.run("token", "create", "--json").stdout)["token"])
     second.start_agent()
     return first, second
 
@@ -94,7 +94,7 @@ def test_no_acknowledged_edit_is_lost_and_no_dot_used_twice(tmp_path: Path, node
 
 def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(tmp_path: Path, nodes_in: Any) -> None:
     [node] = nodes_in(tmp_path)
-    node.run("init")
+    node.run("init", "--manage")
     node.start_agent()
     assert node.ask("POST", "/v1/apply").status == 200, "what a start writes is written, and waits before nothing"
     digest = node.ask("GET", "/v1/config").digest

@@ -131,7 +131,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[No
     [node] = nodes_in(tmp_path_factory.mktemp("failpoints"))
     (node.etc / "wwids").write_text(f"{HEAD}/{HAND_MADE}/\n")
     node.start_host()
-    node.run("init")
+    node.run("init", "--manage")
     node.start_agent()
     node.run("lun", "add", LUN_A, "--alias", "first")
     in_sync(node, {LUN_A: "first"})

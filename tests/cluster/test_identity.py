@@ -89,12 +89,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Callable[..., li
     first = nodes[0]
     for node in nodes:
         node.start_host()
-    first.run("init", "--cluster", "san")
+    first.run("init", "--manage", "--cluster", "san")
     first.start_agent()
     shutil.copytree(first.directory / "state", first.directory / "alone")  # a copy from before the other nodes joined
     token = json.loads(first.run("token", "create", "--uses", "2", "--role", "admin", "--json").stdout)["token"]
     for node in nodes[1:]:
-        node.run("join", token)
+        node.run("join", "--manage", token)
         node.start_agent()
     digest = first.ask("GET", "/v1/config").digest
     for lun in (LUN_A, LUN_B):
@@ -342,7 +342,7 @@ def test_a_rejoining_node_recognizes_its_managed_files(cluster: list[Node]) -> N
     first.run("lun", "rm", LUN_B)
     for name in ("state", "keys"):
         shutil.rmtree(third.directory / name)
-    third.run("join", json.loads(first.run("token", "create", "--role", "admin", "--json").stdout)["token"])
+    third.run("join", "--manage", json.loads(first.run("token", "create", "--role", "admin", "--json").stdout)["token"])
     third.start_agent()
     assert_recovered(cluster)
     wait_for("the managed line is removed", lambda: f"\n/{LUN_B}/" not in host_files(third)["wwids"])

@@ -19,10 +19,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Callable[..., li
     first = nodes[0]
     for node in nodes[:3]:
         node.start_host()
-    first.run("init", "--cluster", "san")
+    first.run("init", "--manage", "--cluster", "san")
     first.start_agent()
     for node, role in zip(nodes[1:3], ("editor", "observer"), strict=True):
-        node.run("join", json.loads(first.run("token", "create", "--role", role, "--json").stdout)["token"])
+        node.run("join", "--manage", json.loads(first.run("token", "create", "--role", role, "--json").stdout)["token"])
         node.start_agent()
     digest = first.ask("GET", "/v1/config").digest
     assert first.ask("POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {}}, if_match=digest).status == 200
@@ -95,7 +95,7 @@ def test_the_name_of_a_node_that_left_can_be_reused(cluster: list[Node]) -> None
     first, second, _, fourth = cluster
     before = {m["name"]: m["actor"] for m in first.get("/v1/members")["members"]}["n3"]
     token = json.loads(first.run("token", "create", "--json").stdout)["token"]
-    fourth.run("join", token, "--name", "n3")
+    fourth.run("join", "--manage", token, "--name", "n3")
     fourth.start_agent()
     for node in (first, second):
         wait_for("it is a member", lambda node=node: states(node)["n3"] == "joined")

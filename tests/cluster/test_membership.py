@@ -43,20 +43,20 @@ def states(node: Node) -> dict[str, str]:
 def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[list[Node]]:
     """Four prepared nodes without hosts. The first is running and is the only member of its cluster."""
     nodes = nodes_in(tmp_path_factory.mktemp("members"), 4)
-    nodes[0].run("init", "--cluster", "san")
+    nodes[0].run("init", "--manage", "--cluster", "san")
     nodes[0].start_agent()
     yield nodes
 
 
 def test_a_late_joiner_gets_everything(cluster: list[Node]) -> None:
     first, second, third, _ = cluster
-    second.run("join", token(first, "--role", "admin"))
+    second.run("join", "--manage", token(first, "--role", "admin"))
     second.start_agent()
     wait_for("both are online", lambda: states(first) == states(second) == {"n1": "online", "n2": "online"})
     write_many(first, EDITS)
     want = first.get("/v1/status")["config"]
     wait_for("the second has all", lambda: second.get("/v1/status")["config"]["digest"] == want["digest"], 30)
-    third.run("join", token(second))
+    third.run("join", "--manage", token(second))
     third.start_agent()
     # Not how many edits each keeps: what all have is collected, on each node when it looks.
     wait_for("the third has all", lambda: third.get("/v1/dump")["clock"] == first.get("/v1/dump")["clock"], 40)
@@ -95,7 +95,7 @@ def test_invalid_joins_are_refused(cluster: list[Node], tmp_path: Path, nodes_in
     wait_for("the short token expires", lambda: time.time() > end + 0.1)
     refused(short, "expired", "token create")
 
-    stranger.run("join", good, "--name", "n9")
+    stranger.run("join", "--manage", good, "--name", "n9")
     check_failure(stranger.run("join", good, "--name", "n9", check=False), "already set up")
     check_failure(stranger.run("init", check=False), "already set up")
     [another] = nodes_in(tmp_path / "another")
@@ -156,7 +156,7 @@ def test_a_retired_node_is_excluded_permanently(cluster: list[Node]) -> None:
     done = third.run("defaults", "set", "polling-interval=7", check=False)
     assert done.returncode == 1 and "retired" in done.stderr
     assert third.stop() == 0
-    fourth.run("join", token(first), "--name", "n3")
+    fourth.run("join", "--manage", token(first), "--name", "n3")
     fourth.start_agent()
     wait_for("the name lives on, in another node", lambda: states(second) == {"n1": "online", "n2": "online", "n3": "online"}, 30)
     third.start_agent(wait=False)

@@ -48,7 +48,7 @@ def test_a_partition_heals_automatically(hosts: tuple[list[Node], Namespaces]) -
     nodes = (n1, n2, n3)
     for node in nodes:
         configure_address(node, namespaces.address(node))
-    n1.run("init", "--cluster", "cut")
+    n1.run("init", "--manage", "--cluster", "cut")
     n1.start_agent(prefix=namespaces.enter(n1))
     token = json.loads(n1.run("token", "create", "--uses", "2", "--role", "admin", "--json").stdout)["token"]
     for node in (n2, n3):

@@ -47,11 +47,11 @@ def test_an_agent_that_was_paused_under_traffic_is_online_again(tmp_path: Path, 
     n1, n2, n3 = nodes
     for node in nodes:
         node.start_host()
-    n1.run("init")
+    n1.run("init", "--manage")
     n1.start_agent()
     token = json.loads(n1.run("token", "create", "--uses", "2", "--role", "admin", "--json").stdout)["token"]
     for node in (n2, n3):
-        node.run("join", token)
+        node.run("join", "--manage", token)
         node.start_agent()
     for node in nodes:
         wait_for(f"{node.name} sees all", partial(all_online, node), 30)

@@ -27,7 +27,7 @@ STOPPED_WITHIN_SECONDS = 5.0
 def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
     """An initialized node. Each test starts the agent itself."""
     [node] = nodes_in(tmp_path_factory.mktemp("process"))
-    node.run("init", "--cluster", "san")
+    node.run("init", "--manage", "--cluster", "san")
     return node
 
 

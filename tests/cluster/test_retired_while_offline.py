@@ -13,10 +13,10 @@ pytestmark = pytest.mark.slow
 
 def test_the_node_learns_of_its_retirement_and_its_peers_ignore_it(tmp_path: Path, nodes_in: Any) -> None:
     first, second, third = nodes = nodes_in(tmp_path, 3)
-    first.run("init", "--cluster", "san")
+    first.run("init", "--manage", "--cluster", "san")
     first.start_agent()
     for node in (second, third):
-        node.run("join", json.loads(first.run("token", "create", "--json", "--role", "admin").stdout)["token"])
+        node.run("join", "--manage", json.loads(first.run("token", "create", "--json", "--role", "admin").stdout)["token"])
         node.start_agent()
 
     def members(node: Any) -> dict[str, str]:

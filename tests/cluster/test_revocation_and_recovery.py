@@ -25,7 +25,7 @@ def test_revoked_edits_change_no_host_until_confirmed(members):
     has_maps(n3, "honest")
     n1.stop()
     n3.run("lun", "set", LUN_A, "alias=forged")
-    n4.run("join", n3.run("token", "create", "--role", "admin").stdout)
+    n4.run("join", "--manage", n3.run("token", "create", "--role", "admin").stdout)
     n4.start_agent()
     together(n2, n3, n4)
     has_maps(n2, "forged")

@@ -30,7 +30,7 @@ def test_no_change_stops_a_bound_service(booting):
         host.guest.write("/etc/udev/rules.d/96-own.rules", 'ENV{DM_NAME}=="old", SYMLINK+="database"\n')
         shell(f"udevadm control --reload; iscsiadm -m discovery -t sendtargets -p {PORTALS[0]}; iscsiadm -m node --login")
         host.configure(debounce_ms=200)
-        host.run("init", "--cluster", "lab")
+        host.run("init", "--manage", "--cluster", "lab")
         host.start_agent()
         shell(f"udevadm wait /dev/disk/by-id/scsi-{wwid}")
 

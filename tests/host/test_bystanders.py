@@ -86,7 +86,7 @@ def wait_for_postponed_removals(site, count):
 
 def start_agent(site, **settings):
     site.host.configure(debounce_ms=200, **settings)
-    pathmesh(site, "init --cluster lab")
+    pathmesh(site, f"init --cluster lab --{settings.get('mode', 'manage')}")
     site.host.start_agent()
 
 
@@ -221,7 +221,7 @@ def reboot_with_new_names(site):
         edit = pathmesh(site, "config apply - -o json", stdin=configuration(site, "-d")).json()["edit"]
         assert_names(site, **before)
     with site.unharmed_by("a reboot with kept names and a new change"):
-        site.host.configure(debounce_ms=200)
+        site.host.configure(debounce_ms=200, mode="manage")
         site.reboot()
         wait_for_rollout(site, edit, keeps_a_name=True)
         pathmesh(site, "apply --now")

@@ -48,8 +48,8 @@ def test_the_pages_that_need_a_real_host(guests: Any) -> None:
         n1, n2 = nodes
         hosts = ManualHosts(nodes)
         hosts.prepare()
-        n1.run("init", "--cluster", "san", "--address", "192.0.2.11", "--start", seconds=180)
-        n1.guest.run("pathmesh token create --role admin | ssh n2 pathmesh join - --address 192.0.2.12 --start", seconds=180)
+        n1.run("init", "--manage", "--cluster", "san", "--address", "192.0.2.11", "--start", seconds=180)
+        n1.guest.run("pathmesh token create --role admin | ssh n2 pathmesh join - --manage --address 192.0.2.12 --start", seconds=180)
         run_page(ISCSI, hosts.run, retry_seconds=RETRY_SECONDS)
         run_page(SHARED_LVM, hosts.run, retry_seconds=RETRY_SECONDS)
 

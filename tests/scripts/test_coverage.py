@@ -25,7 +25,7 @@ cluster = Cluster(Path(sys.argv[1]), 1)
 (node,) = cluster.nodes
 try:
     node.launcher = ForkingLauncher((str(PATHMESH),))
-    node.run("init")
+    node.run("init", "--manage")
     node.start_agent()
     assert isinstance(node.agent, ForkedProcess)
     node.get("/v1/members")

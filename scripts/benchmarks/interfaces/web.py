@@ -88,7 +88,7 @@ def _agent_with_stored_peers(luns: int, nodes: int) -> Iterator[Node]:
         stack.callback(cluster.stop)
         node = cluster.nodes[0]
         write_many_luns(node, luns)
-        node.run("init")
+        node.run("init", "--manage")
         add_fake_members(node, nodes - 1, [wwid(number) for number in range(luns)])
         node.start_host()
         node.start_agent()

@@ -28,7 +28,7 @@ def stepped_node(lun_file: str, luns: int) -> Iterator[Node]:
         node = cluster.nodes[0]
         node.luns.write_text(lun_file)
         node.start_host()
-        node.run("init", "--cluster", "demo")
+        node.run("init", "--manage", "--cluster", "demo")
         node.start_agent(prefix=(sys.executable, "-P", str(_STEPPED_AGENT), str(_step_socket(node))))
         configure_luns(node, luns)
         poll_until_healthy(node, 1, luns)

@@ -21,10 +21,10 @@ def _shifted(seconds: int) -> tuple[str, ...]:
 @drill(14, "a token is valid regardless of clock skew, and join prints the cluster's name", how=HOW)
 def token_and_clocks(rig: DrillHarness) -> str:
     n1, n2, n3 = rig.start(spare=2)
-    ahead = command(n2, "join", create_join_token(n1), prefix=_shifted(DAY))
+    ahead = command(n2, "join", "--manage", create_join_token(n1), prefix=_shifted(DAY))
     n1.stop(seconds=DRILL_WAIT_SECONDS)
     n1.start_agent(prefix=_shifted(-DAY))
-    for output in (ahead, command(n3, "join", create_join_token(n1))):
+    for output in (ahead, command(n3, "join", "--manage", create_join_token(n1))):
         assert n1.get("/v1/whoami")["cluster"] in output, output
     return "joined with the joiner a day ahead, and with the sponsor a day behind; the cluster was named"
 

@@ -83,7 +83,7 @@ def bad_tokens(rig: DrillHarness) -> str:
     n1, n2, n3 = rig.start(spare=2)
     short, expiry = create_join_token(n1, ttl_seconds=1), time.time() + 2
     used, good = create_join_token(n1), create_join_token(n1)
-    n2.run("join", used)
+    n2.run("join", "--manage", used)
     revoked = n1.ask("POST", "/v1/members/tokens", {}).json
     n1.run("token", "revoke", revoked["id"])
     mistyped = good[:40] + ("B" if good[40] == "A" else "A") + good[41:]

@@ -145,7 +145,7 @@ class Bench:
         self._devices = {disk.wwid: [path.device for path in node.san.paths(disk.wwid)] for disk in DISKS}
         self._request_kb = int(self._guest.read("/sys/block/sda/queue/max_sectors_kb"))
         node.configure(debounce_ms=0, poll_interval_ms=10_000, query_timeout_ms=30_000)
-        node.run("init", "--cluster", "lab")
+        node.run("init", "--manage", "--cluster", "lab")
         self._guest.run(f"tar -cf /run/new-node.tar {_STATE}")
         wait_for("the agent's code is loaded", lambda: self._guest.exists(_FORK_SOCKET), _SECONDS, 0.2)
 

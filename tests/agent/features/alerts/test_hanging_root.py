@@ -39,7 +39,7 @@ def watched(tmp_path, hook, mailbox):
     node.luns.write_text(LUNS)
     try:
         node.start_host()
-        node.run("init", "--cluster", "demo")
+        node.run("init", "--manage", "--cluster", "demo")
         node.start_agent(prefix=(sys.executable, watched_agent.__file__))
         node.agent.send_signal(signal.SIGUSR1)
         yield node, receiver, box

@@ -46,10 +46,10 @@ def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox:
     for node in cluster.nodes:
         write_luns(node)
         node.start_host()
-    n1.run("init", "--cluster", "demo")
+    n1.run("init", "--manage", "--cluster", "demo")
     start(n1)
     token = n1.ask("POST", "/v1/members/tokens", {"role": "admin"}).json["token"]
-    n2.run("join", token)
+    n2.run("join", "--manage", token)
     start(n2)
     together(n1, n2)
     n1.run("lun", "add", LUN_A, "--alias", "vmpool-a")

@@ -102,7 +102,7 @@ def outage(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
         try:
             write_24_luns(node, "ready")
             node.start_host()
-            node.run("init", "--cluster", "demo")
+            node.run("init", "--manage", "--cluster", "demo")
             assert node.run("settings", "check").returncode == 0
             node.start_agent(prefix=confined.prefix(node.directory / "state", node.directory / "run", node.etc))
             luns = "".join(f"wwid: 36{number:031x}\n\talias disk-{number:02}\n\n" for number in range(24))
