@@ -45,6 +45,19 @@ def load_settings(path: Path | None = None) -> Settings:
     return settings
 
 
+def load_socket_path(path: Path | None = None) -> Path:
+    """Return the agent's socket. The agent may run with an earlier file, so only an error that leaves the socket in doubt is raised."""
+    settings, issues = check_settings(path)
+    keys = {issue.key for issue in issues}
+    # Another file usually belongs to another agent, which must not be mistaken for the default one because of a misspelled key.
+    is_other_file = path is not None and path != DEFAULT_PATH
+    may_be_misspelled = any(key.startswith("api.") or key.partition(".")[0] not in SETTINGS_TABLES for key in keys)
+    is_guess = is_other_file and may_be_misspelled and settings.api.socket == Settings().api.socket
+    if is_guess or not keys.isdisjoint({"", "api", "api.socket"}):
+        settings = load_settings(path)
+    return settings.api.socket
+
+
 def check_settings(path: Path | None = None) -> tuple[Settings, list[SettingIssue]]:
     """Read the settings like `load_settings`, but return all issues instead of raising the first. An invalid setting keeps its default."""
     file = DEFAULT_PATH if path is None else path

@@ -118,7 +118,11 @@ class Console:
             return self.socket
         if self.config is None and not os.access(DEFAULT_CONFIG, os.F_OK):
             return DEFAULT_SOCKET
-        return str(self.settings().api.socket)
+        from pathlib import Path
+
+        from agent.base.settings.file import load_socket_path
+
+        return str(load_socket_path(Path(self.config) if self.config else None))
 
     # -- standard output: results --------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from agent.base.settings import file as settings
 from agent.base.settings import schema
+from agent.cli.terminal.console import Console
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import is_node_name
 
@@ -292,3 +293,23 @@ def test_deep_nesting_and_endless_numbers_are_refused_with_the_line(tmp_path: Pa
 def test_an_endless_file_is_refused() -> None:
     with pytest.raises(UsageError, match="/dev/zero: line 1: the file is longer than"):
         settings.load_settings(Path("/dev/zero"))
+
+
+@pytest.mark.parametrize(
+    ("text", "is_found"),
+    [
+        ('[api]\nsocket = "/run/a.sock"\n[multipath]\nunknown = 1\n', True),
+        ('[api]\nsocket = "/run/a.sock"\n[unknown]\n', True),
+        ('[api]\nsockett = "/run/a.sock"\n', False),
+        ("[api]\nsocket = 1\n", False),
+        ("[api\n", False),
+    ],
+)
+def test_only_an_error_that_concerns_the_socket_hides_it(tmp_path: Path, text: str, is_found: bool) -> None:
+    console = Console()
+    console.config = str(write_settings(tmp_path, text))
+    if is_found:
+        assert console._socket_path() == "/run/a.sock"
+    else:
+        with pytest.raises(UsageError):
+            console.client()
