@@ -73,6 +73,7 @@ class _Request(NamedTuple):
 
     force: bool
     may_harm: bool
+    allow_removals: bool
     config_changed: bool
     waiter: asyncio.Future[None] | None
     """The future on which the callers of `apply_now` wait."""
@@ -143,6 +144,9 @@ class ApplyLoop:
         self._force = False
         self._may_harm = False
         """Whether the next apply was requested with `--force`."""
+        self._allow_removals = False
+        self._is_origin_checked = False
+        """Whether this process has looked for the files of another cluster."""
         self._applied_clock: Mapping[str, int] = {}
         self._config_changed = True
         """Whether the configuration changed since the last applied clock."""
@@ -169,16 +173,18 @@ class ApplyLoop:
         if self._completion is not None and not self._completion.done():
             self._completion.set_exception(_stopping_error())
 
-    async def apply_now(self, *, may_harm: bool = False) -> ApplyOutcomeJson:
+    async def apply_now(self, *, may_harm: bool = False, allow_removals: bool = False) -> ApplyOutcomeJson:
         """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
 
-        With `may_harm`, this one apply does not wait for maps that it would damage.
+        With `may_harm`, this one apply does not wait for maps that it would damage. `allow_removals` ends the wait of a node
+        whose configuration may be incomplete.
         """
-        while may_harm and self._completion is not None and not self._completion.done():
+        while (may_harm or allow_removals) and self._completion is not None and not self._completion.done():
             await asyncio.shield(self._completion)  # an apply that is already under way would not be forced
         if self._stopped:
             raise _stopping_error()
         self._may_harm |= may_harm
+        self._allow_removals |= allow_removals
         if self._completion is None or self._completion.done():
             self._completion = asyncio.get_running_loop().create_future()
         self._force = True
@@ -186,6 +192,11 @@ class ApplyLoop:
         await asyncio.shield(self._completion)
         assert self._state.outcome is not None
         return msgspec.convert(outcome_detail(self._state.outcome).to_plain(), ApplyOutcomeJson)
+
+    @property
+    def withheld(self) -> tuple[str, ...]:
+        """The changes that the last apply has left out, because they need consent."""
+        return self._reconciler.withheld
 
     async def purge(self) -> ApplyOutcomeJson:
         """Permanently remove everything that Pathmesh manages from this host, and return the outcome in the form of the apply cell.
@@ -211,7 +222,16 @@ class ApplyLoop:
     async def preview(self) -> ApplyPreview:
         """Return the effects that an apply would have on this host, apart from its files."""
         config = await self.desired_config() or self._view.host_config
-        return await self._reconciler.preview(await self._desired_state(config, explicit=False))
+        desired = await self._desired_state(config, explicit=False)
+        if await self._finds_other_cluster():
+            desired = replace(desired, may_remove=False, waits=True)
+        return await self._reconciler.preview(desired)
+
+    async def _finds_other_cluster(self) -> bool:
+        """Return whether this node's first apply is still to come, on a host that another cluster has set up."""
+        if self._is_origin_checked or await self._clock_store.read():
+            return False
+        return await self._reconciler.has_files_of_other_cluster()
 
     async def desired_config(self) -> ConfigView | None:
         """Return the configuration to apply, or None if it is unknown."""
@@ -273,9 +293,12 @@ class ApplyLoop:
         return self._schedule_next(result)
 
     def _take_request(self) -> _Request:
-        request = _Request(self._force, self._may_harm, self._config_changed, self._completion if self._force else None)
+        request = _Request(
+            self._force, self._may_harm, self._allow_removals, self._config_changed, self._completion if self._force else None
+        )
         self._force = False
         self._may_harm = False
+        self._allow_removals = False
         self._config_changed = False
         return request
 
@@ -290,7 +313,7 @@ class ApplyLoop:
             if hold_reason is not None:
                 outcome = self._blocked_outcome(digest, hold_reason)
             else:
-                outcome = await self._converge(desired.config, force=request.force, may_harm=request.may_harm)
+                outcome = await self._converge(desired.config, request)
                 await self._store_applied(desired, outcome)
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
@@ -338,12 +361,17 @@ class ApplyLoop:
             return min(self._backoff.seconds, DRIFT_CHECK_SECONDS)
         return self._backoff.seconds
 
-    async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
-        desired = await self._desired_state(config, explicit=force)
-        if may_harm:
+    async def _converge(self, config: ConfigView, request: _Request) -> ApplyOutcome:
+        if await self._finds_other_cluster():
+            await self._clock_store.mark_unknown()
+        self._is_origin_checked = True
+        desired = await self._desired_state(config, explicit=request.allow_removals)
+        if request.may_harm:
             log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
             desired = replace(desired, may_harm=True)
-        outcome = await self._reconciler.converge(desired, force=force)
+        outcome = await self._reconciler.converge(desired, force=request.force)
+        if request.force and self._reconciler.needs_no_consent:  # the missing edits no longer matter, so later changes need not wait
+            await self._removal_gate.may_remove(config, explicit=True)
         return _for_admins(outcome, config, {self._state.name: self._reconciler.file_owners})
 
     def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
@@ -414,11 +442,13 @@ class ApplyLoop:
             cache=self._render_cache,
         )
         retirements = await self._retirements(config) if config.tasks else ()
+        may_remove = await self._removal_gate.may_remove(config, explicit=explicit)
         return DesiredState(
             digest=config.apply_digest,
             rendered=await run_in_thread(render_for_host),
             allow_list=model.enabled_wwids,
-            may_remove=await self._removal_gate.may_remove(config, explicit=explicit),
+            may_remove=may_remove,
+            waits=not may_remove and await self._removal_gate.waits(config),
             retained=retained_wwids(config),
             empty=model.empty,
             needed=any(self._state.name in expected.nodes for expected in config.expected.values()),

@@ -302,6 +302,7 @@ class Host:
             self._access.daemon_control(self._reply_cache),
             records,
             host=replace(self._access.reconcile_host(lambda: self._state.arriving), on_rename=self._record_rename),
+            cluster=engine.replica.cluster_id,
             accept_renames=multipath.accept_renames,
         )
         loop_class = MonitorLoop if self.monitor_only else ApplyLoop
@@ -486,7 +487,7 @@ class Host:
             host_files=await run_in_thread(self.host_files),
             pin_strict=not self._state.keeps_find_multipaths,
         )
-        return await run_in_thread(preview_json, rendered, preview, self._paths, self._state.settings.mode)
+        return await run_in_thread(preview_json, rendered, preview, self._paths, "monitor" if self.monitor_only else "manage")
 
 
 def _busy_timeout(model: Model) -> float:

@@ -30,7 +30,7 @@ class MonitorLoop(ApplyLoop):
     returns to managing continues like one that was switched off. That includes the recovery of an interrupted apply.
     """
 
-    async def apply_now(self, *, may_harm: bool = False) -> ApplyOutcomeJson:
+    async def apply_now(self, *, may_harm: bool = False, allow_removals: bool = False) -> ApplyOutcomeJson:
         raise MonitorModeError("apply the configuration")
 
     async def purge(self) -> ApplyOutcomeJson:

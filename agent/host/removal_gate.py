@@ -66,10 +66,15 @@ class RemovalGate:
     async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:
         """Return whether this node may remove something from its host: it has caught up, and has every edit of its last apply.
 
-        If no remaining node can supply the missing edits, an admin must waive them by requesting an apply (`explicit`).
+        If no remaining node can supply the missing edits, an admin must waive them (`explicit`): with `--allow-removals`,
+        or with an `apply --now` that has nothing to leave out.
         """
         if not self.is_caught_up(config):
             return False
         if explicit:
             await self._applied_clock.accept_loss(config.clock)
-        return dominates(config.clock, await self._applied_clock.read()) and not await self._applied_clock.is_unknown()
+        return not await self.waits(config)
+
+    async def waits(self, config: ConfigView) -> bool:
+        """Return whether the host may have a configuration that this node lacks, even if it has caught up."""
+        return not dominates(config.clock, await self._applied_clock.read()) or await self._applied_clock.is_unknown()

@@ -49,9 +49,10 @@ class ApplyOutcomeJson(TypedDict):
 
 
 class ApplyResultJson(TypedDict):
-    """The result of applying the configuration again."""
+    """The result of applying the configuration again. `withheld` lists the changes that wait for `allow_removals`."""
 
     apply: ApplyOutcomeJson
+    withheld: NotRequired[list[str]]
 
 
 class AllowListPlanJson(AllowListChangeJson):

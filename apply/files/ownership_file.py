@@ -23,12 +23,14 @@ MAX_OWNERSHIP_BYTES = 8 * 1024 * 1024
 class OwnershipRecord(msgspec.Struct, frozen=True):
     """The managed items: the hash of each drop-in as last verified, and the map name of each managed allow-list line, by WWID.
 
-    `number` increases with each change, in this file and in the database, so the higher number marks the newer record.
+    `number` increases with each change, in this file and in the database, so the higher number marks the newer record. `cluster`
+    is the ID of the cluster whose configuration the files contain. It is unset if they mix several, or date from before 0.2.
     """
 
     number: int = 0
     files: Mapping[str, str] = {}
     lines: Mapping[str, str] = {}
+    cluster: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class _File(msgspec.Struct, frozen=True):

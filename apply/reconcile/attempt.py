@@ -50,6 +50,7 @@ class Attempt:
     - `sacrificed`: the maps that a forced apply may damage.
     - `forced_with_stale_paths`: those among them whose writes may reach another disk.
     - `renames`, `kept`: the renames that are to happen, and those that wait, by WWID. `kept` is None until they have been examined.
+    - `withheld`: the changes that wait for consent. The configuration is not in effect while there is one.
     """
 
     desired: DesiredState
@@ -81,6 +82,7 @@ class Attempt:
     forced_with_stale_paths: frozenset[str] = frozenset()
     renames: Mapping[str, Rename] = field(default_factory=dict)
     kept: Mapping[str, KeptName] | None = None
+    withheld: tuple[str, ...] = ()
 
     @property
     def open_journal(self) -> Journal:
@@ -235,6 +237,9 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
 
 def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Finding], now: float, *, applied: bool = False) -> ApplyOutcome:
     """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
+    if attempt.withheld:
+        applied = False
+        state = ApplyState.PENDING if state is ApplyState.IN_SYNC else state
     outcome = next_outcome(attempt.desired, attempt.records, state, errors, attempt.notes, applied=applied, now=now)
     kept = outcome.kept if attempt.kept is None else attempt.kept
     if state is not ApplyState.IN_SYNC:  # a rename that was due may not have happened

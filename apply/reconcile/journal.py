@@ -108,11 +108,13 @@ class JournalState:
     """The files that were verified after these records were written, according to their own content or the data stored with them."""
     written: Mapping[str, str] = field(default_factory=dict)
     """The hash of each managed file according to the ownership file on the host, which outlives the database."""
+    written_for: str = ""
+    """The ID of the cluster that the ownership file names, if any."""
 
     @property
     def inherited(self) -> bool:
         """Whether the host has managed files or lines from an earlier installation of this node, and no apply is recorded yet."""
-        return not self.committed.fingerprint and self.journal is None and bool(self.newer or self.owned)
+        return not self.committed.fingerprint and self.journal is None and bool(self.newer or self.owned or self.written)
 
     def known_hashes(self, name: str) -> tuple[str, ...]:
         """Return the hashes that identify the file `name` as managed, oldest first."""

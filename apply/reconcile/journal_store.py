@@ -34,18 +34,22 @@ class JournalStore:
         self._mirror = mirror
         self._row_cache = cache_last_call(_decode_rows)
         self.mirror_error = ""
+        self.cluster = ""
+        """The cluster whose configuration the next `commit` puts into effect, or "" if the files will mix several."""
 
     async def load(self) -> JournalState:
         """Load all records. An unreadable record counts as absent, so nothing on the host is managed, which is the safe default."""
         apply = await self._records.load(JOURNAL_KIND)
         rows, _ = self._rows(await self._records.load(OWNERSHIP_KIND))
+        mirrored = await run_in_thread(self._mirror.read) if self._mirror else None
         return JournalState(
             decode_record(apply.get(_JOURNAL), Journal),
             decode_record(apply.get(_OUTCOME), ApplyOutcome),
             decode_record(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
             decode_record(apply.get(_PRUNING), tuple[str, ...]) or (),
             rows,
-            written=mirrored.files if self._mirror and (mirrored := await run_in_thread(self._mirror.read)) else {},
+            written=mirrored.files if mirrored else {},
+            written_for=(mirrored.cluster or "") if mirrored else "",
         )
 
     async def sync_with_mirror(self, allowed: Collection[str], now: float) -> None:
@@ -70,16 +74,18 @@ class JournalStore:
         if self._mirror is None:
             return
         stored, before = await self._records.load(OWNERSHIP_KIND), await run_in_thread(self._mirror.read)
+        former_cluster = before.cluster if before else msgspec.UNSET
+        cluster = former_cluster if files is None else self.cluster or msgspec.UNSET
         if files is None:
             committed = decode_record((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
         _, lines = self._rows(stored)
-        if (before.files, before.lines) == (files, lines) if before else not (files or lines):
+        if (before.files, before.lines, before.cluster) == (files, lines, cluster) if before else not (files or lines):
             return
         number = max(decode_record(stored.get(_SEQUENCE_KEY), int) or 0, before.number if before else 0) + 1
         await self._records.change(OWNERSHIP_KIND, {_SEQUENCE_KEY: _encode(number)})
         try:
-            await run_uninterrupted(self._mirror.write, OwnershipRecord(number, files, lines))
+            await run_uninterrupted(self._mirror.write, OwnershipRecord(number, files, lines, cluster))
             self.mirror_error = ""
         except OSError as error:
             self.mirror_error = f"{self._mirror.path}: {error.strerror}"

@@ -51,6 +51,8 @@ class DesiredState:
     - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
     - `contested`: the LUNs whose `no_path_retry` an open conflict may decide.
     - `deferred_maps`: the configured LUNs that must not enter the allow-list yet, each with the error that says why.
+    - `waits`: the configuration may lack what the host has, even after the node has caught up. Renames and shorter queueing then
+      need an admin's consent too (`apply.reconcile.waiting`). `may_remove` is False.
     """
 
     digest: str
@@ -69,6 +71,7 @@ class DesiredState:
     retired: frozenset[str] = frozenset()
     contested: frozenset[str] = frozenset()
     deferred_maps: Mapping[str, Finding] = field(default_factory=dict)
+    waits: bool = False
 
     @property
     def allowed_now(self) -> frozenset[str]:

@@ -2,6 +2,7 @@
 
 An attempt is a transaction with a write-ahead journal:
 
+    waiting      write nothing, or if forced only the harmless part, while removals need consent (`apply.reconcile.waiting`)
     checkers     write nothing if the files select a path checker that has failed a map (`apply.reconcile.maps.checkers`)
     names        retain the settings of maps in use whose LUNs were removed, and record the names of unmanaged maps
     new maps     leave each LUN out of the allow-list that must not get a map now (`apply.reconcile.maps.missing`)
@@ -42,7 +43,7 @@ from apply.files.dropins import DropIns, FailpointHook
 from apply.files.generated import owner_of
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
-from apply.files.render import OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
 from apply.memo import PerKeyCache
 from apply.multipathd.client import AgentOverloaded, MultipathdError, NotInstalled
 from apply.multipathd.control import DaemonControl, ReconfigurePending
@@ -77,18 +78,25 @@ from apply.reconcile.plan import (
     wanted_names,
     with_unrecorded_files,
 )
-from apply.reconcile.preflight import add_unverified_aliases, friendly_name_errors, legacy_refusal, preflight_errors, with_names_in_use
+from apply.reconcile.preflight import (
+    add_unverified_aliases,
+    friendly_name_errors,
+    legacy_refusal,
+    preflight_errors,
+    renamed_luns,
+    with_names_in_use,
+)
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.unmanaged_maps import names_in_use, preserve_unmanaged_maps, preserved_names, with_preserved_names
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
+from apply.reconcile.waiting.withheld import PresentState, waiting_note, without_removals
 from store.codes.finding import Finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,
     MAP_AT_RISK,
     MAP_CHANGED,
     MAP_HARMED,
-    PRUNE_DEFERRED,
     RENDER_UNSUPPORTED_OPTION,
     WRITE_FAILED,
     WWID_CREATE_FAILED,
@@ -109,6 +117,7 @@ class Reconciler:
     """Reconciles the host of one node. Only one `converge` runs at a time.
 
     `clock` returns unix seconds for timestamps. `accept_renames` allows the pinned defaults to rename or drop unmanaged maps.
+    `cluster` is the ID of the node's cluster.
     If the host is read-only, `recover` and `converge`, which are the only methods that write to it, raise MonitorModeError.
     """
 
@@ -120,10 +129,12 @@ class Reconciler:
         clock: Callable[[], float] = time.time,
         *,
         host: ReconcileHost,
+        cluster: str = "",
         accept_renames: bool = False,
         failpoint: FailpointHook = failpoint,
     ) -> None:
         self._paths = paths
+        self._cluster = cluster
         self._clock = clock
         self._read_only = host.read_only
         self._accept_renames = accept_renames
@@ -172,6 +183,10 @@ class Reconciler:
         self._lock = asyncio.Lock()
         self.file_owners: Mapping[str, str] = {}
         """The programs that may overwrite the host's own multipath files, by path, as of the last attempt."""
+        self.withheld: tuple[str, ...] = ()
+        """The changes that wait for consent, as of the last attempt."""
+        self.needs_no_consent = False
+        """Whether the last attempt was that of a waiting node, and has found that its configuration takes nothing from the host."""
 
     @property
     def last_snapshot(self) -> DaemonSnapshot | None:
@@ -197,15 +212,24 @@ class Reconciler:
             await run_uninterrupted(self._dropins.clear_temporaries)
             return (await self._ownership.recover()).outcome
 
+    async def has_files_of_other_cluster(self) -> bool:
+        """Return whether this node has applied nothing, and finds managed files or lines that do not name its cluster."""
+        records = await self._store.load()
+        backups = await run_in_thread(self._dropins.backups)
+        records = with_unrecorded_files(records, backups, await run_in_thread(self._dropins.installed))
+        return records.inherited and records.written_for != self._cluster
+
     async def converge(self, desired: DesiredState, *, force: bool = False) -> ApplyOutcome:
         """Bring the host to `desired` and return the outcome. Errors that an admin can act on are in the outcome, never raised.
 
         If the host already matches, nothing is written and multipathd is not reconfigured, but its state is still verified. `force`
-        immediately retries the removal of lines that multipathd wrote back, and tries a rejected path checker again.
+        immediately retries the removal of lines that multipathd wrote back, and tries a rejected path checker again. On a node that
+        must not remove anything, it applies the rest of the configuration.
         """
         self._require_writable()
         async with self._lock:
             records, side_effects = JournalState(), []
+            self.needs_no_consent = False
             try:
                 records = await self._ownership.recover()
                 attempt, outcome = await self._run(desired, records, force=force)
@@ -228,6 +252,9 @@ class Reconciler:
         self, desired: DesiredState, records: JournalState, *, force: bool, may_repeat: bool = True
     ) -> tuple[Attempt, ApplyOutcome]:
         attempt = await self._begin(desired, records, force=force)
+        self.withheld = attempt.withheld
+        self.needs_no_consent = desired.waits and attempt.plan.hold is PlanHold.NOTHING and not attempt.withheld
+        self._store.cluster = "" if attempt.withheld else self._cluster
         try:
             return attempt, await self._attempt(attempt)
         except MapsAtRisk as risk:
@@ -325,12 +352,39 @@ class Reconciler:
         return build_preview(attempt, refused)
 
     async def _begin(self, desired: DesiredState, records: JournalState, *, force: bool) -> Attempt:
+        """Plan the attempt. If removals must wait, it is held, or with `force` limited to the other changes."""
+        attempt = await self._plan(desired, records, force=force)
+        must_wait = attempt.plan.hold is PlanHold.IGNORANT or (desired.waits and attempt.plan.hold is PlanHold.NOTHING)
+        if not must_wait:
+            return attempt
+        desired = replace(desired, rendered=await run_in_thread(keeping_overrides, desired.rendered, attempt.saved.get(OVERRIDES_DROP_IN)))
+        harmless, withheld = await run_in_thread(without_removals, desired, await self._present_state(attempt))
+        if force:
+            attempt = await self._plan(harmless, records, force=True)
+        is_held = not force and (bool(withheld) or attempt.plan.hold is PlanHold.IGNORANT)
+        if attempt.plan.hold is not PlanHold.FOREIGN:
+            attempt.plan = replace(attempt.plan, hold=PlanHold.IGNORANT if is_held else PlanHold.NOTHING)
+        attempt.withheld = withheld
+        if is_held or withheld:
+            attempt.notes.insert(0, waiting_note(withheld, needs_consent=desired.waits))
+        return attempt
+
+    async def _present_state(self, attempt: Attempt) -> PresentState:
+        present = PresentState(attempt.saved, attempt.records.owned)
+        try:
+            live = await self._daemon.read()
+        except MultipathdError:
+            if attempt.force and MAIN_DROP_IN in attempt.saved:  # the attempt's own read may succeed, and find maps that were missed here
+                raise
+            return present
+        renamed = renamed_luns(attempt.names, attempt.saved_main.luns, live, attempt.unmanaged_names)
+        return replace(present, mapped=live.names, renamed=renamed)
+
+    async def _plan(self, desired: DesiredState, records: JournalState, *, force: bool) -> Attempt:
         """Read the host's files, adjust the desired state for names that must stay, and plan the attempt."""
         backups = await run_in_thread(self._dropins.backups)
         present = await run_in_thread(self._dropins.installed)
         records = with_unrecorded_files(records, backups, present)
-        if desired.empty and records.inherited and not force:
-            desired = replace(desired, may_remove=False)
         saved = rollback_files(records, backups, present)
         desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use, self._renames)
         if desired.rendered.with_overrides is not None:
@@ -470,18 +524,6 @@ class Reconciler:
             paths = ", ".join(str(self._paths.conf_dir / name) for name in attempt.plan.foreign)
             error = Finding(FOREIGN_OR_EDITED_FILE, f"{paths}: modified outside Pathmesh")
             return final_outcome(attempt, ApplyState.FAILED, [error], self._clock())
-        message = "the apply is waiting, because it would remove something from this host and this node's database may be out of date"
-        hint = (
-            "The apply continues automatically when the other nodes are reachable. "
-            "After a restore, check `pathmesh render --diff`, then run `pathmesh apply --now` there"
-        )
-        if attempt.desired.empty and attempt.records.inherited:
-            message = "the configuration is empty, so this host keeps the files that were written for an earlier configuration"
-            hint = (
-                "Add the host's LUNs to the configuration, or run `pathmesh apply --now` "
-                "to remove everything that Pathmesh wrote on this host"
-            )
-        attempt.notes.append(Finding(PRUNE_DEFERRED, message, hint))
         return final_outcome(attempt, ApplyState.PENDING, [], self._clock())
 
     async def _is_written(self, attempt: Attempt) -> bool:

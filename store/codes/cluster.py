@@ -42,7 +42,7 @@ MEMBER_FORGOTTEN = MEMBERSHIP_CODES.warning(
     "member-forgotten",
     "this host keeps settings from nodes that the cluster no longer knows",
     "dieser Host behält Einstellungen von Knoten, die der Cluster nicht mehr kennt",
-    "Start those nodes if they still exist. If they were removed permanently, run `pathmesh apply --now`",
+    "Start those nodes if they still exist. If they were removed permanently, run `pathmesh apply --now --allow-removals`",
 )
 TRIAL_OPEN = MEMBERSHIP_CODES.warning(
     "trial-open",

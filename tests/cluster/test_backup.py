@@ -66,8 +66,10 @@ def test_a_lun_missing_from_all_backups_stays_on_the_host_until_confirmed(member
             "it waits", lambda node=node: (now := node.get("/v1/apply")["apply"])["desired"] != former and "prune-deferred" in str(now)
         )
     assert [tree(node.etc) for node in nodes] == before
+    assert first.run("apply", "--now", check=False).returncode == 1 and is_allow_listed(first, LUN_B)
+    consent = {"allow_removals": True}
     # A node ignores the confirmation while it is comparing its changes with a peer, which can happen just after a write.
-    wait_for("the confirmation is accepted", lambda: first.ask("POST", "/v1/apply").json["apply"]["state"] == "in-sync", every=0.5)
+    wait_for("the confirmation is accepted", lambda: first.ask("POST", "/v1/apply", consent).json["apply"]["state"] == "in-sync", every=0.5)
     wait_for("the LUN is removed", lambda: not is_allow_listed(first, LUN_B))
     assert is_allow_listed(first, LUN_A) and all(is_allow_listed(node, LUN_B) for node in nodes[1:])
 

@@ -2,9 +2,10 @@
 
 from typing import Any
 
+import msgspec
 from starlette.requests import Request
 
-from agent.api.requests import JsonResponse, etag_header, json_response, query_flag, query_int, untyped_response
+from agent.api.requests import JsonResponse, body_as, etag_header, json_response, query_flag, query_int, untyped_response
 from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
 from agent.cluster.diagnosis.cluster import resource_findings, rowless_findings
@@ -29,6 +30,12 @@ from store.errors import UnavailableError, UsageError
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
 from store.threads import run_query
+
+
+class ApplyBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Apply the configuration. `allow_removals` is the consent to the removals, renames and shorter queueing for which the node waits."""
+
+    allow_removals: bool = False
 
 
 async def get_status(node: Node, _: Request) -> JsonResponse[StatusJson]:
@@ -149,12 +156,19 @@ async def get_apply(node: Node, _: Request) -> JsonResponse[ApplyStateJson]:
     return json_response({"apply": node_apply_json(node.view, node.identity.name)})
 
 
-async def post_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:
-    return json_response({"apply": await node.host.apply_loop.apply_now()})
+async def post_apply(node: Node, request: Request) -> JsonResponse[ApplyResultJson]:
+    return await _apply_now(node, request, may_harm=False)
 
 
-async def post_forced_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:
-    return json_response({"apply": await node.host.apply_loop.apply_now(may_harm=True)})
+async def post_forced_apply(node: Node, request: Request) -> JsonResponse[ApplyResultJson]:
+    return await _apply_now(node, request, may_harm=True)
+
+
+async def _apply_now(node: Node, request: Request, *, may_harm: bool) -> JsonResponse[ApplyResultJson]:
+    body = await body_as(request, ApplyBody)
+    loop = node.host.apply_loop
+    outcome = await loop.apply_now(may_harm=may_harm, allow_removals=body.allow_removals)
+    return json_response({"apply": outcome, "withheld": list(loop.withheld)})
 
 
 async def get_trace(node: Node, request: Request) -> JsonResponse[TraceJson]:
@@ -210,13 +224,14 @@ OPERATIONS = (
         query=(QueryParam("node"),),
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
-    Operation("POST", "/v1/apply", post_apply, "Apply the configuration again now", WRITE),
+    Operation("POST", "/v1/apply", post_apply, "Apply the configuration again now", WRITE, ApplyBody),
     Operation(
         "POST",
         "/v1/apply/force",
         post_forced_apply,
         "Apply the configuration again now, even if this damages a map with a size mismatch",
         WRITE,
+        ApplyBody,
     ),
     Operation(
         "GET", "/v1/trace", get_trace, "The times at which changes arrived on this node", query=(QueryParam("after", ParameterKind.NUMBER),)

@@ -19,7 +19,7 @@ from store.replica.clocks import Vector, dominates, join_clocks, meet_clocks
 
 APPLIED_RECORD_KIND = "applied"
 RESTORE_KIND = "restore"
-"""The kind and id of the record that `pathmesh restore` writes."""
+"""The kind and id of the record that `pathmesh restore` writes, as does a new node that finds another cluster's files."""
 TASKS_RESUMED = b"tasks"
 """The value of that record once the node has caught up and runs new tasks. It is empty before. Older versions ignore the value."""
 _RECORD_ID = "clock"
@@ -35,17 +35,22 @@ class AppliedClock:
         self._records = records
         self._watermark_file = watermark_file
         self._lock = asyncio.Lock()
-        self._unknown = True
         self._cached: dict[bytes, int] | None = None
         """The clock in the database, if this process is certain to have written it."""
 
     async def is_unknown(self) -> bool:
         """Return whether the host may be ahead of every known clock, because this node (and possibly every peer) was restored.
 
-        This state ends when the host is in sync without any removal, or when an admin accepts the loss of the missing edits.
+        The same applies to a host that another cluster has set up. This state ends when the host is in sync without any removal,
+        or when an admin accepts the loss of the missing edits.
         """
-        self._unknown = self._unknown and bool(await self._records.load(RESTORE_KIND))
-        return self._unknown
+        return bool(await self._records.load(RESTORE_KIND))
+
+    async def mark_unknown(self) -> None:
+        """Durably record that the host has a configuration which no known clock describes."""
+        async with self._lock:
+            if not await self.is_unknown():
+                await self._records.change(RESTORE_KIND, {RESTORE_KIND: TASKS_RESUMED})
 
     async def record_tasks_resumed(self) -> None:
         """Durably record that the next start is not another restore, which would end the open tasks. `is_unknown` does not change."""

@@ -1,7 +1,7 @@
 """The `pathmesh render` and `apply` commands, which show the files for this node's multipathd and the state of applying them."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import click
 
@@ -97,8 +97,13 @@ def _other_changes(body: "OwnRenderJson") -> Iterator[str]:
 @click.option(
     "--force", is_flag=True, help="With --now: apply even if this damages the map of a resized LUN, or lets writes reach another disk."
 )
+@click.option(
+    "--allow-removals",
+    is_flag=True,
+    help="With --now: also remove, rename and shorten what a restored node, or a node of a new cluster, has kept on its host.",
+)
 @click.pass_obj
-def apply(console: Console, now: bool, force: bool) -> None:
+def apply(console: Console, now: bool, force: bool, allow_removals: bool) -> None:
     """Show whether this node has applied the configuration.
 
     If the apply is pending, the output shows what the agent is waiting for. The agent applies changes automatically. Use --now to apply the
@@ -106,15 +111,17 @@ def apply(console: Console, now: bool, force: bool) -> None:
 
     This command never changes the configuration. To replace it with a file, run `pathmesh config apply FILE`.
 
-    With --now, the exit status is 1 if the result is `failed`.
+    With --now, the exit status is 1 if the result is `failed`, or if changes were left out because they need --allow-removals.
     """
-    if force and not now:
-        raise CliUsageError("--force requires --now")
+    if (force or allow_removals) and not now:
+        raise CliUsageError(f"{'--force' if force else '--allow-removals'} requires --now")
+    consent = {"allow_removals": True} if allow_removals else None
     client = console.client(APPLY_TIMEOUT_SECONDS)
-    body: ApplyStateJson | ApplyResultJson = client.request("POST" if now else "GET", "/v1/apply").json()
+    body: ApplyStateJson | ApplyResultJson = client.request("POST" if now else "GET", "/v1/apply", body=consent).json()
     if force and _warn_of_damage(console, body["apply"]):
-        body = client.request("POST", "/v1/apply/force").json()
+        body = client.request("POST", "/v1/apply/force", body=consent).json()
     state = body["apply"]
+    withheld = cast("ApplyResultJson", body).get("withheld", [])
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -123,7 +130,9 @@ def apply(console: Console, now: bool, force: bool) -> None:
         console.table((*names, "errors"), [[*row, ",".join(str(e.get("code")) for e in state.get("errors") or ())]])
     else:
         console.lines(_apply_lines(console, state))
-    if now and state.get("state") == "failed":
+    for change in withheld:
+        console.warn(f"not applied: {change}")
+    if now and (withheld or state.get("state") == "failed"):
         exit_with(EXIT_FAILED)
 
 

@@ -54,6 +54,9 @@ class FixedOutcomeLoop(ApplyLoop):
 
         super().__init__(HostState("n1", MultipathSettings(debounce_ms=0)), report_outcome=lambda _: None, tools_version=version, **parts)
 
+    async def _finds_other_cluster(self) -> bool:
+        return False
+
     async def _desired_state(self, config: Any, *, explicit: bool) -> Any:
         return None
 

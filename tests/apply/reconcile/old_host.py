@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from apply.cells.apply_outcome import ApplyOutcome
@@ -88,7 +89,10 @@ class OldHost(SimulatedHost):
         self.points.clear()
         self.asked.clear()
         force = bool(wanted.pop("force", False))
-        return await self.agent(accept_renames=accept_renames).converge(self.desired(*luns, **wanted), force=force)
+        waits = bool(wanted.pop("waits", False))
+        desired = self.desired(*luns, **wanted)
+        desired = replace(desired, may_remove=False, waits=True) if waits else desired
+        return await self.agent(accept_renames=accept_renames).converge(desired, force=force)
 
     async def preview(self, *luns: Lun) -> ApplyPreview:
         return await self.agent().preview(self.desired(*luns))

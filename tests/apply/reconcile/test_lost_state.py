@@ -113,9 +113,9 @@ async def test_files_from_before_the_state_loss_stay_while_nothing_is_configured
         await host.converge(Lun(A, "a"), Lun(B, "b"))
         before = host.files(), host.active, await host.names()
         discard_state(host)
-        for _ in range(2):
-            outcome = await host.converge()
-            assert (outcome.state, "--now" in outcome.notes[0].hint) == (ApplyState.PENDING, True)
+        for force in (False, True, False):
+            outcome = await host.converge(waits=True, force=force)
+            assert (outcome.state, "--allow-removals" in outcome.notes[0].hint) == (ApplyState.PENDING, True)
         assert (host.files(), host.active, await host.names()) == before
         assert (await host.converge(Lun(A, "a"), Lun(B, "b"))).state is ApplyState.IN_SYNC
         assert (await host.names(), await owned(host)) == (before[2], {A, B})

@@ -28,7 +28,8 @@ DETAILS: Mapping[str, str] = {
         "to any link of the map delays the removal, and so does anything but LVM's filters that would delay a rename (`name-kept`). The "
         "node also waits while an enabled storage refers to the LUN, or the LUN's section has a conflict. Before any removal, it must "
         "have caught up with another node since its agent started, if the cluster has one. It must also have all changes that it had at "
-        "its last apply, which a restored node cannot know. `pathmesh apply --now` confirms that those changes are lost. A map in use "
+        "its last apply, which a restored node cannot know. Nor can a node that finds the files of another cluster. Such a node also "
+        "waits with renames and shorter queueing, until you run `pathmesh apply --now --allow-removals`. A map in use "
         "keeps its name and its options. To hand back a map that is never free, such as the boot disk's, unset its options before you "
         "remove the LUN."
     ),
