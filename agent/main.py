@@ -154,6 +154,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
     async with contextlib.AsyncExitStack() as stack:
         state = await open_state(settings)
         stack.push_async_callback(state.database.close)
+        settings = settings.with_mode(state.mode)
         await state.database.preallocate_wal()
         events = EventLog(state.database)
         await events.open()

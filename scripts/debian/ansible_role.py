@@ -60,7 +60,9 @@ class RoleTest:
             (clone / directory).mkdir(exist_ok=True)
         for package in self._packages.values():
             shutil.copy(package, clone / "dist")
-        (clone / "group_vars/pathmesh.json").write_text(json.dumps({"pathmesh_settings": {"multipath": _SIMULATED}}))
+        variables = {"pathmesh_settings": {"multipath": _SIMULATED}}
+        # The simulated multipathd is part of the package, so it may not answer yet when the node is set up.
+        (clone / "group_vars/pathmesh.json").write_text(json.dumps({**variables, "pathmesh_mode": "manage"}))
 
         def run_command(_node: str, command: str) -> tuple[int, str]:
             before = self._snapshot() if "--check" in command else None
@@ -69,6 +71,7 @@ class RoleTest:
             return result
 
         run_page(ANSIBLE, run_command)
+        (clone / "group_vars/pathmesh.json").write_text(json.dumps(variables))
         self._require_members("n2", {"n1": "admin", "n2": "admin"})
         for name in ("n1", "n2"):
             self._hosts[name].sh("systemctl is-enabled pathmesh; grep vmpool-a /etc/multipath/conf.d/*")

@@ -94,7 +94,7 @@ from scripts.golden.host.namespaces import (
     standby_files,
     withdrawn_files,
 )
-from scripts.golden.host.ownership_file import ownership_files
+from scripts.golden.host.ownership_file import origin_files, ownership_files
 from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.port_reach import port_reach_files
 from scripts.golden.host.ports import port_files
@@ -223,7 +223,7 @@ def main(arguments: Sequence[str]) -> None:
                 {"namespace_devices-1": namespace_device_files, "standby-1": standby_files, "namespace_pages-1": namespace_page_files},
             )
         case ["notes"] | ["notes", _]:
-            create_files(directory, {NOTES: ownership_files})
+            create_files(directory, {NOTES: ownership_files, "origins-1": origin_files})
         case ["proxmox"] | ["proxmox", _]:
             create_files(directory, {"proxmox-1": proxmox_files, "storage_lock-1": storage_lock_files})
             create_files(directory, {"autoactivation-1": autoactivation_files})

@@ -442,6 +442,12 @@ SETTINGS_CHANGED = NODE_NOTE_CODES.info(
     "die Einstellungsdatei wurde seit dem Start des Agenten geändert",
     "Run `pathmesh settings check`, and then `systemctl restart pathmesh`",
 )
+UNIT_NOT_ENABLED = NODE_NOTE_CODES.info(
+    "unit-not-enabled",
+    "pathmesh.service is not enabled, so this host has no agent after a reboot",
+    "pathmesh.service ist nicht aktiviert, daher hat dieser Host nach einem Neustart keinen Agenten",
+    "Run `systemctl enable --now pathmesh` on that node",
+)
 NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",
     "kernel events cannot be received, so changes are detected only by polling",

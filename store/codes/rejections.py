@@ -23,6 +23,7 @@ REQUEST_ERRORS = described_codes(
         "unsupported-type": "the content type of the request body is not supported",
         "too-many-clients": "the user has reached the limit of connections to the socket",
         "too-many-streams": "the user has reached the limit of event streams",
+        "mode-unknown": "nothing shows whether the restored node managed its host",
         "other-node": "the command must run on the node that it concerns",
         "unknown-node": "there is no other node of that name",
         "ambiguous-alias": "the alias belongs to more than one LUN",

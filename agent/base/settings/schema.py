@@ -6,7 +6,7 @@ generated from the fields and the class docstrings. This module has few imports 
 
 import re
 import socket
-from dataclasses import Field, dataclass, field, fields
+from dataclasses import Field, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -166,11 +166,13 @@ class MetricsSettings:
 class MultipathSettings:
     """How the agent controls multipathd on this host."""
 
-    mode: str = _setting(
-        "manage",
+    mode: str | None = _setting(
+        None,
         OneOf("manage", "monitor"),
         "Whether this node applies the configuration to its host (`manage`), or only checks its maps and changes nothing (`monitor`).",
         "No other node and no request can change the mode.",
+        default_text="the mode in which the node last ran, or was set up",
+        example="monitor",
     )
     etc_dir: Path = _setting(
         Path("/etc/multipath"),
@@ -377,6 +379,10 @@ class Settings:
     alerts: AlertsSettings = field(default_factory=AlertsSettings)
     log: LogSettings = field(default_factory=LogSettings)
     source: Path | None = None
+
+    def with_mode(self, mode: str | None) -> "Settings":
+        """Return a copy with this value for `multipath.mode`."""
+        return replace(self, multipath=replace(self.multipath, mode=mode))
 
     @property
     def storage_cfg(self) -> Path | None:

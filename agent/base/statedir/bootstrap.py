@@ -14,6 +14,7 @@ from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.schema import Settings
 from agent.base.statedir.clone_guard import COPY_MARKER
 from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity, set_aside_command
+from agent.base.statedir.recovery import MODE_META_KEY
 from agent.base.statedir.restore_swap import finish_if_interrupted
 from agent.base.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark, write_watermark
 from gossip.join.client import build_join_request, request_join
@@ -97,7 +98,7 @@ def _refuse_if_set_up(settings: Settings, stage: _Stage, token: JoinToken | None
         raise UsageError(
             f"{existing}: this node is already set up{_describe_cluster(directory, token)}; nothing was changed",
             code="already-member",
-            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside_command(settings.node)}",
+            hint=f"Run `systemctl enable --now pathmesh` on this host to use it. To start over, run {set_aside_command(settings.node)}",
         )
 
 
@@ -206,8 +207,13 @@ async def _write_first_node(settings: Settings, database: Database, name: str, c
     keys = await _new_keys(settings, database)
     endpoint = OwnAddress(settings.gossip).endpoint
     identity, member, signed = found_cluster(endpoint, keys, name, cluster, MAX_LEVEL)  # older versions are refused when they try to join
-    await database.reset_for_new_cluster({"node": encode_node_identity(identity)}, [signed], ())
+    await database.reset_for_new_cluster(_first_meta(settings, identity), [signed], ())
     write_watermark(settings.node.state_dir, Watermark(identity, least=1, ceiling=1, members=(member,)))
+
+
+def _first_meta(settings: Settings, identity: NodeIdentity) -> dict[str, bytes]:
+    mode = settings.multipath.mode or "manage"
+    return {"node": encode_node_identity(identity), MODE_META_KEY: mode.encode()}
 
 
 async def _read_stage(settings: Settings) -> _Stage:
@@ -261,7 +267,7 @@ async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
                 raise
             failpoint("setup.admitted")
             identity = NodeIdentity(name, actor, reply.cluster, reply.cluster_name, _bootstrap_members(reply))
-            await database.put_meta({"node": encode_node_identity(identity)})
+            await database.put_meta(_first_meta(settings, identity))
             failpoint("setup.stored")
             write_watermark(settings.node.state_dir, Watermark(identity, members=identity.bootstrap))
         finally:

@@ -14,9 +14,11 @@
 
 The only member of a cluster has no peers that could fill a new database, so it does not start without its old database.
 In every case, the node becomes a read-only copy if its original answers (`agent.base.statedir.clone_guard`).
+
+Each start stores the node's mode in both files, so that it outlasts the loss of either one and of the settings file.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -44,6 +46,7 @@ from agent.base.statedir.watermark import (
     write_watermark,
 )
 from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_RECORD_KIND
+from apply.reconcile.journal_store import JOURNAL_KIND
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store.codes.finding import Finding
@@ -71,13 +74,15 @@ from store.threads import run_in_thread
 
 BACKUP_META_KEY = "backup"
 """The `meta` key that marks a database as restored from a backup. Its value is the time of the backup."""
+MODE_META_KEY = "mode"
+"""The `meta` key with the value of `multipath.mode` that was last in effect."""
 _FROM_BACKUP_HINT = (
     "The node fetches newer changes from the other nodes. If it still reports `prune-deferred` after that, review "
-    "`pathmesh render --diff`, then run `pathmesh apply --now`"
+    "`pathmesh render --diff`, then run `pathmesh apply --now --allow-removals`"
 )
 _NO_PEERS_HINT = (
     "Later changes are lost, because no other node has them. Host settings that would be removed as a result are kept "
-    "until you run `pathmesh apply --now`"
+    "until you run `pathmesh apply --now --allow-removals`"
 )
 _RECOVERS_HINT = (
     "No action is required. The node fetches the missing changes from the other nodes, and its next change IDs have a new prefix"
@@ -103,6 +108,11 @@ class OpenedState:
     notices: tuple[Finding, ...] = ()
     is_copy: bool = False
     """Whether this node has ever found its original running. See `agent.features.membership.restored_copy`."""
+
+    @property
+    def mode(self) -> str:
+        """The value of `multipath.mode` that is in effect."""
+        return str(self.watermark_file.watermark.mode)
 
 
 async def open_state(settings: Settings) -> OpenedState:
@@ -183,6 +193,7 @@ async def _open_existing(
             members=(*members, *remembered),
             restored=restored and bool(others),
             applied=previous.applied,
+            mode=known_mode(settings, watermark, loaded.meta) or await _mode_before_upgrade(database, epoch),
         )
         if restored:
             identity = msgspec.structs.replace(identity, bootstrap=updated.members)
@@ -209,6 +220,25 @@ async def _open_existing(
     )
 
 
+def known_mode(settings: Settings, watermark: Watermark | None, meta: Mapping[str, bytes]) -> str | None:
+    """Return the mode in the settings, or else the stored one. The watermark file is never older than the database."""
+    if settings.multipath.mode is not None:
+        return settings.multipath.mode
+    if watermark is not None and watermark.mode is not msgspec.UNSET:
+        return watermark.mode
+    return meta[MODE_META_KEY].decode() if MODE_META_KEY in meta else None
+
+
+async def _mode_before_upgrade(database: Database, epoch: int) -> str:
+    """Return the mode of a node that has none in its settings, and whose release stored none.
+
+    Such a node has managed its host, unless the upgrade has also replaced the settings file. A managing agent records its first
+    apply at once, and only a restore deletes that record.
+    """
+    may_have_managed = await database.load_records(JOURNAL_KIND) or await database.load_records(RESTORE_KIND)
+    return "manage" if may_have_managed or epoch == 0 else "monitor"
+
+
 async def _recreate_database(settings: Settings, watermark: Watermark, damage: UnavailableError | None) -> OpenedState:
     """Create an empty database for the peers to fill. A damaged database is moved aside."""
     directory = settings.node.state_dir
@@ -232,7 +262,8 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
     if damage is not None:
         notice = Finding(DATABASE_DAMAGED, f"{cause} (the file was moved to {quarantined}, and a new database was created)", _RECOVERS_HINT)
     identity = msgspec.structs.replace(watermark.birth, bootstrap=watermark.members)
-    updated = msgspec.structs.replace(watermark, birth=identity, epoch=watermark.epoch + 1, least=0, restored=True)
+    mode = known_mode(settings, watermark, {}) or "manage"
+    updated = msgspec.structs.replace(watermark, birth=identity, epoch=watermark.epoch + 1, least=0, restored=True, mode=mode)
     notices = (notice, *await detect_original(settings, updated, keys))
     database = await Database.open(directory)
     try:
@@ -263,7 +294,7 @@ async def _skip_portal_import(database: Database) -> None:
 
 async def _start_epoch(database: Database, watermark: Watermark, meta: dict[str, bytes]) -> WatermarkFile:
     """Durably record the epoch. The database is written first, because a watermark that is ahead implies an outdated database."""
-    await database.put_meta({**meta, "epoch": watermark.epoch.to_bytes(8, "big")})
+    await database.put_meta({**meta, "epoch": watermark.epoch.to_bytes(8, "big"), MODE_META_KEY: str(watermark.mode).encode()})
     write_watermark(database.path.parent, watermark)
     return WatermarkFile(database.path.parent, watermark, database.pending)
 

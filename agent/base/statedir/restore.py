@@ -6,10 +6,12 @@
 import asyncio
 import os
 import shutil
+import sqlite3
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from sqlalchemy.exc import OperationalError, SQLAlchemyError
@@ -19,13 +21,13 @@ from agent.base.statedir.applied_clock import RESTORE_KIND
 from agent.base.statedir.backup_format import BackupLabel, damaged_backup_error, unpack_backup
 from agent.base.statedir.key_change import keys_from_files, read_key_change
 from agent.base.statedir.node_identity import set_aside_command
-from agent.base.statedir.recovery import BACKUP_META_KEY, OpenedState, open_staged
+from agent.base.statedir.recovery import BACKUP_META_KEY, OpenedState, known_mode, open_staged
 from agent.base.statedir.restore_swap import RESTORE_PREPARING_DIR, commit_restore, finish_restore, read_key_files
 from agent.base.statedir.watermark import Watermark, WatermarkDamaged, read_watermark, write_watermark
 from gossip.wire.keys import NodeKeys
 from store import atomic_file
 from store.codes.node_lifecycle import ALREADY_RUNNING, DATABASE_CORRUPT, STATE_DIR
-from store.database.export import TableRow, import_rows
+from store.database.export import TableRow, import_rows, open_snapshot
 from store.database.files import lock_directory
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError, UnavailableError, UsageError, escape_unprintable
@@ -39,10 +41,18 @@ on the host records what Pathmesh manages. A token may have been used or revoked
 """
 
 
-def restore_node(settings: Settings, source: Path) -> tuple[BackupLabel, Path | None]:
-    """Restore this node from a backup. Returns the backup's label and the directory with the previous files, if any.
+class RestoredNode(NamedTuple):
+    """The result of a restore. `previous` is the directory with the previous files, if any."""
 
-    Raises PathmeshError.
+    label: BackupLabel
+    previous: Path | None
+    mode: str
+
+
+def restore_node(settings: Settings, source: Path, *, was_managed: bool = False) -> RestoredNode:
+    """Restore this node from a backup. Raises PathmeshError.
+
+    `was_managed` means that the host has a valid ownership file. That decides the mode if nothing else does.
     """
     try:
         if source.exists() and not source.is_file():
@@ -52,10 +62,11 @@ def restore_node(settings: Settings, source: Path) -> tuple[BackupLabel, Path | 
             with lock_directory(_require_owner(settings.node.state_dir)):
                 earlier = finish_restore(settings)
                 try:
-                    previous_dir = commit_restore(settings, label, _prepare(settings, source, label, keys, rows))
+                    chosen_keys, mode = _prepare(settings, source, label, keys, rows, was_managed=was_managed)
+                    previous_dir = commit_restore(settings, label, chosen_keys)
                 finally:
                     shutil.rmtree(settings.node.state_dir / RESTORE_PREPARING_DIR, ignore_errors=True)
-                return label, earlier or previous_dir
+                return RestoredNode(label, earlier or previous_dir, mode)
     except OSError as error:
         raise UsageError(f"{source}: cannot be read: {error.strerror}", code="file-unreadable", hint="Specify a backup file") from None
     except UnavailableError as error:
@@ -72,27 +83,48 @@ def _require_owner(state: Path) -> Path:
     return state
 
 
-def _prepare(settings: Settings, source: Path, label: BackupLabel, keys: dict[str, bytes], rows: Iterable[TableRow]) -> dict[str, bytes]:
-    """Build and verify the database and the watermark file. Return the key files to install, which stay in memory until then."""
+def _prepare(
+    settings: Settings, source: Path, label: BackupLabel, keys: dict[str, bytes], rows: Iterable[TableRow], *, was_managed: bool
+) -> tuple[dict[str, bytes], str]:
+    """Build and verify the database and the watermark file. Return the key files to install, which are only in memory, and the mode."""
     state = settings.node.state_dir
     staging = state / RESTORE_PREPARING_DIR
     try:
         staging.mkdir(0o700)
         import_rows(staging / DATABASE_FILE_NAME, label.revision, filter(_should_restore, rows))
-        opened = asyncio.run(
-            _verify_staged(replace(settings, node=replace(settings.node, state_dir=staging, keys_dir=staging)), label, keys)
-        )
+        with open_snapshot(staging / DATABASE_FILE_NAME) as backup:
+            mode = known_mode(settings, _current_watermark(settings), backup.meta) or ("manage" if was_managed else None)
+        staged = replace(settings, node=replace(settings.node, state_dir=staging, keys_dir=staging))
+        opened = asyncio.run(_verify_staged(staged.with_mode(mode), label, keys))
         chosen, actors = _choose_keys(settings, opened, keys)
         write_watermark(staging, _merged_watermark(settings, opened, actors))
+        if mode is None:
+            raise _unknown_mode_error(source)
         atomic_file.make_directory(settings.node.keys_dir, 0o700)  # the agent cannot create it under its systemd unit
         failpoint("restore.prepared")
     except OSError as error:
         raise UnavailableError(f"{error.filename or state}: {error.strerror}; nothing was changed", code=STATE_DIR) from None
+    except sqlite3.Error as error:
+        raise UnavailableError(f"{state}: {error}; nothing was changed", code=STATE_DIR) from None
     except OperationalError as error:
         raise UnavailableError(f"{state}: {error.orig}; nothing was changed", code=STATE_DIR) from None
     except (SQLAlchemyError, ValueError) as error:
         raise damaged_backup_error(source, escape_unprintable(getattr(error, "orig", error)).replace(f"{staging}/", "")) from None
-    return chosen
+    return chosen, mode
+
+
+def _unknown_mode_error(source: Path) -> UsageError:
+    return UsageError(
+        f"neither {source}, the settings nor this host's files show whether the node managed its host; nothing was changed",
+        code="mode-unknown",
+        hint="Repeat the command with --monitor, which never changes this host, or with --manage, which applies the configuration to it",
+    )
+
+
+def _current_watermark(settings: Settings) -> Watermark | None:
+    with suppress(WatermarkDamaged):
+        return read_watermark(settings.node.state_dir)
+    return None
 
 
 def _should_restore(row: TableRow) -> bool:
@@ -135,10 +167,8 @@ def _choose_keys(settings: Settings, opened: OpenedState, keys: dict[str, bytes]
 
 def _merged_watermark(settings: Settings, opened: OpenedState, actors: set[bytes]) -> Watermark:
     """Return the staged watermark merged with the current one, whose values must never go backwards."""
-    staged, current = opened.watermark_file.watermark, None
-    with suppress(WatermarkDamaged):
-        current = read_watermark(settings.node.state_dir)
-    current = current or staged
+    staged = opened.watermark_file.watermark
+    current = _current_watermark(settings) or staged
     if current.birth.actor not in actors:
         raise _other_node_error(
             settings, opened, f"{settings.node.state_dir} belongs to {current.birth.name} of cluster {current.birth.cluster_name}"

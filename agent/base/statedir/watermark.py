@@ -52,6 +52,7 @@ class Watermark(msgspec.Struct, frozen=True):
     - `members`: the active members, including this node.
     - `restored`: the database was found to be outdated, and the node has not caught up with its peers since.
     - `applied`: the clock of the configuration that was last applied on this host.
+    - `mode`: the mode in which the node last ran. Releases before 0.2 did not store it.
     """
 
     birth: NodeIdentity
@@ -61,6 +62,7 @@ class Watermark(msgspec.Struct, frozen=True):
     members: tuple[Member, ...] = ()
     restored: bool = False
     applied: dict[_Actor, int] = {}
+    mode: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def own_endpoint(self) -> str | None:

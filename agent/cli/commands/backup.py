@@ -23,8 +23,8 @@ def _parse_backup_path(_: click.Context, __: click.Parameter, text: str) -> Path
 def backup(console: Console, file: Path) -> None:
     """Back up this node's database and keys.
 
-    FILE must not exist yet. You can run this command while the agent is running. The backup does not contain the settings file or the CHAP
-    credentials.
+    FILE must not exist yet. You can run this command while the agent is running. The backup does not contain the settings file, the CHAP
+    credentials, the initiator's name, the iSCSI records, or the host's own multipath.conf and lvm.conf.
 
     Warning: Anyone who has the file can act as this node. The file is created with mode 0600 and is not encrypted. If the command is
     killed, delete any .pathmesh-backup-*.tmp in the same directory.
@@ -54,29 +54,41 @@ def backup(console: Console, file: Path) -> None:
 
 @click.command(cls=Command)
 @click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
+@click.option(
+    "--monitor/--manage",
+    default=None,
+    help="The node's mode. Default: the one that the settings, the backup or this host's files show. If none does, this is required.",
+)
 @click.pass_obj
-def restore(console: Console, file: Path) -> None:
+def restore(console: Console, file: Path, monitor: bool | None) -> None:
     """Restore this node's database and keys from a backup.
 
     Stop the agent first. The current files are kept in the state directory as `before-restore-N`. When you start the agent again, it
     fetches newer changes from the other nodes.
 
-    Host settings that are not in the restored configuration are kept until you run `pathmesh apply --now`.
+    Host settings that are not in the restored configuration are kept until you run `pathmesh apply --now --allow-removals`.
 
     If the command is interrupted, run it again. It refuses a damaged or newer file, and a host that is another node. Join tokens are not
     restored. The node's history lacks the later changes that the other nodes have compacted, so list or revert those on another node.
 
     \b
     Example:
-      systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
+      systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl enable --now pathmesh
     """
     from agent.base.statedir.restore import restore_node
+    from agent.cli.setup.mode import HOW_TO_MANAGE, requested_mode, was_managed
+    from agent.cli.setup.service import ENABLE_COMMAND, missing_unit_hint
 
-    label, previous = restore_node(console.settings(), file)
+    settings = console.settings()
+    settings = settings.with_mode(requested_mode(settings, monitor))
+    label, previous, mode = restore_node(settings, file, was_managed=was_managed(settings))
     console.has_made_change = True
     if console.output == "json":
-        console.json({"file": str(file), "kept": str(previous) if previous else None, **msgspec.structs.asdict(label)})
+        console.json({"file": str(file), "kept": str(previous) if previous else None, "mode": mode, **msgspec.structs.asdict(label)})
     if previous:
         console.info(f"The previous files are kept in {previous}")
     console.info(f"Restored node {label.node} of cluster {label.cluster} from the backup of {label.made}.")
-    console.info(f"Make sure that {label.node} is not running on another host, then run `systemctl start pathmesh`.")
+    console.info(f"The node is in monitor mode. {HOW_TO_MANAGE}." if mode == "monitor" else "The node manages this host.")
+    console.info(f"Make sure that {label.node} is not running on another host, then run `{ENABLE_COMMAND}`.")
+    if hint := missing_unit_hint():
+        console.info(f"{hint}.")

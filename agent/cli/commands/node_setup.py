@@ -26,7 +26,7 @@ _mode_option = click.option(
     "--monitor/--manage",
     default=None,
     help="With --monitor, the node checks all maps but never changes this host. This is saved in the settings file. "
-    "Default: --monitor if Proxmox VE manages multipath on this host, otherwise --manage.",
+    "Default: --manage if Pathmesh has managed this host before, or if multipathd reports no maps and Proxmox VE does not manage it.",
 )
 _start_option = click.option(
     "--start/--no-start",

@@ -13,7 +13,7 @@ from agent.cli.base import CliUsageError
 from agent.cli.setup import service
 from agent.cli.setup.address import choose_address, needs_settings
 from agent.cli.setup.maps import preview_map_changes
-from agent.cli.setup.mode import choose_mode, save_mode
+from agent.cli.setup.mode import HOW_TO_MANAGE, choose_mode, save_mode
 from agent.cli.setup.terminal import open_terminal
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
@@ -37,8 +37,8 @@ def set_up_node(
         advice = service.missing_unit_hint() or "Omit the option and start the agent manually"
         raise CliUsageError(f"cannot use --start: {blocker.removesuffix('.')}. {advice}")
     choice = choose_mode(settings, monitor)
-    new_mode = choice.mode != settings.multipath.mode
-    settings = replace(settings, multipath=replace(settings.multipath, mode=choice.mode))
+    new_mode = choice.mode == "monitor" and settings.multipath.mode is None  # written, so that the admin finds the line to change
+    settings = settings.with_mode(choice.mode)
     with open_terminal(stdin_used=token is not None) as terminal:
         added: dict[str, Any] = {}
         path = settings.source or file.DEFAULT_PATH
@@ -58,7 +58,7 @@ def set_up_node(
         if new_mode:
             console.info(f"Saved in {path}: multipath.mode = {choice.mode}")
         if choice.reason:
-            console.info(f"{choice.reason} To let Pathmesh manage the host anyway, set multipath.mode to manage.")
+            console.info(f"{choice.reason} {HOW_TO_MANAGE}.")
         if not console.quiet:
             for line in preview_map_changes(settings.multipath, joined=token is not None):
                 console.info(line)
@@ -80,7 +80,7 @@ def _create_with_settings(
     create: Callable[[Settings], str], settings: Settings, path: Path, gossip: dict[str, Any], *, new_mode: bool
 ) -> str:
     """Save the mode and the added `gossip` settings in `path`, and create the node. Return the message of `create`."""
-    restore_settings = save_mode(path, settings.multipath.mode) if new_mode else None
+    restore_settings = save_mode(path, "monitor") if new_mode else None
     message = ""
     try:
         with adding_settings(path, "gossip", gossip):

@@ -17,7 +17,7 @@ from agent.base.statedir import applied_clock, watermark
 from agent.base.statedir.bootstrap import found_cluster
 from agent.base.statedir.clone_guard import COPY_MARKER
 from agent.base.statedir.node_identity import encode_node_identity
-from agent.base.statedir.recovery import OpenedState, open_state
+from agent.base.statedir.recovery import MODE_META_KEY, OpenedState, open_state
 from agent.cluster.view.config_view import ConfigView
 from apply.config.login_portals import PORTAL_PREFIX, PORTAL_RECORD_KIND, login_portals
 from apply.health.maps.disk_risks import DISK_PREFIX
@@ -115,10 +115,10 @@ async def _write_new_cluster(state: OpenedState, settings: Settings) -> None:
         log.append(seal(edit, body, state.keys.sign(body)))
     (directory / watermark.WATERMARK_FILE).unlink()
     atomic_file.sync_directory(directory)
-    meta = {"node": encode_node_identity(identity), "epoch": state.epoch.to_bytes(8, "big")}
+    meta = {"node": encode_node_identity(identity), "epoch": state.epoch.to_bytes(8, "big"), MODE_META_KEY: state.mode.encode()}
     await state.database.reset_for_new_cluster(meta, log, (applied_clock.APPLIED_RECORD_KIND, TOKEN_RECORD_KIND))
     (directory / COPY_MARKER).unlink(missing_ok=True)  # The new cluster has no original.
-    watermark.write_watermark(directory, watermark.Watermark(identity, state.epoch, len(log), len(log), (member,)))
+    watermark.write_watermark(directory, watermark.Watermark(identity, state.epoch, len(log), len(log), (member,), mode=state.mode))
 
 
 def _carried_over_changes(registers: RegisterMap, name: str, portals: Collection[str]) -> Iterator[Mapping[str, Options]]:

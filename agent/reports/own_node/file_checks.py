@@ -9,6 +9,7 @@ from agent.base.settings.file import DEFAULT_PATH, load_settings
 from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
 from agent.node import Node
+from agent.reports.own_node.unit_check import unit_findings
 from apply.config import recheck_wwid
 from apply.config.expected_portals import is_enabled_on
 from apply.config.model import Model
@@ -44,7 +45,7 @@ async def check_files(node: Node) -> FileChecks:
     def check() -> FileChecks:
         findings = [*_check_free_space(node), *notify_findings(node.settings), *_check_directories(node, model)]
         advice = [*settings_findings(node.settings), *_multipath_recommendations(node, model, backports), *_check_settings_file(node)]
-        return FileChecks(findings, advice)
+        return FileChecks(findings, [*unit_findings(node.settings), *advice])
 
     try:
         async with asyncio.timeout(FILE_CHECK_SECONDS):
@@ -57,10 +58,11 @@ async def check_files(node: Node) -> FileChecks:
 def _check_settings_file(node: Node) -> Iterator[Finding]:
     """Compare the values in the file with those in use, so that a new comment does not ask for a restart."""
     try:
-        is_unchanged = load_settings(node.settings.source) == node.settings
+        written = load_settings(node.settings.source)
     except PathmeshError as error:
         yield finding(SETTINGS_CHANGED, f"the agent would not start with the current settings file: {error.message}")
         return
+    is_unchanged = written.with_mode(written.multipath.mode or node.settings.multipath.mode) == node.settings
     file = node.settings.source or DEFAULT_PATH
     if not is_unchanged and file.exists():
         yield finding(SETTINGS_CHANGED, f"{file} has changed since the agent started")

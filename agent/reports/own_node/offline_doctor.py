@@ -14,6 +14,7 @@ from agent.base.settings.schema import Settings
 from agent.base.settings.warnings import settings_findings
 from agent.base.statedir.node_identity import decode_node_identity
 from agent.base.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark
+from agent.reports.own_node.unit_check import unit_findings
 from gossip.wire.keys import NodeKeys
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
@@ -51,7 +52,8 @@ def check_offline(config: Path | None) -> list[Finding]:
     invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
     of_alerts = notify_findings(settings)
     of_alerts += [finding(ALERT_PROGRAM_UNSAFE, f"{issue.key} {issue.message}", issue.hint) for issue in program_issues(settings)]
-    return [*(invalid or settings_findings(settings)), *of_alerts, *_check_keys(settings), *_check_state_dir(settings)]
+    of_files = [*_check_keys(settings), *_check_state_dir(settings), *unit_findings(settings)]
+    return [*(invalid or settings_findings(settings)), *of_alerts, *of_files]
 
 
 def _error_finding(error: PathmeshError) -> Finding:

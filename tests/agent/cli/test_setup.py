@@ -1,5 +1,6 @@
 """The interactive parts of `init` and `join`: choosing the address, the notice about maps, and the offer to start the agent."""
 
+import asyncio
 import contextlib
 import os
 import shutil
@@ -7,6 +8,7 @@ import subprocess
 import sys
 from dataclasses import replace
 from ipaddress import ip_address
+from pathlib import Path
 
 import pytest
 
@@ -14,9 +16,11 @@ from agent.base.settings.advertised import OwnAddress
 from agent.base.settings.append import adding_settings
 from agent.base.settings.file import load_settings
 from agent.base.settings.own_addresses import InterfaceAddress
+from agent.base.statedir.recovery import open_state
 from agent.base.statedir.watermark import read_watermark
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import Terminal
+from apply.files.ownership_file import OwnershipFile, OwnershipRecord
 from scripts.cluster.patience import patient
 from store.errors import UnavailableError
 
@@ -36,8 +40,32 @@ def addresses(monkeypatch):
 def file(tmp_path, monkeypatch):
     path = tmp_path / "pathmesh.toml"
     path.write_text(f'[node]\nstate_dir = "{tmp_path}/state"\nkeys_dir = "{tmp_path}/keys"\n[multipath]\nsocket = "{tmp_path}/none"\n')
+    path.write_text(f'{path.read_text()}etc_dir = "{tmp_path}/etc"\n')
     monkeypatch.setattr("agent.base.settings.file.DEFAULT_PATH", path)
     return path
+
+
+@pytest.fixture
+def maps(monkeypatch):
+    """Let multipathd answer, and return the list of its maps."""
+    names = []
+
+    async def ask(self, command):
+        return "".join(f"36{name}|{name}\n" for name in names) or "ok\n"
+
+    monkeypatch.setattr("apply.multipathd.client.MultipathdClient.ask", ask)
+    return names
+
+
+def stored_mode(file):
+    """Return the mode in which the node starts if its settings have none."""
+
+    async def start():
+        state = await open_state(load_settings(file).with_mode(None))
+        await state.database.close()
+        return state.mode
+
+    return asyncio.run(start())
 
 
 @pytest.fixture
@@ -85,9 +113,9 @@ def registered(file):
     return endpoint
 
 
-def test_with_one_address_a_script_is_asked_nothing_and_nothing_is_started(run, file, systemctl):
+def test_with_one_address_a_script_is_asked_nothing_and_nothing_is_started(run, file, systemctl, maps):
     before = file.read_text()
-    assert "does not change any map while" in run("init").stderr
+    assert "This host has no maps" in run("init").stderr
     assert (registered(file), file.read_text(), systemctl()) == ("tcp://10.0.0.1:7946", before, "")
 
 
@@ -154,7 +182,7 @@ def test_a_user_chooses_an_address_and_sees_the_maps_before_the_offer_to_start(r
     addresses["10.0.1.1"] = "san0"
     person(b"\x04", b"\n", b"3\n", b"2\n", b"y\n")
     assert run("init").exit_code == 2
-    output = run("init").stderr
+    output = run("init", "--manage").stderr
     assert (
         output.index("2  10.0.1.1 (san0)")
         < output.index("Unmanaged maps remain")
@@ -263,7 +291,6 @@ def test_the_terminal_is_prompted_only_if_a_user_can_answer(shell, taken, heard)
 @pytest.fixture
 def proxmox_file(file, tmp_path):
     """Create a drop-in that Proxmox VE generates, and return its path."""
-    file.write_text(f'{file.read_text()}etc_dir = "{tmp_path}/etc"\n')
     (tmp_path / "etc" / "conf.d").mkdir(parents=True)
     (path := tmp_path / "etc" / "conf.d" / "pve-multipath.conf").touch()
     return path
@@ -282,7 +309,7 @@ def test_monitor_mode_is_saved_before_the_node_exists(run, file, monkeypatch):
     assert modes == ["monitor"]
 
 
-def test_a_failed_setup_does_not_change_the_mode(run, file):
+def test_a_failed_setup_does_not_change_the_mode(run, file, maps):
     before = file.read_bytes()
     assert run("init", "--monitor", "--name", "no name").exit_code == 1
     assert run("join", "nonsense", "--monitor").exit_code == 1
@@ -300,7 +327,38 @@ def test_monitor_mode_is_chosen_where_proxmox_manages_multipath(run, file, proxm
 def test_the_user_can_choose_to_manage_a_proxmox_host(run, file, proxmox_file, options, setting):
     file.write_text(file.read_text() + setting)
     assert run("init", *options).exit_code == 0
-    assert load_settings(file).multipath.mode == "manage"
+    assert stored_mode(file) == "manage"
+
+
+@pytest.mark.parametrize(
+    ("names", "machine", "options", "mode"),
+    [
+        ([], None, [], "manage"),
+        (["root"], None, [], "monitor"),
+        (["root"], None, ["--manage"], "manage"),
+        (["root"], "/etc/machine-id", [], "manage"),
+        (["root"], __file__, [], "monitor"),
+    ],
+    ids=["no maps", "maps", "option", "managed before", "another host's file"],
+)
+def test_a_host_with_maps_is_monitored_unless_it_was_managed(run, file, maps, tmp_path, names, machine, options, mode):
+    maps += names
+    if machine:
+        (tmp_path / "etc").mkdir()
+        OwnershipFile(tmp_path / "etc/pathmesh-written.json", Path(machine)).write(OwnershipRecord(lines={"36root": "root"}))
+    result = run("init", *options)
+    assert (stored_mode(file), 'multipath.mode = "manage"' in result.stderr) == (mode, mode == "monitor")
+
+
+@pytest.mark.parametrize("reply", [None, "multipath-tools v0.9.4\nCLI commands reference:\n"])
+def test_a_host_whose_maps_are_unknown_is_monitored(run, file, monkeypatch, reply):
+    async def ask(self, command):
+        return reply
+
+    if reply:
+        monkeypatch.setattr("apply.multipathd.client.MultipathdClient.ask", ask)
+    assert "unknown whether this host has maps" in run("init").stderr
+    assert stored_mode(file) == load_settings(file).multipath.mode == "monitor"
 
 
 @pytest.mark.parametrize(("option", "mode"), [("--manage", "monitor"), ("--monitor", "manage")])

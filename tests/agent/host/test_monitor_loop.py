@@ -153,6 +153,6 @@ def test_earlier_files_stay_until_the_node_manages_again(tmp_path: Path) -> None
         add_lun(node, OTHER, "second")
         wait_for("the change is seen", lambda: node.apply()["desired"] == node.node.view.config.apply_digest)
     assert files_of(etc) == before
-    with LiveNode(settings, luns=luns) as node:
+    with LiveNode(in_mode(settings, "manage"), luns=luns) as node:
         wait_for("the configuration is applied", lambda: node.applied() and "second" in drop_in.read_text())
         assert not leftover.exists() and node.get("/v1/nodes")["nodes"][0]["mode"] == "manage"

@@ -25,6 +25,8 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.recovery import OpenedState, open_state
 from agent.base.statedir.restore import restore_node
 from agent.base.statedir.restore_swap import read_key_files, write_key_files
+from agent.base.statedir.watermark import write_watermark
+from agent.cli.root import root
 from agent.host import apply_loop, last_applied
 from apply.reconcile import journal_store
 from apply.reconcile.maps import repair
@@ -32,6 +34,7 @@ from gossip.join import tokens
 from store.database.export import open_snapshot
 from store.errors import PathmeshError
 from store.failpoints import FAILPOINTS
+from tests.support.command_line import runner
 from tests.support.nodes import make_settings
 
 GOLDEN = Path(__file__).parents[3] / "data" / "golden"
@@ -161,7 +164,7 @@ def test_damaged_files_are_replaced_and_set_aside(node: Settings, file: Path) ->
     state, keys = node.node.state_dir, read_key_files(node.node.keys_dir)
     for path in (state / "pathmesh.db", state / "pathmesh.db-wal", state / "guard", node.node.keys_dir / "mesh.key"):
         path.write_text("damaged")
-    _, kept = restore_node(node, file)
+    kept = restore_node(node, file).previous
     assert restore_node(node, file)[1] != kept
     assert {(kept / name).read_text() for name in ("pathmesh.db", "pathmesh.db-wal", "guard", "keys/mesh.key")} == {"damaged"}
     assert start_once(node).keys.files() == keys
@@ -300,7 +303,7 @@ async def finds_no_original(*_: object) -> bool:
 def test_every_released_backup_is_read(golden: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
     settings = make_settings(tmp_path)
-    label, kept = restore_node(settings, golden)
+    label, kept, _ = restore_node(settings, golden, was_managed=True)
     state = start_once(settings)
     assert (label.node, label.cluster, kept) == ("n1", "golden", None)
     assert state.replica.registers.value("wwid/3600a") == {"alias": "vmpool"}
@@ -311,9 +314,49 @@ def test_every_released_backup_is_read(golden: Path, tmp_path: Path, monkeypatch
 def test_the_released_files_of_a_restore_are_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
     source, spare = make_settings(tmp_path / "source"), make_settings(tmp_path / "spare")
-    restore_node(source, GOLDEN / "backups-1/0002.backup")
+    restore_node(source.with_mode("manage"), GOLDEN / "backups-1/0002.backup")
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
     shutil.copy(GOLDEN / "restores-1/keys.backup", committed)
     shutil.copy(GOLDEN / "restores-1/restored-copy", spare.node.state_dir)
     assert start_once(spare).is_copy and not start_once(source).is_copy
     assert read_key_files(spare.node.keys_dir) == read_key_files(source.node.keys_dir)
+
+
+@pytest.mark.parametrize("mode", ["manage", "monitor"])
+def test_the_last_mode_outlasts_the_settings_and_each_file(node: Settings, tmp_path: Path, mode: str) -> None:
+    start_once(node.with_mode("monitor" if mode == "manage" else "manage"))
+    assert start_once(node.with_mode(mode)).mode == start_once(node).mode == mode
+    (node.node.state_dir / "guard").unlink()
+    assert start_once(node).mode == mode
+    create_backup(node, tmp_path / "backup")
+    shutil.rmtree(node.node.state_dir)
+    assert restore_node(node, tmp_path / "backup", was_managed=True).mode == start_once(node).mode == mode
+
+
+def test_an_older_backup_does_not_undo_a_switch_to_monitor_mode(node: Settings, file: Path) -> None:
+    start_once(node.with_mode("monitor"))
+    assert restore_node(node, file).mode == start_once(node).mode == "monitor"
+
+
+@pytest.mark.parametrize(("has_applied", "mode"), [(True, "manage"), (False, "monitor")])
+def test_an_upgraded_node_keeps_its_mode_without_the_setting(node: Settings, has_applied: bool, mode: str) -> None:
+    async def run_older_release() -> None:
+        state = await open_state(node)
+        if has_applied:
+            await state.database.change_records(journal_store.JOURNAL_KIND, {"outcome": b""})
+        await state.database.close()
+        write_watermark(node.node.state_dir, msgspec.structs.replace(state.watermark_file.watermark, mode=msgspec.UNSET))
+
+    asyncio.run(run_older_release())
+    sql(node.node.state_dir, "DELETE FROM meta WHERE name = 'mode'")
+    assert start_once(node).mode == mode
+
+
+def test_a_backup_without_a_mode_needs_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", finds_no_original)
+    settings = make_settings(tmp_path)
+    command = ["--config", str(settings.source), "restore", str(GOLDEN / "backups-1/0002.backup")]
+    refused = runner().invoke(root, command)
+    assert refused.exit_code == 1 and "--monitor" in refused.stderr and not (settings.node.state_dir / "pathmesh.db").exists()
+    assert "`systemctl enable --now pathmesh`" in runner().invoke(root, [*command, "--monitor"]).stderr
+    assert start_once(settings).mode == "monitor"

@@ -64,7 +64,7 @@ def daemon(monkeypatch: pytest.MonkeyPatch) -> FakeModule:
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
     path = tmp_path / "pathmesh.toml"
-    apart = f'[gossip]\nlisten = "tcp://127.0.0.1:7946"\n[multipath]\nsocket = "{tmp_path}/none"\n'
+    apart = f'[gossip]\nlisten = "tcp://127.0.0.1:7946"\n[multipath]\nmode = "manage"\nsocket = "{tmp_path}/none"\n'
     path.write_text(f'[node]\nname = "n7"\nstate_dir = "{tmp_path}/state"\n{apart}', encoding="utf-8")
     return path
 

@@ -152,3 +152,12 @@ async def test_a_database_in_use_is_left_alone(settings: Any) -> None:
 def test_a_damaged_watermark_file_is_not_also_reported_as_missing(settings: Any) -> None:
     corrupt_watermark(settings)
     assert codes(settings) == ["guard-damaged"]
+
+
+def test_a_unit_that_is_not_enabled_is_reported(settings: Any) -> None:
+    units = settings.simulated_root / "etc/systemd/system"
+    (units / "multi-user.target.wants").mkdir(parents=True)
+    (units / "pathmesh.service").write_text("[Service]\nExecStart=/usr/bin/pathmesh agent\n")
+    assert codes(settings) == ["unit-not-enabled"]
+    (units / "multi-user.target.wants/pathmesh.service").symlink_to("../pathmesh.service")
+    assert codes(settings) == []

@@ -73,14 +73,13 @@ def inspect_host() -> dict[str, Any]:
     state_dir, keys_dir = (Path(node.get(name, default)) for name, default in DIRECTORIES.items())
     cluster = read_cluster(state_dir / "guard")
     has_data = any(path.exists() for path in (state_dir / "pathmesh.db", state_dir / "guard", *keys_dir.glob("*")))
-    proxmox_manages = any(Path(multipath.get("etc_dir", "/etc/multipath")).glob("conf.d/pve-*.conf"))
     debian_version = Path("/etc/debian_version")
     return {
         "debian": debian_version.read_text().strip().partition(".")[0] if debian_version.exists() else "",
         "installed": Path("/usr/bin/pathmesh").exists(),
         "settings_readable": settings is not None,
         "standard_directories": [state_dir, keys_dir] == [Path(default) for default in DIRECTORIES.values()],
-        "mode": multipath.get("mode", "monitor" if proxmox_manages and not cluster else "manage"),
+        "mode": multipath.get("mode", ""),
         "addresses": {name: gossip[name] for name in ("advertise", "join_advertise") if name in gossip},
         "ipv6_listeners": {name: value for name, value in IPV6_LISTENERS.items() if gossip.get(name) == value},
         "has_data": has_data,

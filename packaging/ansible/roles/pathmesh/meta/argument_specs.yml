@@ -47,8 +47,8 @@ argument_specs:
         default: auto
         choices: [auto, manage, monitor]
         description: >-
-          Whether the node manages its host or only monitors it. With auto, an existing node keeps its mode. A new node monitors if
-          Proxmox VE manages multipath on the host, and manages otherwise.
+          Whether the node manages its host or only monitors it. With auto, an existing node keeps its mode. A new node gets the
+          default of `pathmesh join`, so it monitors a host that has maps, or whose multipathd does not answer.
       pathmesh_settings:
         type: dict
         default: {}

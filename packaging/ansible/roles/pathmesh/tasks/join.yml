@@ -44,5 +44,8 @@
     msg: "{{ _pathmesh_join.stderr | default('`pathmesh join` could not be run') }}"
   when: _pathmesh_join.get('rc') != 0
 
+- name: Keep the mode of the new node
+  ansible.builtin.import_tasks: chosen_mode.yml
+
 - name: Start the agent of the new node
   ansible.builtin.import_tasks: agent.yml

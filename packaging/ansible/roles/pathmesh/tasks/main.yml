@@ -14,6 +14,10 @@
   changed_when: true
   register: _pathmesh_init
 
+- name: Keep the mode of the first node
+  ansible.builtin.include_tasks: chosen_mode.yml
+  when: _pathmesh_init is changed
+
 - name: Start the agents of the existing nodes
   ansible.builtin.include_tasks: agent.yml
   when: _pathmesh_state.member or _pathmesh_init is changed

@@ -31,8 +31,9 @@ _pathmesh_endpoint: "tcp://{{ '[' ~ pathmesh_address ~ ']' if ':' in pathmesh_ad
 _pathmesh_addresses:
   advertise: "{{ _pathmesh_endpoint }}:{{ pathmesh_settings.get('gossip', {}).get('listen', '7946').split(':')[-1] }}"
   join_advertise: "{{ _pathmesh_endpoint }}:{{ pathmesh_settings.get('gossip', {}).get('join_listen', '7947').split(':')[-1] }}"
+# Without a mode in the file, `init` and `join` choose one, and an existing node keeps the one that it has stored.
+_pathmesh_mode: "{{ _pathmesh_state.mode if pathmesh_mode == 'auto' else pathmesh_mode }}"
 _pathmesh_base_tables:
   gossip: "{{ _pathmesh_state.ipv6_listeners | combine(_pathmesh_addresses if pathmesh_address else _pathmesh_state.addresses) }}"
-  multipath:
-    mode: "{{ _pathmesh_state.mode if pathmesh_mode == 'auto' else pathmesh_mode }}"
+  multipath: "{{ {'mode': _pathmesh_mode} if _pathmesh_mode else {} }}"
 _pathmesh_tables: "{{ _pathmesh_base_tables | combine(pathmesh_settings, recursive=true) }}"
