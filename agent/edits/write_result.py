@@ -22,6 +22,8 @@ class WriteResult:
     dry_run: bool
     renames: Renames
     """The input of `agent.reports.used_names`."""
+    activations: tuple[Finding, ...] = ()
+    """The warnings about LVM's autoactivation."""
 
     @property
     def edit(self) -> Dot | None:
@@ -46,7 +48,7 @@ class WriteResult:
     @property
     def warnings(self) -> tuple[Finding, ...]:
         """The warnings about the write."""
-        return self.summary.warnings
+        return (*self.summary.warnings, *self.activations)
 
     @property
     def diff(self) -> str:

@@ -21,6 +21,7 @@ from agent.base.access.usernames import acting_user
 from agent.cluster.san.labels import CONFIRMED_PREFIX
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
+from agent.edits.activation_checks import Inspect, activation_findings, login_warnings, map_events
 from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
@@ -37,6 +38,7 @@ from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
 from store.codes.cluster import STORAGE_FAILED
+from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.document import OVERRIDES, SAN_PREFIX, TASK_PREFIXES, TRIAL_KEY, Changes, Options, in_document, is_config_key
 from store.errors import ConflictError, UnavailableError, UsageError
@@ -110,6 +112,7 @@ class EditWriter:
         *,
         portals: Callable[[], PortalPolicy | None],
         refresh_names: Callable[[], Awaitable[Collection[str]]],
+        inspect: Inspect,
         hang_error: Callable[[], UnavailableError | None],
     ) -> None:
         """Create the writer.
@@ -119,6 +122,7 @@ class EditWriter:
         """
         self._hang_error = hang_error
         self._refresh_names = refresh_names
+        self._inspect = inspect
         self._portals = portals
         self._engine = engine
         self._runner = runner
@@ -323,15 +327,22 @@ class EditWriter:
         """Validate and submit a write. Nothing may yield to the event loop between the last validation and the submission."""
         proposal = await self._validate(request)
         renames = self._renames(proposal.draft)
-        if moves_a_name(renames, self._view) or takes_a_name(renames, self._view):
+        findings: list[Finding] = []
+        changes = proposal.draft.changes
+        if moves_a_name(renames, self._view) or takes_a_name(renames, self._view) or map_events(renames, changes, self._view):
             refreshed = await self._refresh_names()
+            events = map_events(self._renames(proposal.draft), changes, self._view)
+            findings = await activation_findings(events, self._view, self._inspect, dry_run=request.dry_run)
             proposal = await self._validate(request)
             renames = self._renames(proposal.draft)._replace(refreshed=refreshed)
         if not any(key.startswith(TASK_PREFIXES) for key in proposal.draft.changes):  # a retirement has its own rule
             check_none_too_old(renames, self._view, self._view.config.members)
         self._reject(guest_errors(renames, self._view, self._view.fresh_nodes()))
         self._reject(rename_errors(renames, self._view, proposal.draft.after))
-        return await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)
+        self._reject([finding for finding in findings if finding.severity is Severity.ERROR])
+        findings += login_warnings(self._view.config.document, proposal.draft.changes, self._view)
+        result = await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)
+        return replace(result, activations=tuple(findings_with_aliases(findings, result.after))) if findings else result
 
     async def _validate(self, request: _WriteRequest) -> _Proposal:
         """Return a valid proposal, which is current only until the caller yields."""

@@ -13,10 +13,12 @@ exists when the agent starts, and the reconciler's guards read this machine unle
 import asyncio
 import os
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 
 from agent.base.settings.schema import STANDALONE_FILE, Settings
+from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
@@ -39,6 +41,8 @@ from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.resize_inspection import inspect_with_resize_risks
 from apply.tasks.retire.stale_paths import stale_path_errors
+from apply.volumes.activation.guard import ActivationGuard
+from apply.volumes.activation.prediction import ActivationPredictor, Elsewhere
 from apply.volumes.direct_use import direct_use, open_paths, paths_used_by_kernel
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from apply.volumes.names.obstacles import HostRenameCheck
@@ -49,13 +53,19 @@ class HostAccess:
     """The root, sysfs and programs of one node's host. In monitor mode, every component refuses changes."""
 
     def __init__(
-        self, node: str, settings: Settings, client: MultipathdClient, on_other_disk: Callable[[str], None] = lambda wwid: None
+        self,
+        node: str,
+        settings: Settings,
+        client: MultipathdClient,
+        on_other_disk: Callable[[str], None] = lambda wwid: None,
+        peers: PeerVolumes | None = None,
     ) -> None:
         multipath, simulated_root = settings.multipath, settings.simulated_root
         self._node = node
         self._settings = settings
         self._client = client
         self._on_other_disk = on_other_disk
+        self._peers = peers
         self.scanned = asyncio.Event()
         """Set by a rescan, and cleared when the examination of the disks without a map is scheduled."""
         self.is_real = multipath.socket in ADDRESSES
@@ -116,6 +126,7 @@ class HostAccess:
             direct_use=partial(direct_use, root=self.guarded_root),
             open_paths=partial(open_paths, root=self.guarded_root),
             stale_paths=self._stale_path_errors,
+            activation=self.task_host.activation,
         )
 
     @cached_property
@@ -129,7 +140,15 @@ class HostAccess:
         programs = runner if real and self.has_tools else None
         daemon = self.daemon_control()
         hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg, host_names=host_names(self._node))
-        inspector = LunInspector(root=root, paths=self.paths, daemon=daemon, devices=devices, programs=programs, is_real=real)
+        elsewhere: Elsewhere = dict if self._peers is None else self._peers.read
+        predictor = ActivationPredictor(root, programs, programs and programs.sibling(), elsewhere)
+        inspector = LunInspector(
+            root=root, paths=self.paths, daemon=daemon, devices=devices, programs=programs, is_real=real, predictor=predictor
+        )
+        inspect = partial(inspect_with_resize_risks, inspector, hypervisors, programs)
+        guard = ActivationGuard(node=self._node, elsewhere=elsewhere, inspect=inspect, root=root, programs=programs)
+        if real and self._peers is not None:
+            guard = replace(guard, await_reports=self._peers.await_reports)
         return TaskHost(
             node=self._node,
             read_only=read_only,
@@ -139,10 +158,11 @@ class HostAccess:
             devices=devices,
             udev=self._udev(runner) if real else NoUdev(),
             programs=programs,
-            inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
+            inspect=inspect,
             storage_cfg=settings.storage_cfg,
             report_other_disk=self._on_other_disk,
             request_examination=self.scanned.set,
+            activation=guard,
         )
 
     async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:

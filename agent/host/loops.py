@@ -34,6 +34,7 @@ from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity
+from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
 from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.last_snapshot import LastSnapshot
@@ -133,7 +134,7 @@ class Host:
 
         # Access to the host.
         client = self._create_client()
-        self._access = HostAccess(name, settings, client, self._report_other_disk)
+        self._access = HostAccess(name, settings, client, self._report_other_disk, PeerVolumes(view))
         self._paths = self._access.paths
         self.root = self._access.guarded_root
         """The host's root directory, which is not / in the demo."""

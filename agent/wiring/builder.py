@@ -10,7 +10,8 @@ Each part receives the parts that were built before it. In these cycles, a part 
     view       host            _device_names,          it reads the view
                                _namespace_devices
     writer     host            _allowed_portals,       it deletes old tasks through the writer
-                               _refresh_names
+                               _refresh_names,
+                               _inspect_everywhere
     problems   node            _own_findings           several of its parts read the problems
 
 No constructor may call these methods. No event or request can call them too early, because the peer sockets are bound in `build_node`,
@@ -74,6 +75,7 @@ from agent.reports.own_node.node_findings import own_findings
 from agent.reports.used_names import refresh_names
 from agent.wiring.engine import build_engine
 from apply.cells.audit.repairs import RepairFacts
+from apply.cells.tasks import Answers
 from apply.config.login_portals import PortalPolicy
 from gossip.connection_failures import ConnectionFailures
 from gossip.engine import Engine
@@ -147,6 +149,7 @@ class NodeBuilder:
             view,
             portals=self._allowed_portals,
             refresh_names=self._refresh_names,
+            inspect=self._inspect_everywhere,
             hang_error=state.database.pending.hang_error,
         )
         problems = Problems(view, writer.hosts, self._own_findings, problem_sources())
@@ -309,6 +312,9 @@ class NodeBuilder:
 
     async def _refresh_names(self) -> Collection[str]:
         return await refresh_names(self._node)
+
+    async def _inspect_everywhere(self, wwid: str, seconds: float) -> Answers:
+        return await self._node.host.tasks.inspect_everywhere(wwid, seconds)
 
     def _own_findings(self) -> OwnFindings:
         return own_findings(self._node)

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
+from apply.cells.storage import VolumeList
 from store.health import cells
 from store.health.detail import Detail
 
@@ -97,6 +98,23 @@ class DiskUsers(Detail, frozen=True):
     """The node that has the guest, for each entry of `LunInspection.listed_in` that belongs to another node of Proxmox VE."""
 
 
+class Activation(Detail, frozen=True):
+    """The logical volumes, as `group/volume`, that LVM would activate on one node after an event of a LUN's map."""
+
+    volumes: Sequence[str] = ()
+    more_volumes: int = 0
+    groups: Sequence[str] = ()
+    """The groups of all those volumes."""
+    exclusive: Sequence[str] = ()
+    """The thin pools and copy-on-write snapshots that this would activate."""
+    endangered: Sequence[str] = ()
+    """Those of them that another node has active, under the names that it has reported."""
+    volume_list: VolumeList | None = None
+    """The setting that prevents the activation of `endangered`, or else of `exclusive`, if it is known."""
+    unknown: str = ""
+    """The reason why LVM could not be asked."""
+
+
 class LunInspection(Detail, frozen=True):
     """The facts about a LUN on one node that decide whether it can be retired or written to. The texts are for people.
 
@@ -147,6 +165,8 @@ class LunInspection(Detail, frozen=True):
     """The Proxmox VE storages that would create the LUN's map again while the array presents the LUN."""
     lacks_lvm_entry: bool = False
     """Whether the node has a devices file of LVM that does not list the LUN's map."""
+    activation: Activation | None = None
+    """None if the inspection has failed, and in older versions."""
 
     @property
     def guest_nodes(self) -> Mapping[str, str]:

@@ -1,12 +1,13 @@
 """The reconciler's access to the host, apart from multipathd and its files."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.udev import NoUdev, UdevNotifier
 from apply.reconcile.maps.missing import DirectUse, MapCheck
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
+from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.in_use import NullUsageCheck, UsageCheck
 from apply.volumes.names.model import NullRenameCheck, Rename, RenameCheck
 
@@ -31,7 +32,6 @@ class ReconcileHost:
     sizes: KernelSizes | None = None
     direct_use: DirectUse | None = None
     open_paths: MapCheck | None = None
-    """The check for users of path devices. It precedes the `map_checks`, and also covers LUNs that are in the allow-list."""
-    map_checks: Sequence[MapCheck] = ()
-    """The sources of reasons to defer the new map of a LUN. The first reason counts."""
+    """The check for users of path devices."""
     stale_paths: StalePathCheck | None = None
+    activation: ActivationGuard = field(default_factory=ActivationGuard)

@@ -143,11 +143,11 @@ class Reconciler:
         self._in_use = host.in_use
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, self._in_use, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
-        self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
+        self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths, host.activation)
         self._checkers = CheckerGuard(paths, records)
         self._renames = host.renames
         self._rename_log = RenameLog(host.on_rename)
-        self._names = NameKeeper(paths, host.renames, self._rename_log, clock, accept_renames=accept_renames)
+        self._names = NameKeeper(paths, host.renames, host.activation, self._rename_log, clock, accept_renames=accept_renames)
         self._steps = ReconcileSteps(
             paths,
             self._dropins,
@@ -163,8 +163,7 @@ class Reconciler:
             host.arriving,
         )
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
-        self._open_paths = host.open_paths
-        map_checks = [host.open_paths, *host.map_checks] if host.open_paths else host.map_checks
+        map_checks = [check for check in (host.open_paths, host.activation.proven) if check is not None]
         self._missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, map_checks, host.node)
         self._transaction = ApplyTransaction(
             paths,
@@ -458,21 +457,21 @@ class Reconciler:
 
     async def _defer_new_maps(self, attempt: Attempt, live: DaemonSnapshot) -> None:
         deferred = await self._missing.deferred(attempt.plan.append, live)
-        if opened := await self._allowed_with_open_paths(attempt, live):
-            attempt.lines_to_withdraw = tuple(opened)
-            deferred |= opened
+        if allowed := await self._allowed_but_deferred(attempt, live):
+            attempt.lines_to_withdraw = tuple(allowed)
+            deferred |= allowed
         if deferred:
             await self._plan_again(attempt, replace(attempt.desired, deferred_maps=deferred))
 
-    async def _allowed_with_open_paths(self, attempt: Attempt, live: DaemonSnapshot) -> dict[str, Finding]:
-        """Return the LUNs that must leave the allow-list, because a `reconfigure` would create their missing maps beside an open path."""
-        if self._open_paths is None or attempt.desired.find_multipaths.host_decides:
+    async def _allowed_but_deferred(self, attempt: Attempt, live: DaemonSnapshot) -> dict[str, Finding]:
+        """Return the LUNs that must leave the allow-list, because a `reconfigure` would create their deferred maps."""
+        if attempt.desired.find_multipaths.host_decides:
             return {}
         missing = keys_not_in(attempt.names, live.maps).difference(attempt.plan.append)
-        opened = await self._missing.deferred([wwid for wwid in missing if wwid in attempt.records.owned], live, self._open_paths)
+        deferred = await self._missing.deferred([wwid for wwid in missing if wwid in attempt.records.owned], live)
         # A LUN without a map is in use only if the next boot needs it, and that boot needs the line.
-        needed = await names_in_use({wwid: attempt.names[wwid] for wwid in opened}, self._in_use)
-        return {wwid: error for wwid, error in opened.items() if wwid not in needed}
+        needed = await names_in_use({wwid: attempt.names[wwid] for wwid in deferred}, self._in_use)
+        return {wwid: error for wwid, error in deferred.items() if wwid not in needed}
 
     async def _protect_names(self, attempt: Attempt, live: DaemonSnapshot, keeper: NameKeeper) -> list[Finding]:
         """Extend the attempt so that no map loses a name that it needs. Return errors for the names that no file can protect."""

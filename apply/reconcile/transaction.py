@@ -22,6 +22,7 @@ from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, final_outcome, to_finding, verified_outcome
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.maps.activation import rollback_notes
 from apply.reconcile.maps.checkers import CheckerGuard
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
@@ -215,6 +216,7 @@ class ApplyTransaction:
         The journal is closed only after the daemon has read the restored files. Until then it runs the bad configuration, so the
         next attempt must reconfigure it in any case.
         """
+        attempt.notes += await rollback_notes(self.map_guard.activation, attempt, self.steps.daemon.last)
         try:
             files = await self.steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:

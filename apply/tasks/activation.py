@@ -18,7 +18,6 @@ from apply.tasks.storage_lock import StorageLock, read_storage_lock
 from apply.tasks.writes.users import disk_users, is_guest_disk
 from apply.volumes.activation.volume_list import online_groups
 from apply.volumes.inventory.model import vg_in_dm_name
-from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
 from apply.volumes.vg_commands import autoactivation_advice
 from store.errors import PathmeshError, UnavailableError, abbreviate_list
@@ -61,19 +60,6 @@ async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: C
     if more := affected[MAX_NAMED_GROUPS:]:
         notes.append(f"logical volumes also became active in {abbreviate_list(more, MAX_NAMED_GROUPS)}")
     return notes if finished else [*notes, _UNFINISHED]
-
-
-async def groups_at_risk(programs: ProgramRunner, root: Path, wwid: str, inactive: Collection[str]) -> list[str]:
-    """Return the groups in which a resize of the LUN's map can activate one of the `inactive` volumes. Raises UnavailableError."""
-    offline = groups_of(inactive).difference(await run_in_thread(online_groups, root))
-    if not offline:
-        return []
-    usage = await run_in_thread(scan_usage, root)
-    maps = [f"/dev/{device.kernel}" for device in usage.devices if device.wwid == wwid]
-    if not maps:
-        return []
-    automatic = await Lvm(programs, root).activated_by_events(maps)
-    return sorted(offline & groups_of(automatic.intersection(inactive)))
 
 
 def groups_of(volumes: Iterable[str]) -> set[str]:

@@ -7,7 +7,7 @@ calls it again later. A pass can be interrupted anywhere, so every step is idemp
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -19,6 +19,7 @@ from apply.host.scsi.scan_scope import ExpectedLinks
 from apply.host.udev import UdevNotifier
 from apply.multipathd.control import DaemonControl
 from apply.tasks.task import Task
+from apply.volumes.activation.guard import ActivationGuard
 
 
 class Outcome(NamedTuple):
@@ -61,6 +62,7 @@ class TaskHost:
     """Tells the health poll that a path of this LUN's map has answered as another disk, which the kernel may not have noticed."""
     request_examination: Callable[[], None] = lambda: None
     """Makes the node examine its disks without a map soon after its next report."""
+    activation: ActivationGuard = field(default_factory=ActivationGuard)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

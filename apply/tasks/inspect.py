@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from apply.cells.tasks import LISTED_IN, MAX_TEXTS, DiskUsers, LunInspection
+from apply.cells.tasks import LISTED_IN, MAX_TEXTS, Activation, DiskUsers, LunInspection
 from apply.config import recheck_wwid
 from apply.files.allow_list import active_lines
 from apply.files.allow_list_file import read_allow_list
@@ -39,6 +39,7 @@ from apply.tasks.inspection.hypervisors import HypervisorFacts
 from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, PathVerdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
+from apply.volumes.activation.prediction import ActivationPredictor
 from apply.volumes.devices_file import devices_file_lacks
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
 from apply.volumes.inventory.model import BlockDevice
@@ -74,7 +75,9 @@ class LunInspector:
         devices: ScsiDevices,
         programs: ProgramRunner | None,
         is_real: bool,
+        predictor: ActivationPredictor | None = None,
     ) -> None:
+        self._predictor = predictor or ActivationPredictor(root, programs, None)
         self._is_real = is_real
         self._root = root
         self._paths = paths
@@ -94,7 +97,7 @@ class LunInspector:
         entries = await run_in_thread(self._configured_guests, wwid, hypervisors)
         guests = _texts(f"{LISTED_IN}{entry.text}" for entry in entries)
         users = DiskUsers(unknown=unknown, guests=guests, guest_nodes=_guest_nodes(entries, hypervisors))
-        return LunInspection(unknown=unknown, disk_users=users if guests else None)
+        return LunInspection(unknown=unknown, disk_users=users if guests else None, activation=Activation(unknown=unknown[0]))
 
     def _configured_guests(self, wwid: str, hypervisors: HypervisorFacts) -> Sequence[Reference]:
         """Return the entries of the guests that have the LUN as their disk, as far as known without multipathd. This call blocks."""
@@ -137,6 +140,8 @@ class LunInspector:
             unread += unread_ties
         described = _describe_contents(contents, volumes)
         targets = {name for disk in disks if disk.name in usable for name in disk.target_port.lower().split(",")}
+        has_map = stack.map is not None
+        activation = await self._predictor.predict(wwid, volumes.devices, volumes.inactive, unknown=volumes.unknown, has_map=has_map)
         return LunInspection(
             complete=not unknown,
             unknown=_texts([*unknown, *unread]),
@@ -159,6 +164,7 @@ class LunInspector:
             disk_users=self._disk_users(stack, users, guest_entries, listed, hypervisors),
             map_restored_by=_texts(storage for target, storage in hypervisors.managed_targets.items() if live and target in targets),
             lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root),
+            activation=activation,
         )
 
     async def _tied_users(self, wwid: str, name: str) -> tuple[list[str], list[str]]:

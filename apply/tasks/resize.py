@@ -16,7 +16,7 @@ from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_si
 from apply.tasks.pvresize import pvresize
 from apply.tasks.resize_record import add_notes, read_record, update_record
 from store.codes.maps import PATH_LEFT_OUT
-from store.codes.resize import PVRESIZE_FAILED, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
+from store.codes.resize import PVRESIZE_FAILED, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER, RESIZE_WOULD_ACTIVATE
 from store.errors import UnavailableError, format_precise_size
 from store.failpoints import failpoint
 from store.shell import shell_command
@@ -42,6 +42,8 @@ async def _resize(context: TaskContext) -> Outcome:
         if sizes.must_grow and read_record(context.journal).left_to_admin:
             # The other nodes have finished the task, so this node would be the only one to follow.
             raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, "the LUN has grown again before pvresize was run")
+        if sizes.must_grow:
+            await _check_activation(context)
         if context.host.read_only and (commands := _manual_commands(sizes)):
             message = f"this node is in monitor mode: run the commands there to grow the LUN to {format_precise_size(sizes.lun_bytes)}"
             return Outcome(StepState.MANUAL, TaskProgress(step="resize map", message=message, commands=commands, notes=sizes.notes))
@@ -63,6 +65,14 @@ async def _resize(context: TaskContext) -> Outcome:
     except UnavailableError as error:
         state, cause = StepState.WAITING, TaskProgress(code=error.code, message=error.message, hint=error.hint)
     return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, grown=progress.grown, notes=progress.notes))
+
+
+async def _check_activation(context: TaskContext) -> None:
+    """Raise CannotContinue while the map must not grow. The paths wait too, because multipathd can grow the map as soon as they have."""
+    wwid = context.task.wwid
+    if obstacle := (await context.host.activation.of_maps([wwid])).get(wwid):
+        hint = f"{obstacle.step}. The resize continues automatically"
+        raise CannotContinue(StepState.WAITING, RESIZE_WOULD_ACTIVATE, f"the map must not grow, because {obstacle.reason}", hint)
 
 
 async def _record_activations(context: TaskContext) -> None:

@@ -114,6 +114,11 @@ class Lvm:
         rows = await self.rows("vgs", ("vg_name", "vg_lock_type", "vg_systemid"), "--readonly", only=())
         return {row["vg_name"] for row in rows if needs_locks(row) or row["vg_systemid"]}
 
+    async def system_ids(self) -> set[str]:
+        """Return the system IDs whose groups this host may activate (lvmsystemid(7))."""
+        own = (await self._run("systemid", seconds=REPORT_SECONDS)).stdout.partition("system ID:")[2].strip()
+        return {own, *strings_in(await self.setting("local/extra_system_ids") or "[]")}
+
     async def activated_by_events(self, devices: Sequence[str]) -> set[str]:
         """Return the volumes on these devices that a udev event may activate, as `group/volume`."""
         if await self.setting("global/event_activation") == "0":

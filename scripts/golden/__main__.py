@@ -109,7 +109,7 @@ from scripts.golden.host.usable import idle_files, io_cause_files, usable_files
 from scripts.golden.incidents import incident_files, incident_span_files
 from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
-from scripts.golden.tasks import task_files
+from scripts.golden.tasks import activation_files, task_files
 from scripts.golden.trials import trial_files
 from store.database.schema import REVISION
 from store.replica.snapshot import SNAPSHOT_VERSION
@@ -232,7 +232,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["retirement"] | ["retirement", _]:
             create_files(directory, {"retirement-1": retirement_files})
         case ["tasks"] | ["tasks", _]:
-            create_files(directory, {"tasks-1": task_files, "journal-1": task_journal_files})
+            create_files(directory, {"tasks-1": task_files, "journal-1": task_journal_files, "activation-1": activation_files})
         case ["trials"] | ["trials", _]:
             create_files(directory, {"trials-1": trial_files})
         case ["trust"] | ["trust", _]:

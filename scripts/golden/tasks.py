@@ -5,9 +5,11 @@ from collections.abc import Iterator
 
 import msgspec
 
+from apply.cells.storage import VolumeList
 from apply.cells.tasks import (
     INSPECTIONS_CELL,
     TASK_PROGRESS,
+    Activation,
     DiskUsers,
     FoundLun,
     InspectionAnswer,
@@ -60,6 +62,8 @@ _INSPECTION = LunInspection(
 )
 INSPECTIONS = Inspections([InspectionRequest(7, _OTHER)], [InspectionAnswer("n2", 9, _INSPECTION)])
 RESIZE_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(autoactivated_groups=["vg"], needs_storage_lock=True))])
+_ACTIVATION = Activation(["vg/pool"], 1, ["vg"], ["vg/pool"], ["vg/pool"], VolumeList(["root"], replaces=True), "LVM did not answer")
+ACTIVATION_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(activation=_ACTIVATION))])
 _PROBED = LunInspection(
     inactive_volumes=["-xfs/1"], contents={"-xfs/1": "a file system (xfs)"}, silent_paths=["sdc"], rechecks_wwid=True, rescanned_by=["san"]
 )
@@ -68,6 +72,11 @@ _DISK_USERS = DiskUsers(
     known=True, unknown=["/proc cannot be read"], guests=["vm-01 is open by kvm (guest 101)"], others=["vm-01 backs loop0"]
 )
 USER_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(disk_users=_DISK_USERS))])
+
+
+def activation_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell with an inspection that predicts an activation."""
+    yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), ACTIVATION_INSPECTIONS.to_plain()))
 
 
 def task_files() -> Iterator[tuple[str, bytes]]:

@@ -187,6 +187,12 @@ QUEUEING_KEPT = APPLY_CODES.info(
     "Run `pathmesh conflicts`, and resolve the conflict. The version that you choose then applies",
     not_in_effect=True,
 )
+ACTIVATION_RISK = APPLY_CODES.info(
+    "activation-risk",
+    "LVM may activate a thin pool or a snapshot that another node has active",
+    "LVM aktiviert möglicherweise einen Thin Pool oder Snapshot, der auf einem anderen Knoten aktiv ist",
+    "Leave the volume out of `auto_activation_volume_list` in the node's LVM settings",
+)
 KEY_REGISTERED = APPLY_CODES.error(
     "key-registered",
     "the change would replace or remove a registered reservation key",

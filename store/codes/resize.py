@@ -39,6 +39,12 @@ RESIZE_SIZES_DIFFER = RESIZE_CODES.warning(
     "die Vergrößerung wartet, bis alle Pfade dieselbe Größe melden",
     "Check that the array has finished growing the LUN on all controllers. The resize continues automatically",
 )
+RESIZE_WOULD_ACTIVATE = RESIZE_CODES.warning(
+    "resize-would-activate",
+    "the resize is waiting, because LVM may activate another node's volume",
+    "die Vergrößerung wartet, weil LVM ein Volume eines anderen Knotens aktivieren könnte",
+    "Leave the volume out of `auto_activation_volume_list` in the node's LVM settings. The resize continues automatically",
+)
 RESIZE_OTHER_DISK = RESIZE_CODES.error(
     "resize-other-disk",
     "data at risk: a path of the map leads to another disk",

@@ -81,7 +81,10 @@ def make_writer(engine, runner, view, **parts):
     async def refresh_names():
         pass
 
-    stand_ins = {"portals": lambda: None, "refresh_names": refresh_names, "hang_error": lambda: None}
+    async def inspect(wwid, seconds):
+        return {}
+
+    stand_ins = {"portals": lambda: None, "refresh_names": refresh_names, "inspect": inspect, "hang_error": lambda: None}
     return EditWriter(engine, runner, view, **stand_ins | parts)
 
 

@@ -370,6 +370,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "lun-unmapped": "The LUN was unmapped or deleted on the array before its devices were removed from the host.",
     "resize-sizes-differ": "The array is still growing the LUN, or a path failed during the rescan.",
     "scan-other-disk": "A LUN was unmapped or given a new number on the array, and another LUN has received its former number.",
+    "resize-would-activate": "The node was unreachable when the resize was requested, or LVM cannot read the LUN there.",
     "resize-other-disk": "The LUN was unmapped on the array without being retired, and another LUN was mapped with the same number.",
     "resize-map-failed": "The map was being created, removed or reloaded at the same time, or the kernel rejected its new table.",
     "pvresize-failed": "The LUN is not a physical volume as a whole, LVM sees a copy of it, or its volume group is incomplete.",

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.exclusive_volumes import arrival_risks
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
@@ -12,6 +13,7 @@ from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.features.tasks.report import TaskState, shown_name, task_report
 from agent.features.tasks.resize_risks import (
     activation_warnings,
+    check_activation,
     check_no_other_pvresize,
     choose_pvresize_node,
     pvresize_action,
@@ -69,7 +71,8 @@ def plan_rescan(view: ClusterView, task_id: str, nodes: Collection[str]) -> Plan
     check_node_names(nodes, view.config.members)
     task = Task(id=task_id, operation=Operation.RESCAN, nodes=tuple(sorted(set(nodes) or view.config.members)))
     actions = {name: actions_on(view, name, ["Scan all SCSI hosts and iSCSI sessions."]) for name in task.nodes}
-    return Plan(task=task, actions=actions, warnings=_unreachable_warnings(view, task))
+    risks = [f"{risk.reason}. {risk.step}" for risk in arrival_risks(view, task.nodes)]
+    return Plan(task=task, actions=actions, warnings=[*_unreachable_warnings(view, task), *risks])
 
 
 def resizable_wwid(view: ClusterView, lun: str) -> str:
@@ -99,6 +102,7 @@ def plan_resize(
     inspections = {name: answer for name, answer in answers.items() if isinstance(answer, LunInspection)}
     with_map = {name: inspections.get(name, LunInspection()) for name in sorted(view.config.members) if has_map(view, name, wwid)}
     users = {name: disk_users(answer) for name, answer in complete_answers(view, wwid, answers).items()}
+    waits = check_activation(view, wwid, {name: answers.get(name, "it was not asked") for name in with_map})
     runner = choose_pvresize_node(view, wwid, with_map) if pvresize else ""
     ignored = tuple(name for name in sorted(set(ignore_nodes)) if name != runner and not users[name].known)
     nodes = tuple(sorted({*view.config.members, *ignored}))
@@ -119,7 +123,7 @@ def plan_resize(
         steps += [pvresize_action(with_map[name])] if name == runner and not refusal else []
         actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
     of_guest = is_guest_disk(users.values())
-    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members), of_guest=of_guest)]
+    warnings = [*_unreachable_warnings(view, task), *waits, *activation_warnings(with_map, len(view.config.members), of_guest=of_guest)]
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()

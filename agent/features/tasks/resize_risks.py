@@ -3,15 +3,21 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.exclusive_volumes import exclusive_volumes
 from agent.cluster.view.queries.proxmox_nodes import proxmox_nodes
+from agent.edits.activation_checks import WARNED, MapEvent, lun_findings
+from agent.edits.write_errors import EditRejected
 from agent.features.tasks.report import UNKNOWN, task_report
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage_lock import StorageLock
-from apply.cells.tasks import DiskUsers, LunInspection, StepState
+from apply.cells.tasks import Answers, DiskUsers, LunInspection, StepState
+from apply.config.message_aliases import findings_with_aliases
 from apply.tasks.task import Task
 from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users
+from apply.volumes.activation.guard import activation_in
 from apply.volumes.vg_commands import autoactivation_advice
-from store.errors import ConflictError, UnavailableError, list_nodes
+from store.codes.entry import Severity
+from store.errors import ConflictError, UnavailableError, abbreviate_list, list_nodes
 from store.health.cells import MULTIPATH_MAP
 from store.shell import shell_command
 
@@ -86,6 +92,18 @@ def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Ite
         )
 
 
+def check_activation(view: ClusterView, wwid: str, answers: Answers) -> list[str]:
+    """Raise `EditRejected` if the resize would activate a thin pool or a snapshot twice. Return the warnings about nodes that may wait.
+
+    `answers` are those of the nodes with a map.
+    """
+    findings = lun_findings(wwid, dict.fromkeys(answers, MapEvent.RESIZE), exclusive_volumes(view), answers)
+    findings = [*findings_with_aliases(findings, view.config.document)]
+    if errors := [finding for finding in findings if finding.severity is Severity.ERROR]:
+        raise EditRejected(errors)
+    return [f"{finding.message}. {finding.hint}" for finding in findings if finding.code == WARNED]
+
+
 def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool | None = False) -> Iterator[str]:
     """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
     nodes_by_group: dict[str, list[str]] = {}
@@ -97,9 +115,11 @@ def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool
             nodes_by_group.setdefault(group, []).append(name)
     for group, nodes in sorted(nodes_by_group.items()):
         locks = {name: _reported_lock(inspected[name], group) for name in (*nodes, *inspected)}
+        names = sorted({name for node in nodes for name in activation_in(inspected[node]).volumes if name.startswith(f"{group}/")})
+        such_as = f" They include {abbreviate_list(names, _MAX_NAMED)}." if names else ""
         yield (
             f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
-            f"that another node uses. {autoactivation_advice(group, locks, of_guest=of_guest)}"
+            f"that another node uses.{such_as} {autoactivation_advice(group, locks, of_guest=of_guest)}"
         )
     unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
     has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())

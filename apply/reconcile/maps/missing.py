@@ -32,14 +32,11 @@ class MissingMaps:
         self._checks = checks
         self._node = node
 
-    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot, only: MapCheck | None = None) -> dict[str, Finding]:
-        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID.
-
-        `only` is a check to ask instead of all.
-        """
+    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot) -> dict[str, Finding]:
+        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID."""
         disks = {wwid: live.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in live.lun_paths and wwid not in live.maps}
         errors = {}
-        for check in [only] if only else self._checks:
+        for check in self._checks:
             remaining = {wwid: devices for wwid, devices in disks.items() if wwid not in errors}
             if not remaining:
                 break

@@ -21,10 +21,12 @@ from apply.multipathd.map_states import MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
+from apply.reconcile.maps.activation import growth_errors
 from apply.reconcile.maps.disabled_queueing import NotQueueing, is_queueing_off, must_disable_again, queueing_settings, record_not_queueing
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
 from apply.reconcile.verify import truncate_errors
+from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
@@ -90,7 +92,9 @@ class MapGuard:
         clock: Callable[[], float],
         node: str,
         stale_paths: StalePathCheck | None = None,
+        activation: ActivationGuard | None = None,
     ) -> None:
+        self.activation = activation or ActivationGuard()
         self._daemon = daemon
         self._records = records
         self._in_use = in_use
@@ -108,7 +112,8 @@ class MapGuard:
     async def check(self, attempt: Attempt) -> list[Finding]:
         """Return why the attempt must not run `reconfigure` now. Raises MultipathdError."""
         snapshot = await self.snapshot()
-        return await self._risks(attempt, snapshot, maps_at_risk(snapshot, self._node))
+        errors = await self._risks(attempt, snapshot, maps_at_risk(snapshot, self._node))
+        return errors or await growth_errors(self.activation, snapshot)
 
     async def before(self, attempt: Attempt) -> MapStates:
         """Record and return the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""

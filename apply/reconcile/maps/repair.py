@@ -6,6 +6,7 @@ There are three repairs. Each is made once, and never on a map that is suspended
 - A map that Pathmesh renamed is reloaded, on multipath-tools up to 0.9.4.
 - A configured LUN stops queueing if nothing configures queueing any more.
 
+A reload waits while it could make LVM activate another node's volume (`apply.volumes.activation.guard`).
 The first repair is skipped if an admin or another program has changed the map in the meantime. The last one is made with the next apply
 that writes a change. `apply.reconcile.maps.repair_rules` explains why multipathd needs them.
 """
@@ -25,10 +26,12 @@ from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
+from apply.reconcile.maps.activation import outage_notes
 from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
+from apply.volumes.names.model import Obstacle
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
@@ -106,8 +109,9 @@ class MapRepairer:
         drift = find_drift(attempt.desired.rendered.main, live) | self._abandoned_repairs(live)
         drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in attempt.queueing if wwid in live.names})
         self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
-        notes = [_drift_note(wwid, live.names[wwid], text) for wwid, text in sorted(drift.items())]
-        return notes, frozenset(drift)
+        risks = await self._guard.activation.risks(drift)
+        notes = [_drift_note(wwid, live.names[wwid], text, risks.get(wwid)) for wwid, text in sorted(drift.items())]
+        return [*notes, *await outage_notes(self._guard.activation, live)], frozenset(drift)
 
     def rejected_selectors(self) -> list[Finding]:
         """Return an error for each renamed map that cannot be reloaded with its new path selector. Call this after `repair`.
@@ -172,6 +176,8 @@ class MapRepairer:
         if RepairAction.LOAD in due.values():
             stale = await self._guard.maps_with_stale_paths(await self._guard.snapshot())
             due = {wwid: step for wwid, step in due.items() if wwid not in stale}
+            activating = await self._guard.activation.of_maps({wwid for wwid, step in due.items() if step is RepairAction.LOAD})
+            due = {wwid: step for wwid, step in due.items() if wwid not in activating}
         await self._store({wwid: PendingRepair() for wwid, step in due.items() if step is RepairAction.FORGET})
         loaded = [wwid for wwid, step in due.items() if step is RepairAction.LOAD and await self._daemon.reload_map(live.names[wwid])]
         ended = [
@@ -235,7 +241,7 @@ def _is_meant_to_queue(attempt: Attempt, live: DaemonSnapshot, wwid: str) -> boo
     return setting == "queue" or (setting.isdecimal() and int(setting) > 0)
 
 
-def _drift_note(wwid: str, name: str, text: str) -> Finding:
+def _drift_note(wwid: str, name: str, text: str, risk: Obstacle | None) -> Finding:
     command = shell_command("multipathd", "reload", "map", name)
     hint = (
         f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
@@ -243,6 +249,8 @@ def _drift_note(wwid: str, name: str, text: str) -> Finding:
     )
     if "(path_grouping_policy " in text:
         hint += ". If the groups stay, multipathd has detected ALUA and ignores the policy, so unset that option"
+    if risk is not None:
+        hint = f"After a reload, {risk.reason}, so prevent that first. {risk.step}. {hint}"
     if text == QUEUE_MODE_DRIFT:
         hint = "A reload does not change that. The map gets the new mode when the node next boots. To keep the old one, unset the feature"
     return Finding(MAP_DIFFERS, f"map {name}: {text}", hint, ids=(wwid,))

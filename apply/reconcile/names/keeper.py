@@ -1,5 +1,7 @@
 """The keeper of the names that maps must not lose now. `apply.volumes.names.obstacles` has the rule.
 
+A rename also waits if it would make LVM activate another node's volume (`apply.volumes.activation.guard`).
+
 It compares each map's name with the one that the files would give it, so it does not matter which change has led to a rename.
 
     state of a rename    event                                                next state
@@ -16,7 +18,7 @@ Only a name that Pathmesh manages is kept in this way. If another rename has an 
 take-over of a map without `accept_renames`, and to a rename that comes from the host's own files.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from apply.cells.map_names import KeptName
@@ -30,6 +32,7 @@ from apply.reconcile.names.rename_log import RenameLog
 from apply.reconcile.plan import wanted_names
 from apply.reconcile.unmanaged_maps import allows_luns_automatically, with_names_file
 from apply.reconcile.verify import truncate_errors
+from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.names.model import Rename, RenameCheck, RenameVerdict
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
@@ -46,7 +49,17 @@ RECENTLY_FREED = "it has been free for less than two minutes"
 class NameKeeper:
     """The keeper of one host. `clock` returns unix seconds."""
 
-    def __init__(self, paths: HostPaths, check: RenameCheck, log: RenameLog, clock: Callable[[], float], *, accept_renames: bool) -> None:
+    def __init__(
+        self,
+        paths: HostPaths,
+        check: RenameCheck,
+        activation: ActivationGuard,
+        log: RenameLog,
+        clock: Callable[[], float],
+        *,
+        accept_renames: bool,
+    ) -> None:
+        self._activation = activation
         self._paths = paths
         self._check = check
         self._log = log
@@ -67,7 +80,9 @@ class NameKeeper:
         """
         own, foreign = await run_in_thread(self._planned_renames, attempt, live)
         verdicts = await self._check.verdicts([*own, *foreign])
-        errors = [_refusal(rename, verdicts[rename.wwid]) for rename in foreign if verdicts[rename.wwid].may_stop_user]
+        activating = await self._activating(own, foreign, verdicts)
+        verdicts = {**verdicts, **activating}
+        errors = [_refusal(item, verdicts[item.wwid]) for item in foreign if verdicts[item.wwid].may_stop_user or item.wwid in activating]
         errors += await self._path_errors(attempt, live)
         errors += await self._handover_errors(attempt)
         timers = self._running_timers()
@@ -78,7 +93,7 @@ class NameKeeper:
         for rename in own:
             verdict = verdicts[rename.wwid]
             reason = verdict.obstacle or self._delay(attempt, rename, verdict)
-            if reason and self._can_keep(attempt, rename):
+            if reason and self._can_keep(attempt, rename, even_if_removed=rename.wwid in activating):
                 kept[rename.wwid] = KeptName(
                     rename.wwid, rename.old, rename.new, sanitize(reason), sanitize(verdict.needed_by), verdict.step
                 )
@@ -123,6 +138,18 @@ class NameKeeper:
             if verdicts[removal.wwid].is_for_guests:
                 needed[removal.wwid] = KeptName(removal.wwid, removal.old, reason=sanitize(verdicts[removal.wwid].obstacle))
         return _name_conflicts(attempt.names, needed) if needed else []
+
+    async def _activating(
+        self, own: Sequence[Rename], foreign: Sequence[Rename], verdicts: Mapping[str, RenameVerdict]
+    ) -> dict[str, RenameVerdict]:
+        """Return the verdicts on the renames that only LVM's autoactivation forbids. `last_check` does not ask, so a rollback goes on."""
+        obstacles = await self._activation.of_maps({item.wwid for item in own if not verdicts[item.wwid].obstacle})
+        obstacles |= await self._activation.proven({item.wwid for item in foreign if not verdicts[item.wwid].may_stop_user})
+        activating = {}
+        for wwid, obstacle in obstacles.items():
+            step = f"{obstacle.step}. Then run `pathmesh apply --now` on {self._activation.node}"
+            activating[wwid] = verdicts[wwid]._replace(obstacle=obstacle.reason, step=step)
+        return activating
 
     async def _path_errors(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Return an error for each newly allowed LUN whose map would stop a user of one of its paths."""
@@ -179,11 +206,11 @@ class NameKeeper:
             return verdict.opener
         return RECENTLY_FREED if self._checked_at - self._free_since[rename.wwid] < FREE_SECONDS else ""
 
-    def _can_keep(self, attempt: Attempt, rename: Rename) -> bool:
+    def _can_keep(self, attempt: Attempt, rename: Rename, *, even_if_removed: bool) -> bool:
         if rename.wwid in attempt.names:
             is_managed = self._accept_renames or rename.wwid in attempt.saved_main.luns
         elif rename.wwid in attempt.saved_main.luns:  # the LUN was removed, and its map may stay as an unmanaged one
-            is_managed = not attempt.desired.empty and not rename.is_quick
+            is_managed = not attempt.desired.empty and (even_if_removed or not rename.is_quick)
         else:
             is_managed = self._accept_renames and not attempt.desired.empty
         return is_managed and can_preserve_name(rename.wwid, rename.old)

@@ -29,6 +29,8 @@ class LunVolumes(NamedTuple):
     inactive: Sequence[str] = ()
     links: Collection[str] = ()
     unknown: str = ""
+    devices: Sequence[str] = ()
+    """The devices through which LVM has read the LUN."""
 
 
 def volumes_without_lvm(stack: LunStack, *, unknown: str = "") -> LunVolumes:
@@ -66,7 +68,7 @@ async def read_volumes(programs: ProgramRunner, stack: LunStack, devices: Sequen
     links = {link for row in rows for link in _volume_links(row)}
     if probe_contents and inactive:
         links.update(await _content_links(programs, await lvm.rows("pvs", _SEGMENT_FIELDS, "--segments", only=nodes), members, inactive))
-    return LunVolumes(sorted(groups.values()), other_disks, sorted(inactive), links)
+    return LunVolumes(sorted(groups.values()), other_disks, sorted(inactive), links, devices=nodes)
 
 
 def _volume_links(row: dict[str, str]) -> Iterator[str]:

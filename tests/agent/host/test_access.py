@@ -38,6 +38,16 @@ def test_a_tree_alone_does_not_turn_the_guards_away_from_this_machine(
     assert isinstance(guards.in_use, HostUsageCheck) != is_guarded
 
 
+def test_applies_tasks_and_inspections_share_the_volumes_of_the_peers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.host.access.ADDRESSES", [f"{tmp_path}/sock"])
+    monkeypatch.setattr("agent.host.access.LunInspector", inspector := Mock())
+    settings = Settings(node=NodeSettings(state_dir=tmp_path), multipath=MultipathSettings(socket=f"{tmp_path}/sock"))
+    access = HostAccess("n1", settings, Mock(), peers=(peers := Mock()))
+    guard = access.reconcile_host().activation
+    assert guard is access.task_host.activation and guard.inspect is access.task_host.inspect
+    assert guard.elsewhere is inspector.call_args.kwargs["predictor"].elsewhere is peers.read and guard.await_reports is peers.await_reports
+
+
 def test_the_socket_of_the_real_multipathd_never_leads_to_a_tree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "sock.host" / STANDALONE_FILE).mkdir(parents=True)
     monkeypatch.setattr("agent.host.access.ADDRESSES", [f"{tmp_path}/sock"])

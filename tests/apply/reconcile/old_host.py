@@ -14,6 +14,7 @@ from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
+from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.names.model import Obstacle, RenameVerdict
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
@@ -32,8 +33,8 @@ class OldHost(SimulatedHost):
         self.obstacles: dict[str, RenameVerdict] = {}
         self.filtered: dict[str, RenameVerdict] = {}
         """The verdicts that a quick check does not find."""
-        self.map_obstacles: dict[str, Obstacle] = {}
         self.opened: dict[str, Obstacle] = {}
+        self.activation = ActivationGuard()
         self.renamed: list[tuple[str, str]] = []
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
@@ -53,9 +54,6 @@ class OldHost(SimulatedHost):
 
     async def users_of_paths(self, disks):
         return {wwid: self.obstacles[wwid].obstacle for wwid in disks if wwid in self.obstacles}
-
-    async def check_new_maps(self, disks):
-        return {wwid: self.map_obstacles[wwid] for wwid in disks if wwid in self.map_obstacles}
 
     async def open_paths(self, disks):
         return {wwid: self.opened[wwid] for wwid in disks if wwid in self.opened}
@@ -80,7 +78,7 @@ class OldHost(SimulatedHost):
                 in_use=self,
                 renames=self,
                 open_paths=self.open_paths,
-                map_checks=[self.check_new_maps],
+                activation=self.activation,
                 on_rename=lambda rename: self.renamed.append((rename.old, rename.new)),
             ),
         )

@@ -119,7 +119,7 @@ async def test_an_unmanaged_map_that_the_files_do_not_preserve_forbids_the_write
 
 
 def test_no_name_is_predicted_from_a_bindings_file_that_cannot_be_read(paths):
-    keeper = NameKeeper(paths, None, None, lambda: 0.0, accept_renames=False)
+    keeper = NameKeeper(paths, None, None, None, lambda: 0.0, accept_renames=False)
     paths.conf_dir.mkdir(parents=True)
     (paths.conf_dir / "local.conf").write_text("defaults {\nuser_friendly_names yes\n}\n")
     live = snapshot({A: "mpatha"})
@@ -204,7 +204,7 @@ async def test_a_missing_map_is_created_only_on_paths_that_still_lead_to_its_lun
         return stale
 
     daemon = ScriptedDaemon(snapshot({}), states)
-    result = await MissingMaps(daemon, map_guard(daemon, stale_paths), None, "n1").create([A])
+    result = await MissingMaps(daemon, map_guard(daemon, stale_paths), None, (), "n1").create([A])
     assert (daemon.added, result) == (added, (bool(added), stale))
 
 

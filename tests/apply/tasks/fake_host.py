@@ -18,6 +18,7 @@ from apply.multipathd.map_states import MAP_STATES_COMMAND
 from apply.tasks.context import Outcome, TaskContext, TaskHost, TaskWithdrawn
 from apply.tasks.operations import OPERATIONS
 from apply.tasks.task import Operation, Task
+from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.vg_report import PVS_FIELDS
 
 MIB = 1 << 20
@@ -86,6 +87,7 @@ class FakeHost:
     agentless: tuple[str, ...] = ()
     other_disks: list[str] = field(default_factory=list)
     inspection_count: int = 0
+    activation: ActivationGuard = field(default_factory=ActivationGuard)
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
         self.table |= {name: FakeDisk(name, wwid, size, wwid, size) for name in names}
@@ -109,6 +111,7 @@ class FakeHost:
             udev=NoUdev(),
             programs=programs or self.lvm,
             inspect=unused,
+            activation=self.activation,
             report_other_disk=self.other_disks.append,
             storage_cfg=self.root / "etc/pve/storage.cfg",
         )

@@ -17,6 +17,7 @@ from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.task import Operation, Task
 from apply.volumes.vg_report import PVS_FIELDS
+from tests.apply.volumes.activation.peers import volume_row
 
 WWID, OTHER = (f"36001405{digit * 25}" for digit in "ab")
 GROUP_UUID, VOLUME_UUID = "G" * 32, "V" * 32
@@ -97,7 +98,7 @@ class InspectedHost:
     def inactive_volume(self) -> None:
         self.signatures = [{"type": "dos"}]
         self.physical_volume("dm-1", "P1")
-        self.reports["lvs"].append({"vg_uuid": GROUP_UUID, "vg_name": "my-vg", "lv_name": "vm-1", "lv_uuid": "I" * 32})
+        self.reports["lvs"].append(volume_row("my-vg/vm-1", vg_uuid=GROUP_UUID, lv_uuid="I" * 32))
         place = {"pe_start": "1048576", "vg_extent_size": "4194304", "pvseg_start": "2", "seg_start": "0"}
         self.reports["segments"].append({"pv_uuid": "P1", "vg_name": "my-vg", "lv_name": "vm-1", **place})
 
@@ -150,13 +151,15 @@ class InspectedHost:
             await asyncio.Event().wait()
         if argv[1] == "version":
             return ProgramOutput(0, "LVM version: 2.03.16(2)", "")
+        if argv[1] == "lvmconfig":
+            return ProgramOutput(5, "", "")
         rows = self.reports["segments" if "--segments" in argv else argv[1]]
         return ProgramOutput(0, json.dumps({"report": [{argv[1][:2]: rows}]}), "")
 
     @property
     def lvm_devices(self) -> set[str]:
         """The device lists of all LVM queries."""
-        return {call[call.index("--devices") + 1] for call in self.calls if call[0] == "lvm" and call[1] != "version"}
+        return {call[call.index("--devices") + 1] for call in self.calls if call[0] == "lvm" and call[1] not in ("version", "lvmconfig")}
 
 
 def codes(inspection: LunInspection, operation: Operation = Operation.RETIRE, **fields: Any) -> list[str]:

@@ -1,6 +1,5 @@
-"""The volumes that LVM may activate, and those that it has activated during a task."""
+"""The volumes that LVM has activated during a task."""
 
-import json
 from dataclasses import dataclass, field
 
 import pytest
@@ -16,17 +15,12 @@ from tests.apply.tasks.fake_host import MIB, UNUSED, FakeDisk, FakeHost
 pytestmark = pytest.mark.anyio
 
 WWID = "3600a"
-VOLUME = {"vg_name": "vms", "lv_name": "a", "vg_autoactivation": "enabled", "lv_autoactivation": "enabled"}
-VOLUME |= {"vg_tags": "", "lv_tags": "", "lv_skip_activation": ""}
-LIST = "activation/auto_activation_volume_list"
 
 
 @dataclass
 class Programs:
-    """LVM and systemd. A unit is running until all its `steps` were made, one at each query."""
+    """systemd. A unit is running until all its `steps` were made, one at each query."""
 
-    volume: dict = field(default_factory=dict)
-    settings: dict = field(default_factory=dict)
     steps: list = field(default_factory=list)
 
     async def has(self, name):
@@ -35,12 +29,8 @@ class Programs:
     async def run(self, *argv, seconds):
         if argv[0] == "cat":
             return await HostProgramRunner().run(*argv, seconds=seconds)
-        if argv[0] == "systemctl":
-            self.steps.pop(0)()
-            return ProgramOutput(0, f"lvm-activate-vms.service loaded {'active running' if self.steps else 'failed failed'} vgchange\n", "")
-        if argv[1] == "lvmconfig":
-            return ProgramOutput(0 if argv[2] in self.settings else 5, f"name={self.settings.get(argv[2])}\n", "")
-        return ProgramOutput(0, "LVM version: 2.03.16" if argv[1] == "version" else json.dumps({"report": [{"lv": [self.volume]}]}), "")
+        self.steps.pop(0)()
+        return ProgramOutput(0, f"lvm-activate-vms.service loaded {'active running' if self.steps else 'failed failed'} vgchange\n", "")
 
 
 @pytest.fixture
@@ -121,26 +111,6 @@ async def test_a_rescan_names_a_volume_on_a_new_path(host, stack):
     host.undiscovered = [FakeDisk("sdc", "3600c", MIB, "3600c", MIB, holders=("LVM-a",))]
     host.after["scan"] = lambda: stack("moved-data", "sdc")
     assert ": moved/data. " in (await host.run(Operation.RESCAN)).progress.notes[0]
-
-
-@pytest.mark.parametrize(
-    ("volume", "settings", "groups"),
-    [
-        ({}, {}, ["vms"]),
-        ({}, {LIST: '["root","vms"]'}, ["vms"]),
-        ({"vg_tags": "x,y"}, {LIST: '["@y"]'}, ["vms"]),
-        ({}, {LIST: '["root"]'}, []),
-        ({}, {"global/event_activation": "0"}, []),
-        ({"vg_autoactivation": ""}, {}, []),
-        ({"lv_autoactivation": ""}, {}, []),
-        ({"lv_skip_activation": "skip activation"}, {}, []),
-    ],
-)
-async def test_a_group_is_at_risk_until_lvm_has_activated_it_once(tmp_path, stack, volume, settings, groups):
-    programs = Programs(VOLUME | volume, settings)
-    assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == groups
-    (tmp_path / "run/lvm/vgs_online/vms").mkdir(parents=True)
-    assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == []
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,16 @@ from apply.tasks.entry import InvalidTask, creation_changes, parse_task, read_ta
 from apply.tasks.task import Operation, Task
 from gossip.sync.pipelined_push import may_be_early
 from scripts.golden.host.task_journal import OPERATION_RECORDS
-from scripts.golden.tasks import CONTENT_INSPECTIONS, HISTORY, INSPECTIONS, PROGRESS, RESIZE_INSPECTIONS, TASKS, USER_INSPECTIONS
+from scripts.golden.tasks import (
+    ACTIVATION_INSPECTIONS,
+    CONTENT_INSPECTIONS,
+    HISTORY,
+    INSPECTIONS,
+    PROGRESS,
+    RESIZE_INSPECTIONS,
+    TASKS,
+    USER_INSPECTIONS,
+)
 from store.health.cells import Cell
 from store.health.detail import read_detail
 from store.limits import limit
@@ -50,6 +59,7 @@ def test_the_golden_entries_are_read() -> None:
         ("history.cell", HISTORY),
         ("inspections.cell", INSPECTIONS),
         ("resize-inspections.cell", RESIZE_INSPECTIONS),
+        ("../activation-1/inspections.cell", ACTIVATION_INSPECTIONS),
         ("content-inspections.cell", CONTENT_INSPECTIONS),
         ("user-inspections.cell", USER_INSPECTIONS),
     ],

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from apply.cells.tasks import DiskUsers, LunInspection
+from apply.cells.tasks import Activation, DiskUsers, LunInspection
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import Answer, Identity
 from apply.tasks import inspect
@@ -25,6 +25,12 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> InspectedHost:
     return InspectedHost(tmp_path)
 
 
+async def test_the_inspection_predicts_which_volumes_an_event_would_activate(host: InspectedHost) -> None:
+    host.inactive_volume()
+    assert (await host.inspect()).activation == Activation(["my-vg/vm-1"], 0, ["my-vg"], [], [])
+    assert (await host.inspect(has_tools=False)).activation.unknown
+
+
 async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: InspectedHost) -> None:
     host.process(10, "multipathd", "sda")
     host.process(11, "(udev-worker)", "dm-0")
@@ -32,7 +38,7 @@ async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: I
     host.write("sys/fs/cgroup/system.slice/systemd-udevd.service/udev/cgroup.procs", "12")
     host.open_counts = lambda: {"dm-0": 2, "dm-1": 1}
     expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), usable_paths=("sda", "sdb"), contents={})
-    assert await host.inspect() == replace(expected, disk_users=DiskUsers(known=True))
+    assert await host.inspect() == replace(expected, disk_users=DiskUsers(known=True), activation=Activation())
     assert codes(expected) == []
 
 

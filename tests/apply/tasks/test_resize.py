@@ -12,6 +12,7 @@ from apply.tasks.context import TaskWithdrawn
 from store.failpoints import FAILPOINTS
 from tests.apply.tasks.fake_host import EXTENT, FakeHost
 from tests.apply.tasks.grown_lun import GROWTH, NEW, OLD, OTHER, SHARED, WWID, host_with_grown_lun, install_proxmox, resize
+from tests.apply.volumes.activation.peers import DANGER, DOUBT, guard_for
 
 pytestmark = pytest.mark.anyio
 
@@ -25,6 +26,17 @@ async def test_the_map_grows_under_one_hold_of_the_lock(host):
     state, progress = await resize(host)
     assert (state, progress.size_bytes, progress.message) == (StepState.DONE, NEW, "the map has grown from 64 MiB to 128 MiB")
     assert (host.changes, host.lock_count, host.lvm.resized) == (GROWTH, 1, [])
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+@pytest.mark.parametrize("activation", [DANGER, DOUBT])
+async def test_not_even_the_paths_grow_while_that_may_activate_a_pool(host, activation, read_only):
+    host.activation = guard_for(WWID, activation)
+    host.read_only = read_only
+    state, progress = await resize(host)
+    assert (state, progress.code, progress.commands, host.changes) == (StepState.WAITING, "resize-would-activate", (), [])
+    host.set_array_size(WWID, OLD)
+    assert (await resize(host)).state is StepState.DONE
 
 
 @pytest.mark.parametrize("path_down", [False, True])

@@ -11,6 +11,12 @@ DETAILS: Mapping[str, str] = {
     "used-name-lost": (
         "The check covers the guests of Proxmox VE and libvirt, fstab, crypttab, the units in /etc/systemd/system and the kernel's `root=`."
     ),
+    "would-activate-twice": (
+        "A rename, a new map, a resize and a reload make LVM activate a volume group, unless it has autoactivated that group on the node "
+        "already. The last report of a silent node counts. If LVM cannot be asked on a node, the change is accepted, and that node "
+        "postpones everything but a new map. A rescan, a login, a returning path and a rollback are never held. For a pool that is "
+        "active nowhere, only the first 8 LUNs of a change are checked."
+    ),
     "rename-waits": "A rename can also wait for a transient or a packaged unit, which the dry run does not show.",
     "ambiguous-name": (
         "A device name is resolved on the node that you ask. A change is rejected if another node uses that name for another LUN. "

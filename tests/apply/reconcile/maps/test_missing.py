@@ -28,7 +28,7 @@ async def host(old_host):
 
 
 async def test_only_the_map_with_an_obstacle_waits(host):
-    host.map_obstacles = {A: OBSTACLE, UNSEEN: OBSTACLE}
+    host.opened = {A: OBSTACLE, UNSEEN: OBSTACLE}
     preview = await host.preview(*LUNS)
     assert (preview.made, preview.append, [error.wwid for error in preview.deferred]) == ((B,), (B, UNSEEN), [A])
     for force, reconfigures in ((False, 1), (False, 0), (True, 0)):
@@ -37,14 +37,14 @@ async def test_only_the_map_with_an_obstacle_waits(host):
         assert (outcome.state, error.code, error.wwid) == (ApplyState.FAILED, "wwid-create-failed", A)
         assert OBSTACLE.reason in error.message and error.hint.startswith(OBSTACLE.step)
         assert (await host.names(), host.active, host.reconfigures) == ({B: "b"}, [B, UNSEEN], reconfigures)
-    host.map_obstacles = {}
+    host.opened = {}
     assert (await host.converge(*LUNS)).state is ApplyState.IN_SYNC
     assert await host.names() == {A: "a", B: "b"}
 
 
 async def test_an_existing_map_is_not_deferred_and_a_removed_one_is_not_added(host):
     await host.converge(*LUNS)
-    host.map_obstacles = {A: OBSTACLE}
+    host.opened = {A: OBSTACLE}
     assert (await host.converge(*LUNS, force=True)).state is ApplyState.IN_SYNC
     await host.client.ask("del map a")
     [error] = (await host.converge(*LUNS, force=True)).errors

@@ -19,9 +19,11 @@ from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
+from apply.volumes.activation.guard import ActivationGuard
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
+from tests.apply.volumes.activation.peers import DANGER, guard_for
 
 pytestmark = pytest.mark.anyio
 
@@ -44,6 +46,7 @@ class Host:
         self.asked: list[str] = []
         self.refuses = ""
         self.used = False
+        self.activation = ActivationGuard()
         self.sees()
 
     def sees(self, failed: Collection[str] = (), absent: Collection[str] = (), standby: Collection[str] = ()) -> None:
@@ -65,7 +68,11 @@ class Host:
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
         rendered = render_drop_ins(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
         self.agent = Reconciler(
-            self.paths, DaemonControl(self, DaemonTiming(5.0, 0.3, 0.005)), self.records, lambda: 1e6, host=ReconcileHost(in_use=self)
+            self.paths,
+            DaemonControl(self, DaemonTiming(5.0, 0.3, 0.005)),
+            self.records,
+            lambda: 1e6,
+            host=ReconcileHost(in_use=self, activation=self.activation),
         )
         return await self.agent.converge(
             DesiredState(str((luns, defaults)), rendered, model.enabled_wwids, True, empty=model.empty), force=force
@@ -116,6 +123,19 @@ async def running(host: Host) -> AsyncIterator[Host]:
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_a_reload_waits_while_it_would_activate_a_pool(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
+    host.sees(failed=["sdaa", "sdba"])
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    host.sees()
+    host.activation = guard_for(MANAGED, DANGER)
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == [f'reload map "{BOOT}"']
+    host.activation = ActivationGuard()
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == [f'reload map "{MANAGED}"']
 
 
 async def test_any_map_degraded_by_an_edit_is_repaired_after_recovery(host: Host) -> None:
