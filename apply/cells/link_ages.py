@@ -36,6 +36,8 @@ class LinkAge(Detail, frozen=True):
     seconds: float = 0.0
     new: bool | UnsetType = UNSET
     """True if that change was the first appearance of the link, so that it shows no outage."""
+    suspected: bool | UnsetType = UNSET
+    """True if that change was only a failure that multipathd counted for a whole map. It may have been on another link."""
 
 
 class LinkAges(Detail, frozen=True):

@@ -83,6 +83,7 @@ from scripts.golden.host.link_ages import (
     restart_files,
     return_time_files,
     stop_request_files,
+    suspected_link_files,
     trial_request_files,
 )
 from scripts.golden.host.map_settings import map_settings_files
@@ -190,6 +191,7 @@ def main(arguments: Sequence[str]) -> None:
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
             create_files(directory, {"stop_requests-1": stop_request_files, "link_order-1": link_order_files})
+            create_files(directory, {"suspected_links-1": suspected_link_files})
             create_files(directory, {"path_history-1": path_history_files})
             create_files(
                 directory,

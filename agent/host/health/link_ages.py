@@ -54,6 +54,8 @@ class LinkAgeTracker:
         """The links that have had a usable path."""
         self._new_links: set[tuple[str, str]] = set()
         """Those that have not changed since they appeared."""
+        self._suspected_links: set[tuple[str, str]] = set()
+        """Those whose last change is a failure of an unknown path of their map."""
         self._published: tuple[object, Cell] | None = None
         """The last cell, and the inputs that it was built from."""
 
@@ -86,7 +88,9 @@ class LinkAgeTracker:
         self._polled_at = now
         if cells is None:
             return
-        links = self._changed_links(cells)
+        changed, suspected = self._changed_links(cells)
+        links = changed | suspected
+        self._suspected_links = (self._suspected_links | suspected) - changed
         self._new_links = (self._new_links - links) | (links - self._links)
         self._links |= links
         self._cells = cells
@@ -110,7 +114,10 @@ class LinkAgeTracker:
         inputs = (self._observed_since, self._changed_at, self.requests.last, answered, simulated, returned)
         if self._published is None or self._published[0] != inputs:
             since = self._observed_since
-            changed = [LinkAge(*link, now - at, link in self._new_links or UNSET) for link, at in sorted(self._changed_at.items())]
+            changed = [
+                LinkAge(*link, now - at, link in self._new_links or UNSET, link in self._suspected_links or UNSET)
+                for link, at in sorted(self._changed_at.items())
+            ]
             last_change = max([since or 0.0, *self._changed_at.values()])
             others = 0.0 if since is None else now - since
             ages = LinkAges(changed, others, answered=answered, last_change=last_change, simulated=simulated, returned=returned or UNSET)
@@ -121,12 +128,16 @@ class LinkAgeTracker:
             self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
         return self._published[1]
 
-    def _changed_links(self, cells: Sequence[Cell]) -> set[tuple[str, str]]:
-        """Return the links that are new, or over which a path has failed or returned. A new LUN on a known link is no change."""
+    def _changed_links(self, cells: Sequence[Cell]) -> tuple[set[Ends], set[Ends]]:
+        """Return the links that are new or over which a path has failed or returned, and those for which that is only possible.
+
+        A new LUN on a known link is no change.
+        """
         updated = changed_by_identity(self._cells, cells)
         updated = [cell for cell in (cells if updated is None else updated) if cell.kind in KINDS_WITH_PATHS]
         previous = {cell.key: cell for cell in self._cells} if updated else {}
         changed: set[str] = set()
+        suspected: set[str] = set()
         usable: set[str] = set()
         for cell in updated:
             old = previous.get(cell.key)
@@ -136,8 +147,10 @@ class LinkAgeTracker:
             usable |= after[""]
             differences = {path for unit in before.keys() & after.keys() for path in before[unit] ^ after[unit]}
             failed_between_polls = old is not None and cell.measures.get("path_faults", 0) > old.measures.get("path_faults", inf)
-            changed |= differences or (after[""] if failed_between_polls else set())
-        return set(map(path_ends, changed)) | (set(map(path_ends, usable)) - self._links)
+            changed |= differences
+            if failed_between_polls and not differences:
+                suspected |= after[""]
+        return set(map(path_ends, changed)) | (set(map(path_ends, usable)) - self._links), set(map(path_ends, suspected))
 
 
 def _working_links(cells: Iterable[Cell]) -> set[Ends]:

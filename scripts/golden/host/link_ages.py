@@ -49,6 +49,14 @@ def link_order_files() -> Iterator[tuple[str, bytes]]:
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), EARLIER_AGES.to_plain()))
 
 
+SUSPECTED_AGES = LinkAges([LinkAge("fc:2", "fc:b", 4.0, suspected=True)], 3600.0, last_change=500.0)
+
+
+def suspected_link_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a node that has counted a failure of an unknown path."""
+    yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), SUSPECTED_AGES.to_plain()))
+
+
 _PAST = PathHistory(failures={"fc:2>b": (80.0, 90.0, 100.0)}, flapping_until={"fc:2>b": 700.0}, marginal_until={"fc:1>a": 650.0})
 PATH_HISTORY = SavedHistory(
     "boot-1",

@@ -251,9 +251,10 @@ class _Check:
                 self._warnings.add(f"a path of {{luns}} to {self._san.port_name(link.array_port)} loses large frames", node, group)
         proven = [(link, path) for link, path in counted if self._paths.exposure(link).dependence is Dependence.NO]
         self._assumes_fabrics |= _count_links(proven) < self._question.min_paths
+        waiting = [entry for entry, doubt in zip(remaining, doubts, strict=True) if doubt and self._paths.is_only_waiting(entry[0], doubt)]
         if is_affected and len(counted) < group.pattern.min_paths:
-            self._warnings.add(f"{{luns}} would keep only {amount(len(counted), 'path')}, which is below min-paths", node, group)
-        if is_affected and all(path.state is PathState.STANDBY for _, path in counted):
+            self._warnings.add(_few_paths(len(counted), len(waiting), group.pattern.min_paths), node, group)
+        if is_affected and all(path.state is PathState.STANDBY for _, path in (*counted, *waiting)):
             advice = ". Stop the gateway itself, and not just its network" if any(path.is_passive for _, path in counted) else ""
             self._warnings.add(f"{{luns}} would keep only standby paths, so the array must fail over{advice}", node, group)
         if is_affected and not group.pattern.queues:
@@ -264,6 +265,14 @@ def _unreachable(node: SanNode) -> Doubt:
     why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
     remedy = f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
     return Doubt(f"{node.name} is unreachable, {why}", remedy)
+
+
+def _few_paths(counted: int, waiting: int, min_paths: int) -> str:
+    """Return the template of the warning that fewer paths count than a LUN should have."""
+    kept = amount(counted + waiting, "path")
+    text = f"only {kept}, which is below min-paths" if counted + waiting < min_paths else kept
+    wait = f". The check still waits for {waiting} of them, because paths have just changed" if waiting else ""
+    return f"{{luns}} would keep {text}{wait}"
 
 
 def _has_only_standby_paths(alive: Collection[tuple[Link, SanPath]]) -> bool:

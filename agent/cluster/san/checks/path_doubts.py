@@ -69,6 +69,10 @@ class PathDoubts:
             return Doubt("one of its ports is unknown, so it may use a link that is down", _REPAIR)
         return self._recent_change(link) or self._endangered.get(link.array_port)
 
+    def is_only_waiting(self, link: Link, doubt: Doubt) -> bool:
+        """Return whether a path with this doubt works, and is distrusted only because of a recent change."""
+        return doubt == self._recent_change(link) and link.array_port not in self._endangered
+
     def _may_be_a_down_link(self, link: Link) -> bool:
         """Return whether a link has an unknown end, and its known ends fit a link of its node that is down."""
         if link.host_port and link.array_port:
@@ -88,6 +92,8 @@ class PathDoubts:
         ages, settle = self._question.ages.get(link.node), self._question.settle
         if ages is None:
             return None  # this is a doubt about the whole node
+        if ages.of(link) < settle and link in ages.suspected:
+            return Doubt(f"its node waits {settle:g} s after a path failure that it cannot assign to a link", WAIT)
         if ages.of(link) < settle:
             had_outage = link in ages.changed and link not in ages.new
             what = "a path on its link failed or returned" if had_outage else "its node began to observe it"

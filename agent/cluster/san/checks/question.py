@@ -23,12 +23,14 @@ class NodeAges(NamedTuple):
     """Lower bounds of the seconds since the links of one node last changed: of those in `changed`, and of all `others`.
 
     `detection` is the time that the node may need to notice that an idle path is dead. The `new` links have only appeared.
+    The `suspected` ones belong to a map of which an unknown path has failed.
     """
 
     others: float
     changed: Mapping[Link, float] = {}
     detection: float = inf
     new: Collection[Link] = ()
+    suspected: Collection[Link] = ()
 
     def of(self, link: Link) -> float:
         """Return the age of one link."""

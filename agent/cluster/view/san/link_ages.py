@@ -74,7 +74,8 @@ def node_ages(view: AgeInputs, name: str) -> NodeAges | None:
     latest = {Link(name, *ends): age for ends, age in ages_by_ends(report.changed, sources).items()}
     changed = {link: age.seconds + elapsed for link, age in latest.items()}
     new = {link for link, age in latest.items() if age.new}
-    return NodeAges(report.others + elapsed, changed, _detection_seconds(view.node_facts(name)), new)
+    suspected = {link for link, age in latest.items() if age.suspected}
+    return NodeAges(report.others + elapsed, changed, _detection_seconds(view.node_facts(name)), new, suspected)
 
 
 def recent_failures(view: AgeInputs, causes: Sequence[Cause]) -> frozenset[Link]:

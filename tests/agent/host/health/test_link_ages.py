@@ -9,7 +9,7 @@ import pytest
 from agent.host.health.link_ages import LinkAgeTracker
 from agent.host.health.link_order import LinkOrder
 from apply.cells.link_ages import MAX_CHANGED_LINKS, LinkAges
-from scripts.golden.host.link_ages import AGES, EARLIER_AGES, LINK_ORDER
+from scripts.golden.host.link_ages import AGES, EARLIER_AGES, LINK_ORDER, SUSPECTED_AGES
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, content_hash
 
 FIRST, SECOND = "fc:1>a", "fc:2>b"
@@ -51,6 +51,16 @@ def test_a_new_link_is_a_change() -> None:
 
 def test_a_failure_between_two_polls_restarts_all_links_of_the_map() -> None:
     assert ages([lun()], [lun(faults=1)]) == (10, {"fc:a": 0, "fc:b": 0})
+
+
+def test_a_link_is_only_suspected_until_its_own_path_changes() -> None:
+    tracker, suspected = LinkAgeTracker(40), []
+    for now, cell in enumerate([lun(), lun(faults=1), lun(second="failed", faults=2)]):
+        tracker.record_poll([cell], now)
+        suspected.append([link.array_port for link in tracker.cell({}, now, 0).read(LinkAges).changed if link.suspected])
+    assert suspected == [[], ["fc:a", "fc:b"], ["fc:a"]]
+    golden = Path(__file__).parents[3] / "data/golden/suspected_links-1/ages.cell"
+    assert msgspec.msgpack.decode(golden.read_bytes(), type=Cell).read(LinkAges) == SUSPECTED_AGES
 
 
 def test_a_namespace_that_becomes_accessible_is_a_change() -> None:

@@ -270,6 +270,18 @@ def test_a_path_must_have_settled() -> None:
     assert_unknown(ask(site, "C1", ages={"n2": back["n2"]._replace(new=set(back["n2"].changed))}), "began to observe it")
 
 
+def test_a_wait_blames_no_link_and_hides_no_path() -> None:
+    site = scenario()
+    first, second = link(site, "n2", "h1", "a0"), link(site, "n2", "h2", "b0")
+    both = NodeAges(3600, {first: 5, second: 5}, suspected={first, second})
+    assert_unknown(ask(site, "C1", ages={"n2": both}), "waits 60 s after a path failure that it cannot assign to a link")
+    [warning] = ask(site, "C1", ages={"n2": both._replace(changed={first: 5})}).warnings
+    assert "on n2 would keep 2 paths. The check still waits for 1 of them" in warning
+    site.set(PathState.SICK, node="n2", target="a0")
+    [warning] = ask(site, "C1", ages={"n2": both._replace(changed={first: 5})}).warnings
+    assert warning.endswith("on n2 would keep only 1 path, which is below min-paths")
+
+
 def test_a_port_that_another_node_has_just_lost_is_distrusted() -> None:
     site = scenario().remove(node="n2", target=("a1", "b0")).set(PathState.FAILED, node="n1", target="b1")
 
