@@ -82,6 +82,13 @@ class Situation:
         return msgspec.json.decode(fill_target(self.encoded, target), type=SituationFields) if target else self.fields
 
 
+class _Uses(msgspec.Struct, gc=False):
+    used_by: tuple[str, ...] = ()
+
+
+_USES_DECODER = msgspec.json.Decoder(_Uses)
+
+
 class Inventory:
     """A node's facts about one LUN. Create it with `shared_inventory`. To save memory, only the facts that tables need stay decoded."""
 
@@ -119,6 +126,13 @@ class Inventory:
     def fields(self) -> dict[str, Any]:
         """Decode the plain values."""
         return msgspec.json.decode(self.encoded, type=dict)
+
+    def uses(self) -> tuple[str, ...]:
+        """Decode `MapDetail.used_by`. It is empty if the users are unknown."""
+        try:
+            return _USES_DECODER.decode(self.encoded).used_by
+        except msgspec.ValidationError:
+            return ()
 
 
 class Devices(msgspec.Struct, frozen=True, gc=False):

@@ -442,6 +442,12 @@ FEW_ALERT_SENDERS = NODE_NOTE_CODES.info(
     "kein Knoten oder nur einer hat ein Benachrichtigungsziel",
     "Unless your monitoring runs `pathmesh check`, add the same `[alerts]` to the settings of at least two nodes, and restart their agents",
 )
+STORAGE_NOT_MONITORED = NODE_NOTE_CODES.info(
+    "storage-not-monitored",
+    "nodes have an iSCSI target or a shared volume group that is no storage",
+    "Knoten haben ein iSCSI-Target oder eine gemeinsame Volume-Group, die kein Storage ist",
+    "Run `pathmesh doctor` for the command that adds the storage",
+)
 SETTINGS_CHANGED = NODE_NOTE_CODES.info(
     "settings-changed",
     "the settings file has changed since the agent started",

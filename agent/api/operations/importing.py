@@ -14,6 +14,7 @@ from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
 from agent.edits.write_errors import EditRejected
 from agent.edits.writer import ExpectedDigests
 from agent.node import Node
+from agent.reports.own_node.unwatched_storages import unwatched_storages
 from agent.responses.writes import ImportJson
 from apply.config.effective_changes import LunSettingsChange, effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
@@ -68,6 +69,8 @@ async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
     written = await write.json(result)
     changed = await run_in_worker(lambda: [*_effect_notes(before, models(result.after, config.order), hosts)])
     notes = (*notes, *changed)
+    if not write.dry_run:  # the file itself may add storages and LUNs
+        notes = (*notes, *unwatched_storages(node.view))
     body: ImportJson = {
         **written,
         "format": kind.code,

@@ -14,6 +14,7 @@ from agent.cluster.view.time_format import approximate_duration
 from agent.node import Node
 from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from agent.reports.own_node.node_findings import list_names
+from agent.reports.own_node.unwatched_storages import unwatched_storages
 from agent.responses.service import DoctorFindingJson, DoctorJson
 from apply.config.login_portals import allow_portals_hint, login_portals
 from gossip.peers.failure_detector import PeerStatus
@@ -112,6 +113,7 @@ def recommendations(node: Node, of_files: Iterable[Finding]) -> list[Finding]:
         *_check_alert_senders(node),
         *_check_portal_approvals(node),
         *join_listener_advice(node),
+        *unwatched_storages(node.view),
     ]
     return [*_retired_paths(node), *advice]
 

@@ -8,9 +8,12 @@ from agent.cluster.diagnosis.impact.text import guest_label
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.responses.cells import GuestsJson
 from agent.responses.guests import RunningGuestJson
+from apply.cells.audit.current_mounts import CurrentMountFacts
+from apply.cells.audit.facts import read_facts
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
 from apply.cells.situations import split_cell
+from store.health.cells import AUDIT_FACTS
 from store.health.matrix import CellState
 
 
@@ -83,6 +86,30 @@ def guests_on(cells: ReportedCells, node: str) -> GuestsJson:
         "omitted": 0,
         "complete": cells.maps(node).complete and not luns_with_unlisted_guests(cells, node),
     }
+
+
+def uses_by_lun(cells: ReportedCells, node: str, luns: Collection[str] | None = None) -> dict[str, tuple[str, ...]]:
+    """Return the uses (see `apply.volumes.usage`) that a node last reported for its maps and namespaces, or for those among `luns`."""
+    maps = cells.maps(node).cells
+    uses = {wwid: maps[wwid].inventory.uses() for wwid in (maps if luns is None else luns) if wwid in maps}
+    for wwid, namespace in cells.namespaces(node).items():
+        if luns is None or wwid in luns:
+            uses[wwid] = split_cell(namespace).inventory.uses()
+    return uses
+
+
+def mounts_by_lun(cells: ReportedCells, node: str, luns: Collection[str] | None = None) -> dict[str, set[str]]:
+    """Return the mount points that a node last reported on its LUNs, or on those among `luns`. A LUN without any is absent."""
+    uses = [*uses_by_lun(cells, node, luns).items(), *((disk.wwid or disk.dev, disk.used_by) for disk in cells.direct_disks(node).disks)]
+    places = [(lun, use.removeprefix("mount:")) for lun, listed in uses for use in listed if use.startswith("mount:")]
+    # Only these facts show the file systems on logical volumes and other stacked devices.
+    facts = read_facts(cells.cell(node, AUDIT_FACTS, CurrentMountFacts.SUBJECT), CurrentMountFacts).facts or CurrentMountFacts()
+    places += [(lun, mount.target) for mount in facts.mounts if mount.target for lun, _ in mount.volumes]
+    mounts: dict[str, set[str]] = {}
+    for lun, place in places:
+        if luns is None or lun in luns:
+            mounts.setdefault(lun, set()).add(place)
+    return mounts
 
 
 def luns_with_unlisted_guests(cells: ReportedCells, node: str) -> set[str]:
