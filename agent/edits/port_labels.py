@@ -95,6 +95,9 @@ def _warnings(san: San, relabelled: San, ports: Collection[str]) -> Iterator[str
     for part in relabelled.parts:
         if part.kind is not PartKind.CONTROLLER or part.array_ports.isdisjoint(ports):
             continue
+        before = san.by_id[part.id].array_ports if part.id in san.by_id else set()
+        if others := sorted(map(san.port_name, part.array_ports.difference(ports, before))):
+            yield f"the other ports of this controller now belong to {part.title} too: {abbreviate_list(others, 4)}"
         if sum(not array.ports.isdisjoint(part.array_ports) for array in relabelled.arrays.without_controller_labels) > 1:
             yield f"{part.title} has ports that share no LUNs. If they are on different arrays, name each array with --array"
     for array in san.arrays.all():

@@ -20,6 +20,13 @@ class DownPeriodJson(TypedDict):
     end: str
 
 
+class IncidentMountJson(TypedDict):
+    """A mount point of a file system on an affected LUN."""
+
+    node: str
+    path: str
+
+
 class IncidentJson(TypedDict):
     """A cause, or a problem that no cause explains, from its start to its end. `end` is null while it lasts.
 
@@ -28,7 +35,7 @@ class IncidentJson(TypedDict):
     With the filter `guest`, `lun` or `node`, the severity, the times, `failures` and `fewest_paths` are those of the selection.
     `estimated` means that the record lacks the detail for that, so that the figures are those of the whole incident, with any gaps.
     `uncertain_match` means that it passed a filter only because its list of LUNs or guests is incomplete.
-    `down_periods` has the times of repeated failures, unless they are unknown or too many.
+    `down_periods` has the times of repeated failures, unless they are unknown or too many. `mounts` lists up to 32 mount points.
     """
 
     id: str
@@ -51,6 +58,7 @@ class IncidentJson(TypedDict):
     lun_count: int
     fewest_paths: int | None
     guests: GuestsJson
+    mounts: NotRequired[list[IncidentMountJson]]
 
 
 class UnobservedJson(TypedDict):

@@ -46,11 +46,12 @@ class MembersJson(TypedDict):
 
 
 class MaintenanceChangeJson(RecordedJson):
-    """The result of starting or ending a node's maintenance. A start lists the `guests` in the node's current report."""
+    """The result of starting or ending a node's maintenance. A start lists the node's current `guests` and its `mounts` on LUNs."""
 
     name: str
     maintenance: NodeMaintenanceJson | None
     guests: NotRequired[GuestsJson]
+    mounts: NotRequired[list[str]]
 
 
 class ObstacleJson(TypedDict):

@@ -6,12 +6,13 @@ from agent.responses.cells import GuestsJson
 
 
 class LossJson(TypedDict):
-    """A LUN that would have too few paths on one node. `guests` is null if they are unknown."""
+    """A LUN that would have too few paths on one node. `guests` is null if they are unknown. `mounts` are its mount points there."""
 
     lun: str
     name: str
     node: str
     guests: GuestsJson | None
+    mounts: NotRequired[list[str]]
 
 
 class UncheckedJson(TypedDict):

@@ -107,7 +107,7 @@ from scripts.golden.host.side_effects import side_effect_files
 from scripts.golden.host.storage_lock import autoactivation_files, storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
 from scripts.golden.host.usable import idle_files, io_cause_files, usable_files
-from scripts.golden.incidents import incident_files, incident_span_files
+from scripts.golden.incidents import incident_files, incident_mount_files, incident_span_files
 from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.tasks import activation_files, task_files
@@ -180,6 +180,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"alerts-1": alert_files, "alert_ports-1": alert_port_files, "alert_subjects-1": alert_subject_files})
         case ["incidents"] | ["incidents", _]:
             create_files(directory, {"incidents-1": incident_files, "incident_spans-1": incident_span_files})
+            create_files(directory, {"incident_mounts-1": incident_mount_files})
         case ["attachments"] | ["attachments", _]:
             create_files(directory, {"attachments-1": attachment_files, "namespace_attachments-1": namespace_attachment_files})
             create_files(directory, {"last_paths-1": last_path_files})

@@ -61,6 +61,20 @@ def golden_span_records() -> tuple[TrackerState, Incident, Gap]:
     return state, finished, Gap(START + 600, START + 660, GapReason.NODE_UNREACHABLE, "n2", ("102", "db1"))
 
 
+def golden_mount_records() -> tuple[TrackerState, Incident, Gap]:
+    """Return the contents of the archive that has mount points, a lasting term of a part, and a failure without a diagnosis."""
+    state, finished, gap = golden_records()
+    finished.mounts = [("n2", "/srv/db")]
+    finished.parts.add("controller#0123456789abcdef")
+    state.episodes[0].incident.lacks_diagnosis = True
+    return state, finished, gap
+
+
+def incident_mount_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of the file with mount points."""
+    yield FILE_NAME, _archive(*golden_mount_records())
+
+
 def incident_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of the file."""
     yield FILE_NAME, _archive(*golden_records())

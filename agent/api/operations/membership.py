@@ -9,7 +9,7 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, query_int, request_reason
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
 from agent.cluster.view.connectivity import connectivity_document, read_connectivity, with_own_failures
-from agent.cluster.view.queries.guests import guests_on
+from agent.cluster.view.queries.guests import guests_on, mounts_by_lun
 from agent.features.membership.admins import admin_names
 from agent.node import Node
 from agent.reports.node_readiness import readiness_json
@@ -114,6 +114,7 @@ async def put_maintenance(node: Node, request: Request) -> JsonResponse[Maintena
     has_report = name in node.view.fresh_nodes() and bool(node.view.entries(name))
     if body.on and has_report:
         answer["guests"] = guests_on(node.view, name)
+        answer["mounts"] = sorted(set().union(*mounts_by_lun(node.view, name).values()))
     return json_response(answer)
 
 

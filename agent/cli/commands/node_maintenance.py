@@ -12,7 +12,7 @@ from agent.cli.param_types import Duration, FlagWithValue
 from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, checked_client, expires_field, expires_option, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
-from store.errors import PathmeshError, UsageError
+from store.errors import PathmeshError, UsageError, abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.membership import MaintenanceChangeJson, ReadinessJson
@@ -68,6 +68,8 @@ def maintenance(console: Console, name: str, state: str, expires: float | None, 
     console.info(_outcome(answer, name, state, dry_run=write.dry_run))
     if (guests := answer.get("guests")) and guests["running"]:
         console.warn(f"still running on {name}: {describe_guests(guests, _MAX_SHOWN)}. Maintenance does not move or stop guests")
+    if mounts := answer.get("mounts"):
+        console.warn(f"still mounted on {name}: {abbreviate_list(mounts, _MAX_SHOWN)}. Maintenance does not unmount file systems")
 
 
 def _outcome(answer: "MaintenanceChangeJson", name: str, state: str, *, dry_run: bool) -> str:

@@ -123,6 +123,10 @@ class ClusterView(ReportedCells):
 
     # -- configuration ------------------------------------------------------------------------------------------------
 
+    def raw_edits(self) -> list[bytes]:
+        """Return the encoded edits that the history still has."""
+        return list(self._engine.replica.raw_edits())
+
     @property
     def config(self) -> ConfigView:
         """The current configuration."""

@@ -217,6 +217,7 @@ class Course:
         episode, incident = self._episode, self._episode.incident
         episode.minor &= fault.minor
         incident.is_error |= fault.is_error
+        incident.lacks_diagnosis |= fault.lacks_diagnosis
         if new_links := fault.links - episode.links:
             episode.links |= fault.links
             episode.grew_at = now

@@ -4,6 +4,7 @@ An event names neither its guests, nor the LUNs and nodes of a cause. These come
 """
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -15,6 +16,7 @@ from agent.features.incidents.model import GuestDisk, Incident
 from agent.features.incidents.query import Query, scan
 from agent.features.incidents.recorder import IncidentRecorder
 from store.document import WWID_PREFIX
+from store.replica.edits import decode_edit
 from store.threads import run_in_worker
 
 LEAD_SECONDS, TRAIL_SECONDS = 5.0, 60.0
@@ -41,10 +43,21 @@ class _Fields(msgspec.Struct):
 
     def concerns(self, luns: Iterable[str]) -> bool:
         """Return whether the event names one of these lower-case WWIDs, or stands for LUNs that it does not list."""
-        if self.kind in ("cells", "more") or self.more_keys or 0 < len(self.ids) < self.count:
-            return True
+        return self.kind in ("cells", "more") or bool(self.more_keys) or 0 < len(self.ids) < self.count or self.lists(luns)
+
+    def lists(self, luns: Iterable[str]) -> bool:
+        """Return whether the event names one of these lower-case WWIDs."""
         names = (self.wwid, self.id, self.key, *self.ids, *self.wwids, *self.keys)
         return not {name.removeprefix(WWID_PREFIX).lower() for name in names if name}.isdisjoint(luns)
+
+
+class _LunFields(msgspec.Struct):
+    """The fields that show a LUN's name at the time, and its first appearance."""
+
+    kind: str
+    wwid: str = ""
+    name: str = ""
+    before: str = ""
 
 
 class _Window(NamedTuple):
@@ -65,6 +78,10 @@ class EventFilter:
         self._filters = query.filters(recorder.view)
         self._windows: list[_Window] = []
         self._present_disks: list[GuestDisk] = []
+        self._lun_since = 0.0
+        """When the wanted LUN appeared, if the events show that."""
+        self._has_seen_lun = False
+        self._has_searched_names = False
         self._subsystems: dict[str, str] = {}
         """The NQN of each namespace, because events name only that."""
         self._links = {link for part in query.parts(recorder.view) for link in part.links} if query.part else set()
@@ -74,8 +91,26 @@ class EventFilter:
         in_range = tuple(event for event in events if self.query.since <= int(event.at) <= self.query.until)
         if not in_range or not self._filters:
             return in_range
+        if "lun" in self._filters:
+            await self._trace_lun(events)
         await self._refresh(min(event.at for event in in_range))
         return await run_in_worker(lambda: tuple(filter(self._matches, in_range)))
+
+    async def _trace_lun(self, events: Sequence[LoggedEvent]) -> None:
+        """Find the WWIDs of a name that no LUN has any more, and the time at which the wanted LUN appeared."""
+        logged = await run_in_worker(_lun_events, events)
+        terms = self._filters["lun"]
+        if len(terms) == 1 and not self._has_searched_names:  # the name did not resolve
+            self._has_searched_names = True
+            former = {fields.wwid for _, fields in logged if fields.name.lower() in terms}
+            former |= await run_in_worker(_former_owners, self._recorder.view.raw_edits(), self.query.lun)
+            terms = terms.union(map(str.lower, former))
+            self._filters = {**self._filters, "lun": terms}
+        for at, fields in logged:
+            if fields.kind == "lun" and fields.wwid.lower() in terms:
+                if fields.before == "unused" and not self._has_seen_lun:
+                    self._lun_since = at - LEAD_SECONDS
+                self._has_seen_lun = True
 
     async def _refresh(self, since: float) -> None:
         """Read the incidents that the events from this time on may belong to."""
@@ -93,6 +128,8 @@ class EventFilter:
             fields = msgspec.json.decode(event.body, type=_Fields)
         except msgspec.ValidationError:
             return True  # an event of another version may concern anything
+        if event.at < self._lun_since and not fields.lists(self._filters["lun"]):
+            return False
         windows = [window for window in self._windows if window.start <= event.at <= window.end]
         is_of_incident = any(fields.cause in window.parts for window in windows)
         if is_of_incident and fields.kind.startswith("cause-"):
@@ -128,3 +165,25 @@ class EventFilter:
     def _wanted(self, disks: Iterable[GuestDisk]) -> list[GuestDisk]:
         wanted = self._filters.get("guest")
         return [disk for disk in disks if disk.id in wanted or disk.name.lower() in wanted] if wanted else []
+
+
+def _lun_events(events: Iterable[LoggedEvent]) -> list[tuple[float, _LunFields]]:
+    """Return the time and the fields of each event about one LUN."""
+    decoded = []
+    for event in events:
+        with suppress(msgspec.ValidationError):
+            decoded.append((event.at, msgspec.json.decode(event.body, type=_LunFields)))
+    return [(at, fields) for at, fields in decoded if fields.wwid]
+
+
+def _former_owners(raw_edits: Iterable[bytes], alias: str) -> set[str]:
+    """Return the WWIDs to which one of these edits has given the alias."""
+    owners = set()
+    needle = alias.encode(errors="replace")
+    for raw in raw_edits:
+        if needle not in raw:  # saves decoding the whole history
+            continue
+        for key, options in decode_edit(raw).edit.changes.items():
+            if key.startswith(WWID_PREFIX) and options is not None and options.get("alias") == alias:
+                owners.add(key.removeprefix(WWID_PREFIX))
+    return owners

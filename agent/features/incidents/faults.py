@@ -37,6 +37,7 @@ class Fault(NamedTuple):
     minor: bool = False
     part_shares: Sequence[Share] = ()
     """The harm of a failed part, which differs from LUN to LUN."""
+    lacks_diagnosis: bool = False
 
     @property
     def resources(self) -> set[str]:

@@ -19,6 +19,8 @@ TRANSIENT_SECONDS = 2.0
 """A change that is superseded this quickly only shows the order in which the nodes' reports arrived."""
 ANY = "*"
 """The search term of an incomplete list, which may match any name."""
+MAX_MOUNTS = 32
+"""An incident keeps this many mount points. Unlike guests, they are stored again with each incident."""
 
 
 class Level(IntEnum):
@@ -134,6 +136,10 @@ class Incident(Struct):
     """The sentence that says why the paths were down, if all failures had this one reason. The steps contain every reason."""
     reason_code: str = ""
     """The code of that reason. It counts only together with the sentence."""
+    mounts: list[tuple[str, str]] = []
+    """The node and the mount point of the file systems on its LUNs, sorted."""
+    lacks_diagnosis: bool = False
+    """Whether a node in maintenance had the failure. The diagnosis omits such a node, so a failed part appears as its LUNs."""
 
     @property
     def end(self) -> float:
@@ -157,6 +163,10 @@ class Incident(Struct):
         """Add to the time for which a LUN's I/O has stopped."""
         before = self.stopped.get(lun, StoppedIo())
         self.stopped[lun] = StoppedIo(before.queued + queued, before.failed + failed)
+
+    def add_mounts(self, mounts: Iterable[tuple[str, str]]) -> None:
+        """Add mount points, each with its node, as far as they fit."""
+        self.mounts = sorted({*self.mounts, *mounts})[:MAX_MOUNTS]
 
     def anchored(self) -> "Incident":
         """Return the incident with the start that is shown and archived."""
@@ -216,7 +226,9 @@ def combined(first: Incident, second: Incident) -> Incident:
         omitted_steps=first.omitted_steps + second.omitted_steps,
         spans=None,
         spans_complete=first.spans_complete and second.spans_complete,
+        lacks_diagnosis=first.lacks_diagnosis or second.lacks_diagnosis,
     )
+    result.add_mounts(second.mounts)
     if first.spans is not None and second.spans is not None:
         result.spans = first.spans + copied(second.spans, list(second.luns), list(result.luns), delay)
     if not first.is_open:

@@ -23,11 +23,13 @@ from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind
 from agent.cluster.san.paths import PathState
 from agent.cluster.san.ports import normalize_port, port_name
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.guests import mounts_by_lun
 from agent.cluster.view.san.reasons import current_reasons
 from agent.features.incidents.faults import NO_LINKS, Fault, code_description, code_weight, links_of_down_paths, problem_fault
 from agent.features.incidents.guests import doubled_guests, guest_disks
 from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level
 from agent.features.incidents.part_faults import PartFaults, links_of_subject, not_working
+from agent.features.incidents.part_terms import lasting_terms
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from apply.health.nvme.luns import disk_cells
@@ -172,13 +174,15 @@ class Observation:
         return bool(resources & self._masked[node] or resources & self._recovering[node])
 
     def describe(self, incident: Incident, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
-        """Add the current names of these LUNs, and their guests on one node, to the incident. Return the result of `guest_disks`."""
+        """Add the current names of these LUNs, and their users on one node, to the incident. Return the result of `guest_disks`."""
         names = display_names(self._view)
         incident.luns.update({lun: names.short(lun) for lun in sorted(luns - incident.luns.keys())})
         # A doubled guest does not harm the other guests on its LUN.
         copies = doubled_guests(LunRows(self._rows), node, luns) if incident.headline.code == GUEST_RUNNING_TWICE else []
         disks, is_complete = (copies, True) if copies else guest_disks(self._view, node, luns)
         incident.guests.update(disks)
+        if not copies and not incident.headline.is_unreachable:
+            incident.add_mounts((node, place) for places in mounts_by_lun(self._view, node, luns).values() for place in places)
         omits_maps = self._view.node_facts(node).omits_maps
         incident.guests_complete &= is_complete and not omits_maps
         # A subsystem stands for the namespaces that its node does not list.
@@ -189,7 +193,7 @@ class Observation:
         """Yield the IDs and names of the parts that contain all of these links, or consist of them and were not `down_before`."""
         for part in self._san.parts:
             if links <= part.links or (part.links <= links and not part.links <= down_before):
-                yield part.id
+                yield from (part.id, *lasting_terms(part))
                 if part.kind in NAMED_KINDS:
                     yield from filter(None, (part.name, port_name(part.port), part.node and f"{part.node}/{part.name}"))
 
@@ -235,7 +239,7 @@ class Observation:
         used = {disk.lun for disk in disks}
         for code, stopped in ((maps.IO_HANGS, self.queued[node]), (maps.ALL_PATHS_FAILED, self.failed[node])):
             if luns := used & stopped:
-                yield problem_fault(ACCESS, Level.UNUSABLE, "lun", code, node, luns)
+                yield problem_fault(ACCESS, Level.UNUSABLE, "lun", code, node, luns)._replace(lacks_diagnosis=True)
 
     def _part_faults(self) -> list[Fault]:
         if not self._causes:

@@ -22,6 +22,7 @@ from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.change_words import change_in_words
 from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
 from agent.features.incidents.old_names import without_misleading_names
+from agent.features.incidents.part_terms import lasting_terms
 from agent.features.incidents.recorder import IncidentRecorder
 from agent.features.incidents.report import Lines, Totals, detail_json
 from agent.features.incidents.selection import Figures, Selection
@@ -54,7 +55,7 @@ class Query(NamedTuple):
             # An incident lists the namespaces of a subsystem.
             names["lun"] += [wwid for node in view.san().nodes.values() for wwid, nqn in node.subsystems.items() if nqn == self.lun]
         if self.part:
-            names["part"] += [part.id for part in self.parts(view)]
+            names["part"] += [term for part in self.parts(view) for term in (part.id, *lasting_terms(part))]
         if guest := guest_in_label(self.guest):
             names["guest"].append(guest)
         return {field: frozenset(name.lower() for name in given) for field, given in names.items() if given[0]}

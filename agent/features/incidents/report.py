@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.follow_up import follow_up
 from agent.features.incidents.model import ACCESS, SILENT, UNREACHABLE, Filters, GuestDisk, Incident, Level, Step, StoppedIo
+from agent.features.incidents.part_terms import term_of_subject
 from agent.features.incidents.selection import Figures, Selection
 from agent.features.incidents.spans import Interval, length
 from agent.responses.cells import GuestJson
@@ -100,6 +101,8 @@ class Lines:
             "fewest_paths": figures.fewest_paths,
             "guests": {"running": listed, "omitted": len(guests) - len(listed), "complete": incident.guests_complete},
         }
+        if incident.mounts:
+            line["mounts"] = [{"node": node, "path": path} for node, path in incident.mounts]
         has_pauses = figures.failures > 1 and len(figures.down) > 1
         if has_pauses and incident.spans_complete and len(figures.down) <= _LISTED_PERIODS:
             line["down_periods"] = [{"start": format_timestamp(start), "end": format_timestamp(end)} for start, end in figures.down]
@@ -164,11 +167,13 @@ class Totals:
         self.incomplete_guests = 0
         self._since, self._until = since, until
         self._totals: defaultdict[tuple[str, str], _Total] = defaultdict(_Total)
+        self._ids_by_term: dict[str, str] = {}
 
     def add(self, selection: Selection, figures: Figures) -> None:
         """Count an incident. Subjects keep the name of the incident that is added last."""
         incident = selection.incident
         subject, family = subject_of(incident), incident.headline.family
+        self._follow_rename(term_of_subject(incident), subject)
         is_old = incident.spans is None
         figures = figures._replace(estimated=True) if is_old else figures._replace(down=selection.subject_down())
         self._count(subject["kind"], subject["id"], subject["name"], incident, figures, is_outage=family in (ACCESS, SILENT))
@@ -178,6 +183,15 @@ class Totals:
         for guest, own in selection.by_guest():
             if own.overlaps(self._since, self._until):
                 self._count("guest", guest.key, guest.name, incident, own, is_outage=family == ACCESS)
+
+    def _follow_rename(self, term: str, subject: IncidentSubjectJson) -> None:
+        """Move the total of a part to its new ID, unless that has a total already."""
+        if not term:
+            return
+        former = (subject["kind"], self._ids_by_term.get(term, ""))
+        self._ids_by_term[term] = subject["id"]
+        if former in self._totals and (subject["kind"], subject["id"]) not in self._totals:
+            self._totals[subject["kind"], subject["id"]] = self._totals.pop(former)
 
     def _count(self, kind: str, key: str, name: str, incident: Incident, figures: Figures, *, is_outage: bool) -> None:
         """Add to one total. Unless the incident is an outage, such as that of a path, only stopped I/O is down time."""

@@ -43,7 +43,9 @@ class Selection:
         if not self._is_narrowed:
             return self.of_incident()
         if self._spans:
-            return self._of_spans(self._spans)
+            # As without a filter, the time in which only a precursor or a remainder was down does not count for the subject.
+            figures = self._of_spans(self._spans)
+            return figures._replace(down=self.subject_down() or figures.down)
         is_known = self.incident.spans is not None and self.incident.spans_complete
         return None if is_known else self._without_spans(estimated=True)
 

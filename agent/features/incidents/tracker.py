@@ -415,6 +415,8 @@ def _is_relapse(earlier: Incident, later: Incident) -> bool:
         return (first.id, first.alternative) == (second.id, second.alternative)
     if first.id or second.id:
         return first.id == second.id or first.id in second.suspects or second.id in first.suspects
+    if earlier.lacks_diagnosis or later.lacks_diagnosis:  # a dead LUN and a pulled cable would share that LUN
+        return first.level is second.level and (earlier.nodes, earlier.resources) == (later.nodes, later.resources)
     return first.level is second.level and not earlier.resources.isdisjoint(later.resources)
 
 

@@ -20,6 +20,7 @@ from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.guests import mounts_by_lun
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.san.link_ages import node_ages
 from agent.cluster.view.san.reasons import current_reasons
@@ -192,16 +193,19 @@ def _maintenance_state(view: ClusterView, san: San, part: Part) -> str:
 
 
 async def _losses_json(view: ClusterView, losses: Losses) -> list[LossJson]:
-    """Return the losses with running guests first, then sorted by node and name."""
+    """Return the losses with running guests or mounts first, then sorted by node and name."""
     name_of = cache(display_names(view).short)
     with_guests: list[LossJson] = []
     others: list[LossJson] = []
     for node, groups in sorted(losses.items()):
         lost = _lost_guests(view, node, groups)
+        mounts = mounts_by_lun(view, node, lost)
         for wwid in sorted(lost, key=name_of):
             guests = lost[wwid]
             entry: LossJson = {"lun": wwid, "name": name_of(wwid), "node": node, "guests": guests}
-            (with_guests if guests and guests["running"] else others).append(entry)
+            if wwid in mounts:
+                entry["mounts"] = sorted(mounts[wwid])
+            (with_guests if wwid in mounts or (guests and guests["running"]) else others).append(entry)
         await asyncio.sleep(0)
     return with_guests + others
 

@@ -21,6 +21,11 @@ export function showWriteWarnings({ body, unreplicated, shown }) {
   if (body.maintenance && body.guests?.running.length) {
     notice(t("write.guests-running", { node: body.name, guests: guestList(body.guests, MAX_GUESTS) }), { warning: true });
   }
+  if (body.maintenance && body.mounts?.length) {
+    const more = body.mounts.length - MAX_GUESTS;
+    const mounts = [...body.mounts.slice(0, MAX_GUESTS), ...(more > 0 ? [t("multipath.guests-more", { n: more })] : [])].join(", ");
+    notice(t("write.still-mounted", { node: body.name, mounts }), { warning: true });
+  }
 }
 
 const asFinding = (warning) => (typeof warning === "string" ? { message: warning } : warning);

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
+from agent.cluster.diagnosis.impact.text import with_mounts
 from store.errors import abbreviate_list, amount
 
 if TYPE_CHECKING:
@@ -91,6 +92,8 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
         "Fewest paths:": format_value(incident["fewest_paths"]),
         "Guests:": _guests(incident["guests"], most),
     }
+    if mounts := [f"{mount['path']} on {mount['node']}" for mount in incident.get("mounts", ())]:
+        facts["Mounts:"] = abbreviate_list(mounts, len(mounts) if verbose else _MAX_NAMES)
     yield from format_table(("", ""), facts.items(), color=False)
     if why := incident.get("hint") or incident.get("reason"):  # the next step begins with the reason
         yield from ("", printable_line(f"{why}."))
@@ -138,6 +141,7 @@ def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:
 
 def _row(incident: "IncidentJson") -> list[TableCell]:
     age = time.time() - datetime.fromisoformat(incident["start"]).timestamp()
+    mounts = sorted({mount["path"] for mount in incident.get("mounts", ())})
     return [
         incident["id"],
         _local(incident["start"], "%a %H:%M" if 0 <= age < _WEEKDAY_SECONDS else "%Y-%m-%d %H:%M"),
@@ -145,7 +149,7 @@ def _row(incident: "IncidentJson") -> list[TableCell]:
         ColouredCell(_what(incident), incident["severity"]),
         str(incident["lun_count"]),
         format_value(incident["fewest_paths"]),
-        FormattedValue(_guests(incident["guests"], 2), _guests(incident["guests"], _MAX_NAMES)),
+        FormattedValue(with_mounts(_guests(incident["guests"], 2), mounts, 2), _guests(incident["guests"], _MAX_NAMES)),
     ]
 
 

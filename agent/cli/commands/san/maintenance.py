@@ -10,7 +10,7 @@ from agent.cli.errors import ApiError
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable, printable_line
 from agent.cli.writes import WriteOptions, checked_client, expires_field, expires_option, is_interactive, write_options
-from agent.cluster.diagnosis.impact.text import describe_guests
+from agent.cluster.diagnosis.impact.text import describe_guests, with_mounts
 
 if TYPE_CHECKING:
     from agent.responses.ok_to_stop import OkToStopJson
@@ -89,7 +89,8 @@ def _show_check(console: Console, check: "OkToStopJson", part: str) -> None:
     losses = check["would_lose"]
     message = with_whole_commands(check["message"], part)
     details = [with_whole_commands(reason, part) for reason in check["reasons"] if reason != check["message"]]
-    details += [f"{loss['name']} on {loss['node']} (guests: {describe_guests(loss['guests'])})" for loss in losses[:_MAX_LISTED_LUNS]]
+    for loss in losses[:_MAX_LISTED_LUNS]:
+        details.append(f"{loss['name']} on {loss['node']} (guests: {with_mounts(describe_guests(loss['guests']), loss.get('mounts', ()))})")
     if len(losses) > _MAX_LISTED_LUNS:
         details.append(f"and {len(losses) - _MAX_LISTED_LUNS} more")
     details += [f"warning: {warning}" for warning in check["warnings"]]

@@ -15,7 +15,7 @@ from agent.cli.param_types import FOREVER, Duration, FlagWithValue
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from agent.cluster.diagnosis.impact.text import describe_guests
+from agent.cluster.diagnosis.impact.text import describe_guests, with_mounts
 from store.durations import parse_seconds
 
 if TYPE_CHECKING:
@@ -132,6 +132,8 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     lines = [f"{console.paint(word, role)}: {printable_line(body['message'])}"]
     lines += [f"  {printable_line(reason)}" for reason in body["reasons"] if reason != body["message"]]
     if rows:
+        for row, loss in zip(rows, body["would_lose"], strict=True):
+            row[-1] = with_mounts(row[-1], loss.get("mounts", ()))
         listed = rows if console.verbose else rows[:_MAX_ROWS]
         lines += ["", *console.wrapped_table(("LUN", "NODE", "GUESTS"), listed, indent="  ")]
         lines += [f"  and {len(rows) - len(listed)} more: add -v to list all"] if len(rows) > len(listed) else []

@@ -60,6 +60,11 @@ def describe_guests(guests: "GuestsJson | None", max_listed: int = 3) -> str:
     return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
 
 
+def with_mounts(guests: str, mounts: Sequence[str], max_listed: int = 3) -> str:
+    """Return a description of guests, followed by the mount points if there are any: `none; mounted at /srv/db`."""
+    return f"{guests}; mounted at {abbreviate_list(list(mounts), max_listed)}" if mounts else guests
+
+
 def guest_label(guest: "GuestJson") -> str:
     """Return a guest's name for display: `VM 104 (db1)`, `CT 220`, or `VM web` for libvirt."""
     kind = _TYPE_LABELS.get(guest["type"], "guest")

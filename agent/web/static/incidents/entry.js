@@ -68,6 +68,7 @@ function detailView(app, incident, listed) {
     [t("incidents.fewest"), listed.fewest_paths],
     [t("nav.nodes"), incident.nodes.join(", ")],
     [t("incidents.guests"), guestList(incident.guests)],
+    [t("incidents.mounts"), (incident.mounts ?? []).map(({ node, path }) => `${node}:${path}`).join(", ")],
     [t("san.column.luns"), lunNames.join(", ") + andMore(incident.lun_count - lunNames.length)],
   ].filter(([, value]) => value !== null && value !== "");
   return [

@@ -102,10 +102,10 @@ function explain({ answer, reasons = [], warnings = [], would_lose: losses = [],
   ];
 }
 
-/** Describe the nodes and guests that would lose one LUN. */
+/** Describe the nodes, guests and mount points that would lose one LUN. */
 function describeLoss(losses) {
   const [{ lun, name }] = losses;
-  const guests = losses.flatMap((loss) => loss.guests?.running ?? []).map(guestLabel);
+  const users = losses.flatMap((loss) => [...(loss.guests?.running ?? []).map(guestLabel), ...(loss.mounts ?? [])]);
   return h("li", {}, h("strong", {}, isolated(name || lun)), " ", isolated(t("search.on", { nodes: losses.map(({ node }) => node).sort(compare).join(", ") })),
-    guests.length > 0 && isolated(` · ${guests.join(", ")}`, { class: "muted" }));
+    users.length > 0 && isolated(` · ${users.join(", ")}`, { class: "muted" }));
 }

@@ -17,7 +17,7 @@ from agent.features.incidents.report import Totals
 from agent.features.incidents.selection import Selection
 from agent.features.incidents.spans import Span
 from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
-from scripts.golden.incidents import golden_records, golden_span_records, sample_incident
+from scripts.golden.incidents import golden_mount_records, golden_records, golden_span_records, sample_incident
 from store.errors import UnavailableError
 from store.limits import KIB, LIMITS
 
@@ -108,7 +108,10 @@ def test_no_period_ends_in_the_future():
     assert [period["end"] for period in periods] == ["1970-01-01T00:01:00Z"]
 
 
-@pytest.mark.parametrize(("name", "records"), [("incidents-1", golden_records), ("incident_spans-1", golden_span_records)])
+@pytest.mark.parametrize(
+    ("name", "records"),
+    [("incidents-1", golden_records), ("incident_spans-1", golden_span_records), ("incident_mounts-1", golden_mount_records)],
+)
 def test_the_golden_archive_is_read(tmp_path, name, records):
     shutil.copy(Path(__file__).parents[3] / "data/golden" / name / FILE_NAME, tmp_path)
     archive, (state, incident, gap) = Archive(tmp_path), records()
