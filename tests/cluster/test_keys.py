@@ -1,19 +1,15 @@
 """Key rotation, wrong keys and the loss of an admin, on real processes."""
 
-import asyncio
 import shutil
 import signal
-import time
 
 import pytest
 
-from agent.base.settings.file import load_settings
 from agent.base.statedir.key_change import read_key_change
 from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
-from scripts.cluster.seed_database import seed_database
 from store.failpoints import FAILPOINTS
 
 pytestmark = pytest.mark.slow
@@ -133,20 +129,16 @@ def test_a_majority_elects_an_admin_when_none_is_reachable(members):
     assert [(m["role"], m["state"]) for m in n3.get("/v1/members")["members"]][:2] == [("admin", "retired"), ("admin", "joined")]
 
 
-def test_the_survivor_of_two_founds_a_new_cluster_and_its_host_is_unchanged(members):
-    n1, n2 = members("editor", hosts=True).nodes
+def test_the_last_node_without_an_admin_founds_a_new_cluster_and_its_host_is_unchanged(members):
+    cluster = members("editor", "admin", hosts=True, relayed=True)
+    n1, n2, n3 = cluster.nodes
     n1.run("lun", "add", LUN_A, "--alias", "kept")
     wait_for("n2 has it in effect", lambda: n2.get(f"/v1/config/wwids/{LUN_A}") and n2.get("/v1/rollout")["done"], 60)
-    assert "the only admin node" in n1.run("leave", check=False).stderr
-    n1.stop()
-
-    async def leave_anyway():  # as after two admins have left at the same time
-        async with seed_database(load_settings(n1.directory / "pathmesh.toml"), time.time()) as seeder:
-            seeder.write({"n1": {"member/n1": {**seeder.replica.registers.value("member/n1"), "state": "left"}}})
-
-    asyncio.run(leave_anyway())
-    n1.start_agent()
-    wait_for("n2 knows", lambda: "cluster force-new" in n2.run("doctor", check=False).stdout, 30)
+    cluster.partition([n1, n2], [n3])  # each admin may leave, because it believes that the other one remains
+    n1.run("leave")
+    assert "no other node has confirmed" in n3.run("leave", "--timeout", "1", check=False).stderr
+    cluster.heal()
+    wait_for("n2 knows", lambda: "cluster force-new" in n2.run("doctor", check=False).stdout, 10)
     assert "has no admin node" in n2.run("token", "create", check=False).stderr
     assert "at least three" in n2.run("member", "vote", "n2", check=False).stderr
     assert n2.run("cluster", "anew", check=False).returncode, "its agent runs"
