@@ -110,7 +110,8 @@ def group_cell(
         missing = BaseVolumeGroupDetail(
             storage.type, name, luns[:_MAX_LISTED], sorted(remote_luns)[:_MAX_LISTED], _aliases(model, luns[:_MAX_LISTED])
         )
-        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain() | still_active, {}, wall)
+        lock = {"lock": lvm_state.locks[name].to_plain()} if name in lvm_state.locks else {}
+        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain() | still_active | lock, {}, wall)
     [group] = groups
     members = lvm_state.report.members(group)
     twins = find_twins(lvm_state, model, {device.uuid for device in members})

@@ -182,12 +182,14 @@ class LvmCache:
             self.state = replace(self.state, failure=error.code)
             return
         await self._read_autoactivation(report, shared)
-        locks = await self._locks(report, shared)
+        locks = await self._locks(report, shared, wanted)
         self.state = replace(self.state, locks=locks)
 
-    async def _locks(self, report: LvmReport, shared: Collection[str]) -> dict[str, StorageLock]:
+    async def _locks(self, report: LvmReport, shared: Collection[str], wanted: Collection[str]) -> dict[str, StorageLock]:
         """Return the locks of the groups that a hint may tell an admin to change, even if only another node has the problem."""
         names = {group.name for group in report.groups if group.name in shared and group.autoactivation}
+        # After a restore, this node may lack a group, or not know yet that it is shared. Hints would then assume Proxmox VE.
+        names |= {name for name in wanted if name and all(group.autoactivation for group in report.named(name))}
         names |= {device.group for device in report.devices if device.duplicate and device.group}
         return {name: await self._read_lock(name) for name in sorted(names)}
 

@@ -13,6 +13,8 @@ from agent.host.shared_state import HostState
 from agent.host.storage import lvm_cache, poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, may_block_io, refresh_polls
+from apply.cells.storage import VolumeGroupDetail
+from apply.cells.storage_lock import StorageLock
 from apply.config.login_portals import PortalPolicy
 from apply.host.run_command import HostProgramRunner
 from scripts.cluster.patience import patient
@@ -324,6 +326,16 @@ async def test_a_group_that_may_need_a_change_is_reported_with_its_lock(rig: Rig
     rig.dm(0, f"mpath-{A}", "pool")
     await until("the lock is reported", lambda: "vm" in rig.cells() and "lock" in rig.cells()["vm"].detail)
     assert list(rig.cells()["vm"].detail["lock"]["storages"]) == ["store"]
+
+
+@pytest.mark.parametrize("row", [{"vg_name": "another"}, {"vg_autoactivation": "enabled"}], ids=["missing", "not known to be shared"])
+async def test_a_host_without_proxmox_says_that_it_needs_no_lock(rig: Rig, row: dict[str, str]) -> None:
+    rig.members = frozenset({"n1"})
+    rig.configure(VM)
+    rig.reports(row)
+    rig.dm(0, f"mpath-{A}", "pool")
+    await until("LVM was asked", lambda: "vm" in rig.cells() and rig.cells()["vm"].state != "unknown")
+    assert rig.cells()["vm"].read(VolumeGroupDetail).lock == StorageLock(is_proxmox_host=False)
 
 
 async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -> None:
