@@ -67,13 +67,16 @@ class MapObserver:
     def history(self) -> SavedHistory:
         """Return the maps' part of the history to store."""
         sick = verdicts_to_save(self._sick_paths.records) if self._sick_paths is not None else {}
-        return SavedHistory(maps=histories_to_save(self._memory.holds), sick=sick)
+        other_disks = tuple(self._wrong_disks.other_disks) if self._wrong_disks is not None else ()
+        return SavedHistory(maps=histories_to_save(self._memory.holds), sick=sick, other_disks=other_disks)
 
     def resume(self, saved: SavedHistory) -> None:
         """Continue with the history of an earlier run. Call this before the first poll."""
         self._memory = PollState(holds=resumed_holds(saved.maps))
         if self._sick_paths is not None:
             self._sick_paths.resume(saved.sick)
+        if self._wrong_disks is not None:
+            self._wrong_disks.resume(saved.other_disks)
 
     def seconds_until_block_is_problem(self, now: float) -> float:
         """Return the time until the next deadline of a blocked path, or infinity."""
@@ -96,7 +99,7 @@ class MapObserver:
         topology = view.topology
         is_reliable = topology is not None and topology.complete and not topology.unreadable and is_fresh
         if topology is not None and is_reliable:
-            tracker.update(topology, view.lun_paths, view.now)
+            tracker.update(topology, view.lun_paths, view.now, view.interrupted)
         view = replace(view, wrong=tracker.wrong)
         derived = derive_map_cells(view, self._memory, baselines)
         if is_reliable:

@@ -24,6 +24,14 @@ class SharedHistory(Struct, frozen=True):
     history: PathHistory
 
 
+class OtherDiskPath(Struct, frozen=True):
+    """A path of the map of `wwid` that has answered as another disk. `instance` differs for a later device of the same name."""
+
+    wwid: str
+    dev: str
+    instance: int
+
+
 class SavedHistory(Struct, frozen=True):
     """The stored history. `sick` has the paths that are reported as slow or erring, by WWID and path identity."""
 
@@ -31,6 +39,7 @@ class SavedHistory(Struct, frozen=True):
     maps: tuple[SharedHistory, ...] = ()
     subsystems: tuple[SharedHistory, ...] = ()
     sick: Mapping[str, Mapping[str, PathRecord]] = {}
+    other_disks: tuple[OtherDiskPath, ...] = ()
 
     def in_boot(self, boot: str) -> "SavedHistory":
         """Return the history if it belongs to this boot, and otherwise an empty one."""

@@ -5,7 +5,8 @@ The kernel's cached WWID can be out of date in both directions, so the answer of
 | check of a path | entered when | the path leads to another disk |
 |--|--|--|
 | `NONE` | it joins a map, or answers with the map's WWID | no |
-| `WANTED` | a cached WWID in its map differs, a command has seen another disk, or the map lacks a path at startup | not known yet |
+| `HAS_FAILED` | it fails or returns to its map, and was not suspect; it is asked once it works | no, also while it is silent |
+| `WANTED` | a cached WWID in its map differs, another disk has answered, or the map lacks a path at startup | not known yet |
 | `UNANSWERED` | it is down, is silent, or cannot be asked | if its cached WWID differs |
 | `INCONCLUSIVE` | its answer cannot be compared with the map's WWID | if its cached WWID differs |
 | `OTHER_DISK` | it answers with the WWID of another disk | yes, until it answers with the map's WWID or leaves the map |
@@ -14,9 +15,11 @@ The kernel's cached WWID can be out of date in both directions, so the answer of
 
 A map's working paths are also asked if multipathd has dropped a path, and that device now has another WWID (`path-reassigned`). Each path
 is asked once, and has 8 seconds to answer. A path that is silent or leads to another disk is asked again after `ASK_AGAIN_SECONDS`.
+
+The kernel keeps its cached WWID when a failed path returns, so only the question finds a number that was reused during the failure.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -25,9 +28,11 @@ from operator import attrgetter
 
 from apply.health.classify import USABLE, classify_path
 from apply.health.disk_identity import proves_other_disk
+from apply.health.maps.failures import failed_since
 from apply.health.maps.inputs import WrongPaths
+from apply.health.saved_history import OtherDiskPath
 from apply.host.cached_identity import CachedIdentities
-from apply.multipathd.topology import LunPaths, Topology
+from apply.multipathd.topology import LunPaths, Map, Topology
 from store.codes.maps import PATH_REASSIGNED
 from store.health.cells import Cell
 
@@ -43,6 +48,7 @@ class Check(Enum):
     """The progress of asking a path which disk it leads to."""
 
     NONE = auto()
+    HAS_FAILED = auto()
     WANTED = auto()
     UNANSWERED = auto()
     INCONCLUSIVE = auto()
@@ -64,6 +70,9 @@ class TrackedPath:
     read_at: float = -inf
     check: Check = Check.NONE
     asked_at: float = -inf
+    """When the open or last question was planned. It is reset if an answer that is on its way would be out of date."""
+    was_silent: bool = False
+    """Whether the last question got no answer."""
 
     @property
     def leads_elsewhere(self) -> bool:
@@ -78,6 +87,11 @@ class PathAnswer:
     path: TrackedPath
     check: Check
     wwids: frozenset[str] = frozenset()
+
+    @property
+    def can_change_health(self) -> bool:
+        """Whether the answer is worth a poll of its own."""
+        return self.check is Check.OTHER_DISK or self.path.check is not Check.HAS_FAILED
 
 
 class WrongDiskTracker:
@@ -95,6 +109,11 @@ class WrongDiskTracker:
         self._questions: dict[tuple[str, str], TrackedPath] = {}
         self._answers: list[PathAnswer] = []
         self._is_first_review = True
+        self._maps: Mapping[str, Map] = {}
+        """The maps of the last update, by WWID."""
+        self._resumed: Collection[OtherDiskPath] = ()
+        self.other_disks: Collection[OtherDiskPath] = ()
+        """The paths that have answered as another disk. Nothing on the host would show that to a restarted agent."""
         self.wrong: Mapping[str, WrongPaths] = {}
         """The result of the last update, by WWID."""
 
@@ -106,19 +125,36 @@ class WrongDiskTracker:
         """Make the next update ask the paths of a map, because another disk has answered a command on one of them."""
         self._reported.add(wwid)
 
-    def take_questions(self) -> list[TrackedPath]:
-        """Return the paths to ask now. The caller must `answer` each of them."""
-        return [self._questions.pop(key) for key in list(self._questions)]
+    def resume(self, other_disks: Collection[OtherDiskPath]) -> None:
+        """Continue with the `other_disks` of an earlier run in this boot. Call this before the first update."""
+        self._resumed = other_disks
+        self.other_disks = other_disks
+
+    def take_questions(self, count: int) -> list[TrackedPath]:
+        """Return at most `count` paths to ask now. The caller must `answer` each of them.
+
+        Suspect paths come first, and silent ones last. Each map gets one question before any map gets its second.
+        """
+        per_map: Counter[str] = Counter()
+        ranks = {}
+        for key, path in self._questions.copy().items():
+            ranks[key] = (path.was_silent, path.check is Check.HAS_FAILED, per_map[path.wwid])
+            per_map[path.wwid] += 1
+        taken = [self._questions.pop(key, None) for key in sorted(ranks, key=ranks.__getitem__)[:count]]
+        return [path for path in taken if path is not None]
 
     def answer(self, answers: Iterable[PathAnswer]) -> None:
         """Pass answers to the next update."""
         self._answers.extend(answers)
 
-    def update(self, topology: Topology, lun_paths: Mapping[str, LunPaths], now: float) -> None:
-        """Update `wrong` from a current and complete list of the maps."""
-        self._follow_maps(topology)
+    def update(self, topology: Topology, lun_paths: Mapping[str, LunPaths], now: float, interrupted: Collection[str] = ()) -> None:
+        """Update `wrong` from a current and complete list of the maps. The kernel holds the I/O of the `interrupted` devices."""
+        returned = self._follow_maps(topology)
+        self._restore_other_disks()
         while self._answers:
             self._apply_answer(self._answers.pop(0))
+        self._note_failures(returned | failed_since(self._maps, topology.by_wwid, interrupted))
+        self._maps = topology.by_wwid
         suspects = self._read_cached_wwids(now) | self._find_reassigned(lun_paths)
         self._suspect(suspects | {self._reported.pop() for _ in range(len(self._reported))})
         doubtful = [path for path in self._paths.values() if path.reassigned or (path.in_map and path.check is not Check.NONE)]
@@ -129,9 +165,11 @@ class WrongDiskTracker:
         for wwid, paths in by_map.items():
             working = {path.dev for _, path in topology.by_wwid[wwid].paths() if classify_path(path)[0] in USABLE}
             for path in paths:
-                self._plan_question(path, now, works=path.dev in working)
-            wrong[wwid] = _summarize(paths, working)
+                self._plan_question(path, now, works=path.dev in working and path.dev not in interrupted)
+            if suspect := [path for path in paths if path.reassigned or path.check is not Check.HAS_FAILED]:
+                wrong[wwid] = _summarize(suspect, working)
         self.wrong = wrong
+        self.other_disks = [OtherDiskPath(path.wwid, path.dev, path.instance) for path in doubtful if path.check is Check.OTHER_DISK]
 
     def review(self, cells: Collection[Cell]) -> None:
         """Learn from the cells that were derived from the last update."""
@@ -146,12 +184,18 @@ class WrongDiskTracker:
         settled -= {path.wwid for path in self._paths.values() if path.in_map and path.check in (Check.WANTED, Check.UNANSWERED)}
         self._paths = {key: path for key, path in self._paths.items() if not (path.reassigned and path.wwid in settled)}
 
-    def _follow_maps(self, topology: Topology) -> None:
-        """Track the current paths of the maps, and their former paths for as long as both the device and the map exist."""
+    def _follow_maps(self, topology: Topology) -> set[str]:
+        """Track the current paths of the maps, and their former paths for as long as both the device and the map exist.
+
+        Return the former paths that are in their maps again.
+        """
+        returned = set()
         instances, maps = self._identities.instances(), topology.by_wwid
         members = {(mpath.uuid, path.dev) for mpath in topology.maps for group in mpath.path_groups for path in group.paths}
         for key, path in list(self._paths.items()):
             has_returned = key in members and not path.in_map
+            if has_returned:
+                returned.add(path.dev)
             if has_returned or instances.get(path.dev) != path.instance or path.wwid not in maps:
                 del self._paths[key]
             elif path.in_map and key not in members:
@@ -160,13 +204,44 @@ class WrongDiskTracker:
             # multipathd may still list a deleted device whose name now belongs to another disk.
             if dev in instances and self._identities.is_in_map(dev, maps[wwid].sysfs, wwid):
                 self._paths[wwid, dev] = TrackedPath(dev, instances[dev], wwid)
+        return returned
+
+    def _restore_other_disks(self) -> None:
+        for saved in self._resumed:
+            path = self._paths.get((saved.wwid, saved.dev))
+            if path is not None and path.instance == saved.instance:
+                path.check = Check.OTHER_DISK
+        self._resumed = ()
+
+    def _note_failures(self, devices: Collection[str]) -> None:
+        for path in self._paths.values() if devices else ():
+            is_scsi = path.dev.startswith("sd")
+            if path.dev not in devices or not path.in_map or not is_scsi:
+                continue
+            path.asked_at = -inf
+            path.was_silent = False
+            if path.check in (Check.NONE, Check.INCONCLUSIVE) and not path.leads_elsewhere:
+                path.check = Check.HAS_FAILED
 
     def _apply_answer(self, answer: PathAnswer) -> None:
         path, check = answer.path, answer.check
         if check is Check.OTHER_DISK and not self._is_proof(path, answer.wwids):
             check = Check.INCONCLUSIVE
-        if path.check is not Check.OTHER_DISK or check is Check.NONE:
+        is_outdated = path.asked_at == -inf
+        if is_outdated and check is not Check.OTHER_DISK:
+            return
+        path.was_silent = check is Check.UNANSWERED
+        if path.check is Check.HAS_FAILED:
+            self._apply_answer_after_failure(path, check)
+        elif path.check is not Check.OTHER_DISK or check is Check.NONE:
             path.check = check
+
+    def _apply_answer_after_failure(self, path: TrackedPath, check: Check) -> None:
+        if check is Check.OTHER_DISK:
+            path.check = check
+            self.report(path.wwid)  # the paths that have never failed may lead to that disk too
+        elif check is not Check.UNANSWERED:
+            path.check = Check.NONE
 
     def _read_cached_wwids(self, now: float) -> set[str]:
         """Read the kernel's WWIDs that are due. Return the maps in which a path has just begun to differ."""
@@ -202,6 +277,7 @@ class WrongDiskTracker:
         if not path.in_map or (path.check is Check.INCONCLUSIVE and not path.cached_other):
             return
         if not works:  # the question would only wait for its timeout
+            self._questions.pop((path.wwid, path.dev), None)
             path.check = Check.UNANSWERED if path.check is Check.WANTED else path.check
         elif now - path.asked_at >= ASK_AGAIN_SECONDS:
             path.asked_at = now

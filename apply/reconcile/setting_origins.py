@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from apply.cells.audit.failover import ArraySettings, Setting
+from apply.config import recheck_wwid
 from apply.health.maps.same_disk import array_name
 from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map, sanitize
 from apply.syntax.effective_value import NOT_SETTINGS, device_entries, device_key, same_value
@@ -90,7 +91,11 @@ class SettingOrigins:
             retry = Setting(retry.keyword, "queue", features.origin)
         vendor, product = map(array_name, mpath.device)
         has_entry = any(level.loaded.keys() - NOT_SETTINGS for level in levels if level.otherwise == BUILT_IN)
-        return ArraySettings(vendor, product, has_entry, (grouping, prio, detect_prio, failback, retry))
+        settings = [grouping, prio, detect_prio, failback, retry]
+        if any(path.dev.startswith("sd") for _, path in mpath.paths()):  # multipathd checks only SCSI disks again
+            recheck = self._select(recheck_wwid.KEYWORD, levels)
+            settings.append(Setting(recheck.keyword, recheck.value or "no", recheck.origin))
+        return ArraySettings(vendor, product, has_entry, tuple(settings))
 
     def place_of(self, wwid: str, array: _Array, keyword: str) -> Place | None:
         """Return the line that gives a LUN its value of a keyword, or None if no file does."""

@@ -79,6 +79,7 @@ from scripts.golden.host.link_ages import (
     acceptance_files,
     link_age_files,
     link_order_files,
+    other_disk_files,
     path_history_files,
     restart_files,
     return_time_files,
@@ -193,7 +194,7 @@ def main(arguments: Sequence[str]) -> None:
             )
             create_files(directory, {"stop_requests-1": stop_request_files, "link_order-1": link_order_files})
             create_files(directory, {"suspected_links-1": suspected_link_files})
-            create_files(directory, {"path_history-1": path_history_files})
+            create_files(directory, {"path_history-1": path_history_files, "other_disks-1": other_disk_files})
             create_files(
                 directory,
                 {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},

@@ -48,7 +48,8 @@ class MapLayout:
         for path in lun.paths:
             if path.phase is not Phase.SCANNED:
                 is_claimed = path.dev in in_map or (mpath is not None and not config.is_blacklisted(lun, path))
-                self._entries[f"run/udev/data/b{path.dev_t}"] = f"E:ID_SERIAL={lun.wwid}\nE:DM_MULTIPATH_DEVICE_PATH={is_claimed:d}\n"
+                properties = {**_scsi_id(lun), "DM_MULTIPATH_DEVICE_PATH": f"{is_claimed:d}"}
+                self._entries[f"run/udev/data/b{path.dev_t}"] = "".join(f"E:{name}={value}\n" for name, value in properties.items())
         if lun.users is not None and lun.users.direct:
             self._add_direct_users(lun, lun.users)
 
@@ -177,6 +178,19 @@ class MapLayout:
     def _open(self, dev: str, program: str, cgroup: str) -> None:
         self._open_counts[dev] += 1
         self._open_devices.setdefault((program, cgroup), []).append(dev)
+
+
+def _scsi_id(lun: LunSpec) -> dict[str, str]:
+    """Return the identifiers that udev imports from scsi_id. The first character of a WWID is the type of its designator."""
+    kind = lun.wwid[0]
+    designator = lun.wwid[1:]
+    properties = {"ID_SERIAL": lun.wwid}
+    if kind in "0123":
+        properties["ID_SERIAL_SHORT"] = designator
+    if kind == "3":
+        properties["ID_WWN"] = f"0x{designator[:16]}"
+        properties["ID_WWN_WITH_EXTENSION"] = f"0x{designator}"
+    return properties
 
 
 def _guest_process(guest: GuestSpec) -> tuple[str, str]:

@@ -12,7 +12,7 @@ from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, ident
 from agent.host.health.link_order import LinkOrder
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from apply.health.path_history import PathHistory
-from apply.health.saved_history import SavedHistory, SharedHistory
+from apply.health.saved_history import OtherDiskPath, SavedHistory, SharedHistory
 from apply.health.sick.detector import Errors, Latency, PathRecord
 from store.health.cells import Cell
 
@@ -69,6 +69,14 @@ PATH_HISTORY = SavedHistory(
 def path_history_files() -> Iterator[tuple[str, bytes]]:
     """Yield the record of a node with flapping, formerly marginal, slow and erring paths."""
     yield "paths.json", msgspec.json.encode(PATH_HISTORY)
+
+
+OTHER_DISKS = SavedHistory("boot-1", other_disks=(OtherDiskPath("3600a", "sdc", 41_207),))
+
+
+def other_disk_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record of a node with a path that has answered as another disk."""
+    yield "paths.json", msgspec.json.encode(OTHER_DISKS)
 
 
 def restart_files() -> Iterator[tuple[str, bytes]]:

@@ -9,7 +9,7 @@ from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.path_history import FLAP_SECONDS, PathHistory
 from apply.health.saved_history import SavedHistory, histories_to_save, resumed_holds, verdicts_to_save
 from apply.health.sick.detector import Errors, ErrorWindow, Latency, PathRecord
-from scripts.golden.host.link_ages import PATH_HISTORY
+from scripts.golden.host.link_ages import OTHER_DISKS, PATH_HISTORY
 from store.health.cells import MULTIPATH_MAP, Cell
 
 FLAPPED = PathHistory(frozenset("ab"), failures={"a": (80.0, 90.0, 100.0)}, flapping_until={"a": 100 + FLAP_SECONDS})
@@ -53,6 +53,7 @@ def test_only_verdicts_are_stored_and_further_evidence_rarely_changes_them():
     assert saved(121) == saved(179) == {"lun": {"a": PathRecord(Latency(True, 0, 120)), "b": PathRecord(errors=Errors(True, (), 120))}}
 
 
-def test_the_golden_record_is_read():
-    golden = Path(__file__).parents[2] / "data/golden/path_history-1/paths.json"
-    assert msgspec.json.decode(golden.read_bytes(), type=SavedHistory) == PATH_HISTORY
+@pytest.mark.parametrize(("name", "history"), [("path_history-1", PATH_HISTORY), ("other_disks-1", OTHER_DISKS)])
+def test_the_golden_record_is_read(name, history):
+    golden = Path(__file__).parents[2] / "data/golden" / name / "paths.json"
+    assert msgspec.json.decode(golden.read_bytes(), type=SavedHistory) == history

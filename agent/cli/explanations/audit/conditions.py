@@ -243,7 +243,8 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "removed line counts as built in or default meanwhile. The audit notes different priorities with `failback manual`, and "
         "`detect_prio` on a Pure FlashArray, whose paths can then stay non-optimized after a firmware upgrade. Since 0.9.8, "
         "multipath-tools sets `detect_prio no` and `prio alua` for that model. With `-v`, the audit also notes "
-        "a model that no `device` section matches."
+        "a model that no `device` section matches. For SCSI disks, it notes where `recheck_wwid` is off, which is multipathd's default. "
+        "Run `pathmesh defaults set recheck-wwid=yes`, or in monitor mode set `recheck_wwid yes` in the host's multipath.conf."
     ),
     "mtu-differs": ("An interface is compared with most of those that lead to the same portal. MTUs from 9000 upwards count as equal."),
     "io-failing": (

@@ -111,7 +111,8 @@ DETAILS: Mapping[str, str] = {
     ),
     "wrong-disk": (
         "Each node compares the kernel's WWID of each path with that of its map, after an event of the device and at least every three "
-        "minutes. If a path is suspect, the node sends a SCSI INQUIRY to the map's working paths, also in monitor mode. It asks again "
+        "minutes. If a path is suspect, the node sends a SCSI INQUIRY to the map's working paths, also in monitor mode. It also asks "
+        "each path that works again after a failure, at most 32 per second. Only `recheck_wwid` stops the writes meanwhile. It asks again "
         "every 30 seconds, so the error ends when you restore the mapping. Without an answer, the kernel's WWID decides. Another notation "
         "or type of WWID, a WWID that udev assigns, and NVMe paths cause no error."
     ),

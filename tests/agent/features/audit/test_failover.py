@@ -28,7 +28,7 @@ from tests.apply.host.iscsi_tree import TARGET, IscsiTree
 BY_CODE = {check.code: check for check in CHECKS}
 SLOW, TIMES, SIZES, SETTINGS = "slow-failover", "outage-tolerance", "requests-too-large", "array-settings"
 NQN = "nqn.2001-05.com.example:a"
-DEFAULTS = "defaults {\npolling_interval 5\n}\n"
+DEFAULTS = "defaults {\npolling_interval 5\nrecheck_wwid yes\n}\n"
 
 
 class Host(IscsiTree):
@@ -286,6 +286,23 @@ def test_only_unusual_settings_are_shown_without_verbose(tmp_path, setting, word
     host.loaded += device("detect_prio no", "failback immediate", model=host.map.device) + device(setting, model=host.map.device)
     notes = [*host.results(SETTINGS, Note), *host.results(TIMES, Note)]
     assert [note.text[: len(words)] for note in notes if not isinstance(note, DetailNote)] == ([words] if words else [])
+
+
+@pytest.mark.parametrize(
+    ("loaded", "is_off"),
+    [
+        (DEFAULTS, False),
+        (DEFAULTS.replace("recheck_wwid yes", "recheck_wwid no"), True),
+        (DEFAULTS.replace("recheck_wwid yes", ""), True),
+        (DEFAULTS + "overrides {\nrecheck_wwid no\n}\n", True),
+    ],
+)
+def test_it_is_a_note_and_no_warning_that_recheck_wwid_is_off(tmp_path, loaded, is_off):
+    host = Host(tmp_path)
+    host.loaded = loaded
+    shown = [note.text for note in host.results(SETTINGS, Note) if not isinstance(note, DetailNote)]
+    assert any(text.startswith("recheck_wwid is off") for text in shown) == is_off
+    assert host.verdict(SETTINGS) == {Examined}
 
 
 def test_a_lun_that_multipathd_ignores_is_named_unless_the_kernel_has_its_map(tmp_path):

@@ -1,12 +1,15 @@
 """Maps that lead to another disk, from the files in sysfs and the answers of the devices to the cell."""
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
-from agent.host.health.path_questions import PathQuestions
+from agent.host.health import path_questions
+from agent.host.health.path_questions import PAUSE_SECONDS, PathQuestions
 from apply.health import wrong_disks
 from apply.health.baseline import Baseline
 from apply.health.maps.derive import PollState, derive_map_cells
@@ -15,8 +18,10 @@ from apply.host.cached_identity import CachedIdentities
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import parse_paths
+from store.codes.storages import STORAGE_TOOLS_OFF
 from store.errors import UnavailableError
 from store.health.cells import Cell
+from tests.agent.cluster.san.setups.virtual_time import virtual_loop
 from tests.apply.health.maps.views import W, a_map, cell, fc, view
 
 pytestmark = pytest.mark.anyio
@@ -41,6 +46,9 @@ class Host:
         self.asked: list[str] = []
         self.error: Exception | None = None
         self.listing = ""
+        self.faults = 0
+        self.interrupted: set[str] = set()
+        self.polls_requested = 0
         self.now = 0.0
         self.baselines: Any = {}
         self.restart()
@@ -49,7 +57,16 @@ class Host:
         devices: Any = self
         self.memory = PollState()
         self.tracker = WrongDiskTracker(CachedIdentities(Sysfs(self.root / "sys")))
-        self.questions = PathQuestions(self.tracker, lambda: devices, lambda: None)
+        self.questions = PathQuestions(self.tracker, lambda: devices, self._request_poll)
+
+    def _request_poll(self) -> None:
+        self.polls_requested += 1
+
+    def fail_and_return(self, *devs: str) -> None:
+        self.paths |= {dev: fc(dev, dm_st="failed", chk_st="faulty") for dev in devs}
+        self.faults += len(devs)
+        self.poll()
+        self.paths |= {dev: fc(dev) for dev in devs}
 
     def write(self, name: str, text: str) -> None:
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -77,8 +94,8 @@ class Host:
 
     def poll(self) -> Cell:
         self.now += 1
-        maps, listed = [a_map(*self.paths.values())], parse_paths(self.listing)
-        self.tracker.update(view(maps).topology, listed, self.now)
+        maps, listed = [replace(a_map(*self.paths.values()), path_faults=self.faults)], parse_paths(self.listing)
+        self.tracker.update(view(maps).topology, listed, self.now, self.interrupted)
         derived = derive_map_cells(view(maps, self.now, wrong=self.tracker.wrong, lun_paths=listed), self.memory, self.baselines)
         self.memory, self.baselines = derived.memory, derived.baselines
         self.tracker.review(derived.cells)
@@ -222,3 +239,110 @@ async def test_the_size_of_the_other_disk_is_neither_reported_nor_remembered(hos
     host.reuse_number("sda", "sdb")
     host.listing = sizes("128M")
     assert (await host.settle()).reasons == ("wrong-disk",) and host.baselines[W].disk == before
+
+
+@pytest.mark.parametrize("failure", ["seen", "counted", "counted after a reset", "blocked", "dropped", "before the start"])
+async def test_a_path_that_returns_on_another_disk_is_an_error(host: Host, failure: str) -> None:
+    if failure == "seen":
+        host.paths["sda"] = fc("sda", dm_st="failed", chk_st="faulty")
+    elif failure == "blocked":
+        host.interrupted = {"sda"}
+    elif failure == "dropped":
+        del host.paths["sda"]
+    elif failure == "counted after a reset":
+        host.faults = 5
+    await host.settle()
+    assert not host.asked or failure == "counted after a reset"
+    host.reuse_number()
+    host.paths["sda"] = fc("sda")
+    host.interrupted = set()
+    host.faults = 0 if failure in ("seen", "blocked", "dropped") else 1
+    if failure == "before the start":
+        host.restart()
+    wrong = await host.settle()
+    assert "wrong-disk" in wrong.reasons and wrong.detail["wrong_devices"] == ["sda", "sdb"] and host.polls_requested
+
+
+async def test_a_path_that_returns_on_its_disk_is_asked_once_and_costs_no_poll(host: Host) -> None:
+    host.fail_and_return("sda")
+    assert host.poll().detail["flags"] == []
+    await host.settle()
+    assert (await host.settle(REREAD_SECONDS)).state == "healthy"
+    assert (host.asked, host.polls_requested) == (["sda"], 0)
+
+
+async def test_a_silent_path_that_has_returned_is_no_error_and_is_asked_again(host: Host) -> None:
+    host.cache("sda", OTHER)  # out of date, as the path has confirmed
+    await host.settle()
+    host.fail_and_return("sda")
+    host.array["sda"] = None
+    await host.settle()
+    silent = await host.settle(ASK_AGAIN_SECONDS)
+    assert (silent.state, silent.detail["flags"]) == ("healthy", [])
+    host.array["sda"] = OTHER
+    assert (await host.settle(ASK_AGAIN_SECONDS)).detail["wrong_devices"] == ["sda"]
+
+
+async def test_an_answer_from_before_a_failure_does_not_count(host: Host) -> None:
+    host.fail_and_return("sda")
+    host.poll()
+    [path] = host.tracker.take_questions(1)
+    host.interrupted = {"sda"}
+    host.poll()
+    host.interrupted = set()
+    host.tracker.answer([wrong_disks.PathAnswer(path, wrong_disks.Check.NONE)])
+    host.reuse_number()
+    assert "wrong-disk" in (await host.settle()).reasons
+
+
+@pytest.mark.parametrize("is_same_device", [True, False])
+async def test_a_restarted_agent_reports_the_other_disk_in_its_first_poll(host: Host, is_same_device: bool) -> None:
+    host.fail_and_return("sda")
+    host.array["sda"] = OTHER
+    await host.settle()
+    saved = [path if is_same_device else replace(path, instance=-1) for path in host.tracker.other_disks]
+    host.faults = 0
+    host.restart()
+    host.tracker.resume(saved)
+    assert ("wrong-disk" in host.poll().reasons) == is_same_device
+    host.array["sda"] = W
+    assert "wrong-disk" not in (await host.settle()).reasons and not host.tracker.other_disks
+
+
+async def test_a_host_that_may_not_ask_its_disks_tries_only_once(host: Host) -> None:
+    host.error = UnavailableError("off", code=STORAGE_TOOLS_OFF)
+    host.fail_and_return("sda")
+    await host.settle()
+    host.error = None
+    assert (await host.settle(ASK_AGAIN_SECONDS)).state == "healthy" and not host.asked
+
+
+async def test_a_silent_path_does_not_hold_up_the_others(host: Host) -> None:
+    host.array["sda"] = None
+    host.fail_and_return("sda")
+    await host.settle()
+    host.now += ASK_AGAIN_SECONDS
+    host.fail_and_return("sdb")
+    host.poll()
+    assert [path.dev for path in host.tracker.take_questions(2)] == ["sdb", "sda"]
+
+
+def test_the_paths_of_a_returning_fabric_are_asked_at_a_bounded_rate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(path_questions, "QUESTIONS_AT_ONCE", 1)
+    host = Host(tmp_path)
+    host.fail_and_return("sda", "sdb")
+    host.poll()
+
+    async def count_questions() -> list[int]:
+        asking = asyncio.create_task(host.questions.run())
+        counts = []
+        for _ in range(2):
+            host.questions.wake()
+            await asyncio.sleep(0.4 * PAUSE_SECONDS)
+            counts.append(len(host.asked))
+        await asyncio.sleep(PAUSE_SECONDS)
+        asking.cancel()
+        return [*counts, len(host.asked)]
+
+    with virtual_loop() as loop:
+        assert loop.run_until_complete(count_questions()) == [1, 1, 2]

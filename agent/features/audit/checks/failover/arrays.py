@@ -7,10 +7,13 @@ from agent.features.audit.checks.peers.compare import up_priorities
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.failover import ArraySettings
+from apply.config import recheck_wwid
 
 _PURE = ("PURE", "FlashArray")
 """The one exception. multipath-tools has turned `detect_prio` off for this model since 0.9.8 (commit ca62dfa2, January 2024)."""
 _PURE_NOTE = "detect_prio is on, so a firmware upgrade can leave paths non-optimized"
+_RECHECK_NOTE = "recheck_wwid is off, so a path that returns can send writes to another disk that has got the LUN's number"
 
 
 def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
@@ -37,6 +40,8 @@ def array_settings(evidence: AuditEvidence) -> Iterator[Result]:
     checked, gaps = checkable_groups(evidence)
     yield from gaps
     for node, _, group, luns in checked:
+        if group.array is not None and _skips_recheck(group.array):
+            yield Note(node, _RECHECK_NOTE, luns)
         if group.array is None or not group.has_failover:
             continue
         array, cells = group.array, evidence.cells.maps(node).cells
@@ -49,3 +54,7 @@ def array_settings(evidence: AuditEvidence) -> Iterator[Result]:
             yield Note(node, _PURE_NOTE, luns)
         if values.get("failback") == "manual" and (uneven := [wwid for wwid in luns if len(up_priorities(cells[wwid].situation)) > 1]):
             yield Note(node, "failback is manual, so I/O stays on the paths of lower priority after a failure has ended", uneven)
+
+
+def _skips_recheck(array: ArraySettings) -> bool:
+    return any(setting.keyword == recheck_wwid.KEYWORD and setting.value == "no" for setting in array.settings)
