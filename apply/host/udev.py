@@ -12,17 +12,21 @@ If the event fails, the apply reports `udev-not-told`, and the next apply tries 
 
 import contextlib
 import re
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from pathlib import Path
 from typing import Protocol
 
 import structlog
 
 from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 TRIGGER_SECONDS = 10.0
 UDEV_SETTLE_SECONDS = 5
 """How long to wait for udev. Its queue may never empty while a LUN is unreachable."""
+LINK_SECONDS = 30
+"""How long to wait for the links of maps while udev is busy. The next apply waits as long."""
 TRIGGER_BATCH_SIZE = 500
 """The number of devices per `udevadm` call. The command line has room for somewhat more, and each device takes time."""
 _ARGV = ("udevadm", "trigger", "--action=change", "--subsystem-match=block")
@@ -37,6 +41,9 @@ class UdevNotifier(Protocol):
 
     async def settle(self) -> None:
         """Wait briefly until udev has processed its pending events, and so has closed the devices that it probes."""
+
+    async def wait_for_links(self, links: Mapping[Path, str]) -> None:
+        """Wait until each link leads to its device (`dm-N`), udev has nothing left to do, or `LINK_SECONDS` have passed."""
 
 
 log = structlog.get_logger("host")
@@ -74,6 +81,17 @@ class Udev:
         with contextlib.suppress(UnavailableError):
             await self._programs.run("udevadm", "settle", f"--timeout={UDEV_SETTLE_SECONDS}", seconds=TRIGGER_SECONDS)
 
+    async def wait_for_links(self, links: Mapping[Path, str]) -> None:
+        """Wait a second at a time, because the event of an unreachable LUN keeps the queue filled long after the links exist."""
+        with contextlib.suppress(UnavailableError):
+            for _ in range(LINK_SECONDS):
+                if await run_in_thread(_have_links, links):
+                    return
+                settled = await self._programs.run("udevadm", "settle", "--timeout=1", seconds=TRIGGER_SECONDS)
+                if settled.status == 0:
+                    return
+            log.warning("udev has not created the links of all maps in time", seconds=LINK_SECONDS)
+
     async def _trigger(self, names: list[str]) -> str:
         """Trigger the devices by name match. If they were passed as arguments, one missing device would make the whole call fail."""
         matches = (f"--sysname-match={name}" for name in names)
@@ -84,6 +102,11 @@ class Udev:
         return f"udevadm: {output.error_summary}" if output.status else ""
 
 
+def _have_links(links: Mapping[Path, str]) -> bool:
+    """Return whether all links exist. A name that has moved may still lead to its former map. Without udev, the names are device nodes."""
+    return all(link.resolve().name == device if link.is_symlink() else link.exists() for link, device in links.items())
+
+
 class NoUdev:
     """Does nothing: `multipath.udev = off`, or a simulated host."""
 
@@ -92,4 +115,7 @@ class NoUdev:
         return ""
 
     async def settle(self) -> None:
+        """Return immediately."""
+
+    async def wait_for_links(self, links: Mapping[Path, str]) -> None:
         """Return immediately."""

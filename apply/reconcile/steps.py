@@ -238,9 +238,22 @@ class ReconcileSteps:
         await self.trigger(attempt, added)
 
     async def wait_for_udev(self, attempt: Attempt) -> None:
-        """Wait until a renamed map has its new links, and udev has closed the maps that it probes, which must not count as a use."""
+        """Wait until new and renamed maps have their links, and udev has closed the maps that it probes, which must not count as a use."""
+        await self.wait_for_links(attempt)
         if attempt.renames or attempt.prunable:
             await self.udev.settle()
+
+    async def wait_for_links(self, attempt: Attempt) -> None:
+        """Wait until the maps that got their names in this attempt are in /dev/mapper, so that a script can use them after a rollout."""
+        former = attempt.before.names if attempt.before else {}
+        named = [wwid for wwid, name in attempt.names.items() if former.get(wwid) != name]
+        if not named:
+            return
+        try:
+            maps = (await self.daemon.read_without_config()).maps
+        except MultipathdError:
+            return  # the result is verified, and the health poll reports the daemon
+        await self.udev.wait_for_links({self.paths.mapper / maps[wwid].name: maps[wwid].sysfs for wwid in named if wwid in maps})
 
     async def check_prunable(self, attempt: Attempt) -> None:
         """Determine which unwanted lines may be removed now."""

@@ -67,7 +67,9 @@ class ApplyTransaction:
         """
         await self.ownership.record_names(attempt.records.owned, attempt.names)
         findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
-        findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
+        if attempt.force:
+            findings = await self._with_missing_maps(attempt, findings)
+            await self.steps.wait_for_links(attempt)
         fingerprint = await run_in_thread(self.paths.fingerprint)
         if (findings.errors and fingerprint != attempt.records.committed.fingerprint) or await self._must_restore_queueing(attempt):
             if risks := [*await self.map_guard.check(attempt), *await self._queued_io_errors(attempt)]:

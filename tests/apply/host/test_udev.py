@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from apply.host.run_command import HostProgramRunner
-from apply.host.udev import TRIGGER_BATCH_SIZE, NoUdev, Udev
+from apply.host.udev import LINK_SECONDS, TRIGGER_BATCH_SIZE, NoUdev, Udev
 from apply.volumes.direct_use import paths_used_by_kernel
 from scripts.cluster.patience import patient
 
@@ -121,3 +121,22 @@ async def test_waiting_for_udev_is_bounded_and_never_fails(tmp_path):
     await notifier(HostProgramRunner(str(tmp_path))).settle()
     await notifier(udevadm(tmp_path, f'echo "$@" > {tmp_path}/log; exit 1')).settle()
     assert (tmp_path / "log").read_text() == "settle --timeout=5\n"
+
+
+@pytest.mark.parametrize(
+    ("target", "script", "rounds"),
+    [
+        ("dm-1", "exit 1", 0),
+        ("", "[ $(wc -l < log) = 7 ] && ln -s dm-1 data; exit 1", 7),
+        ("dm-0", "[ $(wc -l < log) = 2 ] && ln -sf dm-1 data; exit 1", 2),
+        ("", "exit 0", 1),
+        ("", "exit 1", LINK_SECONDS),
+    ],
+    ids=["present", "udev stays busy", "link of another map", "udev is idle", "never"],
+)
+async def test_waiting_for_links_ends_with_them_or_with_the_work_of_udev(tmp_path, target, script, rounds):
+    (tmp_path / "log").touch()
+    if target:
+        (tmp_path / "data").symlink_to(target)
+    await notifier(udevadm(tmp_path, f'cd {tmp_path}; echo "$@" >> log; {script}')).wait_for_links({tmp_path / "data": "dm-1"})
+    assert (tmp_path / "log").read_text() == "settle --timeout=1\n" * rounds

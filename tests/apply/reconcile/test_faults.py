@@ -4,7 +4,7 @@ import asyncio
 import os
 import shutil
 import threading
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -81,6 +81,7 @@ class FakeUdev:
         self.devices: list[list[str]] = []
         self.why = ""
         self.when_settled = lambda: None
+        self.awaited: list[str] = []
 
     async def trigger_change(self, devices: Iterable[str]) -> str:
         found = sorted(devices)
@@ -90,6 +91,10 @@ class FakeUdev:
 
     async def settle(self) -> None:
         self.when_settled()
+
+    async def wait_for_links(self, links: Mapping[Path, str]) -> None:
+        assert all(device.startswith("dm-") for device in links.values())
+        self.awaited += [link.name for link in links]
 
 
 class Node:
@@ -318,6 +323,21 @@ async def test_an_apply_that_renames_a_map_ends_only_when_udev_has_made_its_link
     assert not settled
     await node.converge(desired(Lun(A, "z"), digest="d2"))
     assert settled
+
+
+async def test_an_apply_waits_for_the_links_of_new_and_renamed_maps_only(node):
+    absent = Lun("3600a0000000000000000000000000fff", "absent")
+    await node.converge(desired(Lun(A, "a"), absent))
+    await node.converge(desired(Lun(A, "a"), Lun(B, "b"), absent, digest="d2"))
+    await node.converge(desired(Lun(A, "z"), Lun(B, "b"), absent, digest="d3"))
+    assert node.udev.awaited == ["a", "b", "z"]
+
+
+async def test_a_forced_apply_waits_for_the_link_of_a_map_that_it_creates_again(node):
+    await node.converge(desired(Lun(A, "a")))
+    await node.daemon.ask("del map a")
+    await node.agent().converge(desired(Lun(A, "a")), force=True)
+    assert node.udev.awaited == ["a", "a"]
 
 
 async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -> None:
