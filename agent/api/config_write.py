@@ -12,10 +12,12 @@ from agent.features.trials.watch import TrialWatch, prepare_watch
 from agent.node import Node
 from agent.reports.used_names import add_name_warnings
 from agent.responses.writes import PreviewJson, WriteJson
+from apply.config.checker_changes import changes_checker
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import Document, in_document
 from store.errors import UsageError, abbreviate_list
+from store.replica.feature_level import TRIALS_LEVEL
 from store.threads import run_in_worker
 
 TRIAL_QUERY = (QueryParam("canary", ParameterKind.LIST), QueryParam("soak", ParameterKind.NUMBER))
@@ -56,6 +58,10 @@ class ConfigWrite:
             }
         elif self._node.runner.engine.replica.hold is not None and any(map(in_document, result.changed)):
             body["warnings"].append(self._hold_warning(result.after).problem_json())
+        elif self.dry_run and self._should_try_first(result):
+            message = "a path checker that the array rejects fails every path, on all nodes at once"
+            hint = "Try the change on one node first, with --canary NODE"
+            body["warnings"].append(finding_at("checker-changes", "", message, hint=hint, severity=Severity.INFO).problem_json())
         await add_name_warnings(self._node, result, body)
         if self.dry_run:
             await view.prepare_diagnosis()
@@ -64,6 +70,15 @@ class ConfigWrite:
         if self.dry_run and (self._preview or self.trial is not None):
             body["preview"] = await self._files(result.after)
         return body
+
+    def _should_try_first(self, result: WriteResult) -> bool:
+        """Return whether a write that has not happened yet changes the path checker, and the cluster could try it on one node."""
+        view = self._node.view
+        before = view.config.document
+        if not any(changes_checker(key, before.get(key), result.after.get(key)) for key in result.changed):
+            return False
+        managing = [node for node in view.config.members if not view.node_facts(node).monitor_only]
+        return len(managing) > 1 and view.config.level >= TRIALS_LEVEL and unequal_option(before, result.after) is None
 
     def _hold_warning(self, after: Document) -> Finding:
         config = self._node.view.config

@@ -15,6 +15,7 @@ from agent.base.statedir.applied_clock import AppliedClock
 from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.history.rejected_checkers import revert_hint
 from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.host.desired_config import DesiredConfig, read_desired_config
 from agent.host.last_applied import LastAppliedSections
@@ -45,7 +46,8 @@ from apply.tasks.task import Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.finding import Finding
-from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.codes.host import CHECKER_REJECTED, INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.codes.published import advice_from_text
 from store.document import DEFAULTS, OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
@@ -372,7 +374,16 @@ class ApplyLoop:
         outcome = await self._reconciler.converge(desired, force=request.force)
         if request.force and self._reconciler.needs_no_consent:  # the missing edits no longer matter, so later changes need not wait
             await self._removal_gate.may_remove(config, explicit=True)
-        return _for_admins(outcome, config, {self._state.name: self._reconciler.file_owners})
+        return _for_admins(self._with_change_to_revert(outcome), config, {self._state.name: self._reconciler.file_owners})
+
+    def _with_change_to_revert(self, outcome: ApplyOutcome) -> ApplyOutcome:
+        """Name the change in the step of a rejected checker. An error with another step is about the host's own files."""
+        rejections = [error for error in outcome.errors if advice_from_text(error.code, error.hint).default_of == CHECKER_REJECTED]
+        hint = revert_hint(self._engine.replica, self._applied_clock) if rejections else ""
+        if not hint:
+            return outcome
+        errors = (msgspec.structs.replace(error, hint=hint) if error in rejections else error for error in outcome.errors)
+        return msgspec.structs.replace(outcome, errors=tuple(errors))
 
     def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
         """Return the outcome for an apply that must leave the host unchanged."""

@@ -26,7 +26,10 @@ class ChangeJson(TypedDict):
 
 
 class EditJson(TypedDict):
-    """A change. `more_keys` counts the sections that are not listed."""
+    """A change. `more_keys` counts the sections that are not listed.
+
+    The state is `rolled-back` while the nodes in `rolled_back_on` reject the path checker that the change selects.
+    """
 
     edit: str
     kind: str
@@ -40,6 +43,7 @@ class EditJson(TypedDict):
     more_keys: int
     changes: list[ChangeJson]
     concurrent_with: list[str]
+    rolled_back_on: NotRequired[list[str]]
 
 
 class EditDetailsJson(EditJson):

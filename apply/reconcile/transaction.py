@@ -34,7 +34,7 @@ from apply.reconcile.unmanaged_maps import allows_luns_automatically
 from apply.reconcile.verify import VerifyResult
 from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
-from store.codes.host import WWID_CREATE_FAILED
+from store.codes.host import RECONFIGURE_FAILED, WWID_CREATE_FAILED
 from store.threads import run_in_thread
 
 UNCHANGED_PATIENCE = 0.2
@@ -145,6 +145,9 @@ class ApplyTransaction:
             rejected = await self.checkers.reject(attempt, findings.failed_checkers)
             # The errors outlast the rollback, which creates the missing maps from the previous files.
             causes = [error for error in findings.errors if error.code != WWID_CREATE_FAILED]
+            if rejected:
+                explained = {"", *findings.failed_checkers}  # the error without a WWID only counts further maps
+                causes = [error for error in causes if error.code != RECONFIGURE_FAILED or error.wwid not in explained]
             return await self._roll_back(attempt, [*rejected, *causes])
         self.failpoint("apply.verified")
         return await self._commit(attempt, findings)

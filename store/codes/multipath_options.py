@@ -165,6 +165,7 @@ VALIDATION_NOTES = described_codes(
     Severity.INFO,
     {
         "alias-digit": "the alias ends in a digit, so its partitions get a `p` before their number",
+        "checker-changes": "the change selects another path checker, so try it on one node first",
         "used-names-unchecked": "on some nodes, it is unknown whether guests or boot files use a name that the change affects",
         "max-sectors-kb": "`max-sectors-kb` takes effect only when a map is created",
         "recheck-wwid": "with `recheck-wwid no`, a path that returns with another LUN behind it rejoins the old map",

@@ -55,3 +55,17 @@ def test_a_rejected_checker_is_rolled_back_and_tried_again_only_on_request(guest
         wait_in_sync([n1])
         wait_for("the paths work with another checker", lambda: checkers(n1) == {"tur active ready"}, 60, 0.5)
         assert "failed" not in n1.guest.read("/tmp/io.log")
+
+
+@pytest.mark.nightly
+def test_a_checker_of_another_vendor_is_one_error_with_the_change_to_revert(guests):
+    with guests("n1", systemd=True) as [n1]:
+        n1.san.up(1, of=[("LAB", "Disk")])
+        begin([n1], ("lun", "add", lun(1), "--alias", "data"), ("defaults", "set", "detect-checker=no"))
+        n1.disk(lun(1), "data")
+        n1.run("defaults", "set", "path-checker=emc_clariion")
+        [error] = wait_for("the checker is rejected", lambda: n1.apply()["errors"], 90, 0.2)
+        assert error["code"] == "checker-rejected"
+        assert "rolled back on n1" in n1.run("config", "history").out
+        n1.run(*error["hint"].split("`")[1].split()[1:])
+        wait_in_sync([n1])

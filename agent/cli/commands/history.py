@@ -16,7 +16,7 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, write_options
-from store.errors import ConflictError, PathmeshError, UsageError
+from store.errors import ConflictError, PathmeshError, UsageError, abbreviate_list
 from store.shell import shell_command
 
 if TYPE_CHECKING:
@@ -28,7 +28,14 @@ LINES_SHOWN = 8
 
 _MEMBER_FIELDS = ("state", "role", "endpoint")
 """The fields of a member that are shown without --verbose."""
-_STATE_ROLES = {"conflict": "warning", "superseded": "dim", "void": "dim", "partial": "healthy", "applied": "healthy"}
+_STATE_ROLES = {
+    "conflict": "warning",
+    "rolled-back": "warning",
+    "superseded": "dim",
+    "void": "dim",
+    "partial": "healthy",
+    "applied": "healthy",
+}
 _STATE_WORDS = {"partial": "applied, partly superseded"}
 """The wording of states that a reader could misunderstand. JSON and TSV keep the API's names."""
 
@@ -194,7 +201,10 @@ def _fetch_history(console: Console, key: str | None, limit: int) -> "HistoryPag
 def _edit_lines(console: Console, entry: "EditJson", sought: str | None) -> list[str]:
     """Return the lines of one edit. The `sought` section comes first, so that it is never among the omitted lines."""
     state = str(entry.get("state"))
-    marks = [console.paint(_STATE_WORDS.get(state, state), _STATE_ROLES.get(state, ""))]
+    words = _STATE_WORDS.get(state, state)
+    if nodes := entry.get("rolled_back_on"):
+        words = printable(f"rolled back on {abbreviate_list(nodes, 5)}")
+    marks = [console.paint(words, _STATE_ROLES.get(state, ""))]
     if entry.get("late"):
         marks.append(console.paint("late", "warning"))
     if entry.get("kind") != "change" and not entry.get("late"):

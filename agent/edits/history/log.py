@@ -7,7 +7,7 @@ from wall-clock time.
 
 import asyncio
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
 import msgspec
@@ -15,7 +15,8 @@ import structlog
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import history_entry_json, writer_of
-from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, edit_sort_key
+from agent.cluster.view.history.previous_values import DotRanges, KeyHistory, checkpoint_state, dots_of, edit_sort_key
+from agent.cluster.view.history.rejected_checkers import rejecting_nodes
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.history.discarded import LostSection, find_lost_sections
 from agent.edits.history.effects import EditEffects, needs_history
@@ -106,8 +107,9 @@ class EditHistory:
             past = await self._key_history(replica, scan)
             entries: list[Any] = []  # each an `EditJson`, already encoded to measure its size
             size, last = 0, None
+            rejecting = rejecting_nodes(self._view)
             for signed in scan.selected:
-                entry = msgspec.json.encode(history_entry_json(replica, signed, past, keys=MAX_KEYS_SHOWN, sought=resolved_key))
+                entry = msgspec.json.encode(history_entry_json(replica, signed, past, rejecting, keys=MAX_KEYS_SHOWN, sought=resolved_key))
                 if entries and size + len(entry) > limit("history_answer_bytes"):
                     break
                 entries.append(msgspec.Raw(entry))
@@ -159,7 +161,7 @@ class EditHistory:
         async with self._lock:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
-            return {**history_entry_json(replica, signed, past), "digest": self._digest(signed.edit)}
+            return {**history_entry_json(replica, signed, past, rejecting_nodes(self._view)), "digest": self._digest(signed.edit)}
 
     async def revert(
         self, text: str, digest: str, *, reason: str = "", dry_run: bool = False, trial: TrialRequest | None = None
@@ -242,7 +244,7 @@ class EditHistory:
                 dots.append(signed.dot)
                 if not conflicts.keys().isdisjoint(signed.edit.changes) and not replica.is_void(signed):
                     edits.append(signed.edit)
-            past = KeyHistory(edits, DotRanges(dots), _checkpoint_state(replica), replica.level_at)
+            past = KeyHistory(edits, DotRanges(dots), checkpoint_state(replica), replica.level_at)
             return {key: common_ancestor(past, key, [sibling.dot for sibling in siblings]) for key, siblings in conflicts.items()}
 
     def resolve(self, text: str) -> Dot:
@@ -283,7 +285,7 @@ class EditHistory:
     async def _iter_stored(self, replica: Replica) -> AsyncIterator[SignedEdit]:
         """Yield the edits of the log, then those of the archive. In this order, an edit compacted during the scan is not missed."""
         yielded: set[Dot] = set()
-        for dot in _dots(replica.registers.clock):
+        for dot in dots_of(replica.registers.clock):
             if (signed := replica.signed(dot)) is not None:
                 yielded.add(dot)
                 yield signed
@@ -322,7 +324,7 @@ class EditHistory:
             async for signed in self._iter_edits(replica):
                 if not keys.isdisjoint(signed.edit.changes) and not replica.is_void(signed):
                     edits.append(signed.edit)
-        return KeyHistory(edits, scan.runs, _checkpoint_state(replica), replica.level_at)
+        return KeyHistory(edits, scan.runs, checkpoint_state(replica), replica.level_at)
 
     async def _find(self, replica: Replica, text: str) -> tuple[SignedEdit, KeyHistory]:
         dot = self.resolve(text)
@@ -436,11 +438,6 @@ class EditHistory:
             raise _history_gone_error(edit, key)
 
 
-def _checkpoint_state(replica: Replica) -> CheckpointState | None:
-    base = replica.checkpoint
-    return CheckpointState(base.clock, base.floor, base.siblings) if base is not None else None
-
-
 def _history_gone_error(edit: Edit, key: str) -> UsageError:
     return UsageError(
         f"this node no longer has the value of {key} from before change {short_edit_id(edit.dot)}",
@@ -452,13 +449,6 @@ def _history_gone_error(edit: Edit, key: str) -> UsageError:
 def _changes_only_overrides(edit: Edit) -> bool:
     """Return whether the edit changes only the overrides. Its revert is then checked against the digest of the overrides."""
     return edit.changes.keys() - {TRIAL_KEY} == {OVERRIDES}
-
-
-def _dots(clock: Vector) -> Iterator[Dot]:
-    """Yield every dot that the clock covers when the iteration starts."""
-    for actor, last in tuple(clock.items()):
-        for counter in range(1, last + 1):
-            yield Dot(actor, counter)
 
 
 def _cursor(edit: Edit) -> str:

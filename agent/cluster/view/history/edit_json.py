@@ -1,11 +1,12 @@
 """The JSON and text forms of an edit: its changes to each key, their current state, and the concurrent edits."""
 
 import heapq
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, maintenance_reason
 from agent.cluster.view.history.edit_states import key_state, overall_state
 from agent.cluster.view.history.previous_values import KeyHistory, edit_sort_key
+from agent.cluster.view.history.rejected_checkers import AppliedClock, rolled_back_on
 from agent.cluster.view.history.task_lines import describe_task_changes
 from agent.cluster.view.time_format import format_timestamp
 from agent.responses.history import ChangeJson, EditJson
@@ -22,9 +23,15 @@ MAX_CONCURRENT_SHOWN = 16
 
 
 def history_entry_json(
-    replica: Replica, signed: SignedEdit, past: KeyHistory, *, keys: int | None = None, sought: str | None = None
+    replica: Replica,
+    signed: SignedEdit,
+    past: KeyHistory,
+    rejecting: Mapping[str, AppliedClock],
+    *,
+    keys: int | None = None,
+    sought: str | None = None,
 ) -> EditJson:
-    """Return the JSON form of an edit. `past` must cover all keys of the edit.
+    """Return the JSON form of an edit. `past` must cover all keys of the edit, and `rejecting` comes from `rejecting_nodes`.
 
     The changes of at most `keys` keys are listed, and the key `sought` is always one of them.
     """
@@ -32,7 +39,7 @@ def history_entry_json(
     void = replica.is_void(signed)
     shown = sorted(sorted(edit.changes, key=lambda key: (key != sought, key))[:keys])
     states = {key: "void" if void else key_state(replica.registers, past, edit, key) for key in edit.changes}
-    return {
+    entry: EditJson = {
         "edit": str(edit.dot),
         "kind": edit.kind,
         "author": replica.signed_by(edit),
@@ -46,6 +53,10 @@ def history_entry_json(
         "changes": [_change_json(replica, edit, key, states[key], past) for key in shown],
         "concurrent_with": [] if void else _concurrent_edits(edit, past),
     }
+    if entry["state"] in ("applied", "partial") and (nodes := rolled_back_on(edit, past, rejecting)):
+        entry["state"] = "rolled-back"
+        entry["rolled_back_on"] = nodes
+    return entry
 
 
 def writer_of(replica: Replica, sibling: Sibling) -> str:

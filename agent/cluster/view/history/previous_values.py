@@ -14,7 +14,7 @@ If neither condition holds, the value is reported as unknown. It is never guesse
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from store.document import Options
@@ -22,6 +22,7 @@ from store.replica.clocks import Actor, Dot, Vector, covers, dominates, join_clo
 from store.replica.edits import CHANGE, Edit
 from store.replica.feature_level import FIRST_LEVEL
 from store.replica.registers import Sibling, make_sibling, pick_winner, replaces
+from store.replica.replica import Replica
 
 
 class PreviousValue(NamedTuple):
@@ -40,6 +41,19 @@ class CheckpointState(NamedTuple):
     clock: Vector
     stable_clock: Vector
     siblings: Mapping[str, tuple[Dot, ...]]
+
+
+def checkpoint_state(replica: Replica) -> CheckpointState | None:
+    """Return the state that the replica's last compaction has left, or None if there was none."""
+    base = replica.checkpoint
+    return CheckpointState(base.clock, base.floor, base.siblings) if base is not None else None
+
+
+def dots_of(clock: Vector) -> Iterator[Dot]:
+    """Yield every dot that the clock covers when the iteration starts."""
+    for actor, last in tuple(clock.items()):
+        for counter in range(1, last + 1):
+            yield Dot(actor, counter)
 
 
 class DotRanges:

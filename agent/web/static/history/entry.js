@@ -12,7 +12,7 @@ import { revert } from "./revert.js";
 import { Rollout } from "./rollout.js";
 
 /** The visual style for each state of an edit. */
-const STATE_STYLES = { applied: "healthy", conflict: "degraded", superseded: "absent", partial: "absent", void: "absent" };
+const STATE_STYLES = { applied: "healthy", conflict: "degraded", "rolled-back": "degraded", superseded: "absent", partial: "absent", void: "absent" };
 /** The options of a member that are shown without expanding the technical details. */
 const MEMBER_SUMMARY_OPTIONS = ["state", "role", "endpoint", "evicted"];
 

@@ -250,6 +250,21 @@ def test_a_default_that_the_arrays_ignore_cannot_be_tried(site):
     assert "affects no LUN" in site.run("defaults set path-checker=directio --canary n2 --soak 1", 1)
 
 
+def test_a_rejected_checker_leads_from_the_dry_run_to_the_revert(site):
+    for node in ("n1", "n2"):
+        luns = site.cluster.directory / node / "luns.toml"
+        luns.write_text(luns.read_text().replace("[[lun]]\n", '[[lun]]\nrejected_checkers = "directio"\n'))
+    change = "defaults set path-checker=directio detect-checker=no"
+    assert "with --canary NODE" in site.run(f"{change} --dry-run")
+    assert "--canary" not in site.run("defaults set failback=manual --dry-run") + site.run(change)
+    site.wait(60)
+    assert "rolled back on n1, n2" in site.run("config history --limit 1")
+    [error] = site.get("/v1/nodes/n2")["apply"]["errors"]
+    site.run(error["hint"].split("`")[1].removeprefix("pathmesh "))
+    site.run("config rollout --wait")
+    assert [edit["state"] for edit in site.get("/v1/history")["edits"][:2]] == ["applied", "superseded"]
+
+
 def test_only_a_new_map_shows_another_hardware_handler(site):
     site.cluster.run("audit", check=False)
     for handler, is_new in (("1 rdac", True), ("1 alua", False)):

@@ -66,6 +66,11 @@ async def test_a_checker_that_fails_all_paths_is_rolled_back(host):
     assert "Revert" in error.hint and "pathmesh apply --now" in error.hint
 
 
+async def test_the_maps_that_a_checker_has_failed_are_not_reported_beside_it(host, monkeypatch):
+    monkeypatch.setattr("apply.reconcile.verify._describe_loss", lambda *_, **__: "lost every path that multipathd can check")
+    assert codes(await host.converge(BAD)) == ["checker-rejected"]
+
+
 @pytest.mark.parametrize(
     "wanted",
     [
