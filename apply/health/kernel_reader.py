@@ -14,6 +14,7 @@ from apply.health.unconfigured_luns import visible_luns
 from apply.host.io_counters import IoCounters
 from apply.host.kernel.access_states import AccessStates
 from apply.host.path_facts import IscsiSession, PathFacts
+from apply.multipathd.topology import LunPaths
 
 
 class DeviceFacts(PathFacts, ArrivalFacts, Protocol):
@@ -65,7 +66,7 @@ class KernelReader:
 
     def add_disks(self, view: PollInputs) -> PollInputs:
         """Return the inputs with the attached disks and the iSCSI sessions. Update `visible_luns` and `diskless_sessions`."""
-        self.visible_luns = visible_luns(view.lun_paths, view.model.configured_wwids, view.facts, view.retired)
+        self.visible_luns = visible_luns(self._without_deleted(view), view.model.configured_wwids, view.facts, view.retired)
         sessions = self.devices.sessions()
         self.diskless_sessions.update(sessions, view.now)
         endpoints = tuple(sorted((session.target, session.portal) for session in sessions if session.logged_in))
@@ -79,6 +80,15 @@ class KernelReader:
             sessions=endpoints,
             interrupted=self.devices.interrupted_disks(),
         )
+
+    def _without_deleted(self, view: PollInputs) -> Mapping[str, LunPaths]:
+        """Return the paths without those that a retirement has just deleted. multipathd lists them until udev has told it."""
+        listed = view.retired & view.lun_paths.keys()
+        if not listed:
+            return view.lun_paths
+        existing = self.devices.inodes().keys()
+        deleted = {wwid for wwid in listed if existing.isdisjoint(view.lun_paths[wwid].hcil)}
+        return {wwid: paths for wwid, paths in view.lun_paths.items() if wwid not in deleted}
 
     def add_access_states(self, view: PollInputs) -> PollInputs:
         """Return the inputs with the ALUA states and the stuck paths. A request stays open until multipathd lists the maps."""

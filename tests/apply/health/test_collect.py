@@ -312,6 +312,20 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
         assert (await node.poll())[W].state == "healthy"
 
 
+@pytest.mark.parametrize(("devices", "visible"), [({"sdb": 1}, []), ({"sdb": 1, "sdc": 2}, [(OTHER, True)])])
+async def test_the_paths_of_a_retired_lun_are_back_only_if_the_kernel_has_one(devices: dict[str, int], visible: list[object]) -> None:
+    class Kernel(NoFacts):
+        def inodes(self) -> dict[str, int]:
+            return devices
+
+    node = Node()
+    node.devices = Kernel()
+    node.context["retired"] = frozenset({OTHER})
+    node.restart()
+    facts = (await node.poll())["node"].detail
+    assert [(lun["wwid"], lun["retired"]) for lun in facts["visible"]] == visible
+
+
 async def test_exact_sizes_win() -> None:
     class Kernel(NoFacts):
         def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
