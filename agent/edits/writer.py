@@ -33,6 +33,7 @@ from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.edits.write_result import WriteResult
 from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy, newly_named_portals
 from apply.config.message_aliases import findings_with_aliases
+from apply.config.uid_attribute import with_uid_attribute
 from apply.health.nvme.standby import STANDBY_PREFIX
 from gossip.engine import Engine
 from gossip.events import LocalEdit
@@ -403,7 +404,7 @@ class EditWriter:
 
     def _reject(self, errors: Sequence[Finding]) -> None:
         if errors:
-            raise EditRejected([*findings_with_aliases(errors, self._view.config.document)])
+            raise EditRejected([*findings_with_aliases([*with_uid_attribute(errors, self.hosts)], self._view.config.document)])
 
     def _renames(self, draft: Draft) -> Renames:
         return find_renames(self._view.config.document, draft.changes, self._view)

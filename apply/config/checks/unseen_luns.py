@@ -6,6 +6,7 @@ from functools import lru_cache
 from apply.config.host_facts import HostFacts
 from apply.config.lun_names import WwidDigits, closest_name
 from apply.config.model import Model
+from apply.config.uid_attribute import UID_ATTRIBUTE_HINT, is_from_uid_attribute
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -37,6 +38,8 @@ def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> It
         if (suggestion := digits.contained_in(wwid)) is not None:
             state = "already configured" if WWID_PREFIX + suggestion in after else "visible but not configured"
             hint = f"Did you mean {suggestion}, which is {state}?"
+        if is_from_uid_attribute(as_wwn := f"0x{wwid[1:]}", visible):
+            hint = f"A node has it as {as_wwn}, because of a changed `uid_attribute`. {UID_ATTRIBUTE_HINT}"
         suffix = f"; {error}" if error else ""
         yield finding_at(
             LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid} is not visible on any node{suffix}", hint=hint, severity=Severity.WARNING

@@ -132,7 +132,9 @@ def _parse_wwid(imported: ImportedFile, position: Statement, text: str) -> str:
         return parse_wwid(text)
     except UsageError as error:
         reason = error.message if text else f"{quote_for_message(text)} does not specify a LUN"
-        imported.note(error.code, "", position, f"this line is skipped: {reason}", error.hint)
+        imported.note(
+            error.code, WWID_PREFIX + text if text.startswith("0x") else "", position, f"this line is skipped: {reason}", error.hint
+        )
         return ""
 
 

@@ -15,6 +15,7 @@ from apply.config.importing.table_rows import GAP, SPACE, Row, find_separator, s
 from apply.config.importing.volume_lists import ListedLun, SerialIndex, VolumeList, find_volume_list
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
+from apply.config.uid_attribute import is_from_uid_attribute, uid_attribute_error
 from apply.options.normalize import normalize_option_value
 from apply.options.option import Scope
 from apply.options.wwid import FRIENDLY_NAME, check_wwid, parse_wwid
@@ -239,6 +240,8 @@ def _resolve(text: str, known: Collection[str]) -> str:
     if "E+" in text.upper():
         message = f"{quote_for_message(text)} is not a WWID: a spreadsheet has rounded it to a number"
         raise UsageError(message, code="bad-wwid", hint="Format the column as text, and enter the WWIDs again")
+    if is_from_uid_attribute(text, known):
+        raise uid_attribute_error(text)
     matches = [wwid for wwid in dict.fromkeys((*interpret_wwid(text).wwids, text)) if wwid in known]
     if len(matches) == 1:
         return check_wwid(matches[0])

@@ -18,6 +18,7 @@ from apply.config.importing.activated import Imported, activated_statements
 from apply.config.importing.merging import merge_sections, missing_statements, render_statements
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
+from apply.config.uid_attribute import with_uid_attribute
 from apply.options.lookup import find_option
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
@@ -176,7 +177,7 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
         if not [problem for problem in errors if _drop_cause(draft, document, problem)]:
             break
     # These warnings come first, so that many other notes cannot displace them.
-    return changes, limit_problems([*_activation_notes(draft, hosts), *draft.notes])
+    return changes, limit_problems([*_activation_notes(draft, hosts), *with_uid_attribute(draft.notes, hosts)])
 
 
 def _activation_notes(draft: ImportedFile, hosts: HostFacts) -> list[Finding]:
@@ -221,7 +222,9 @@ def _import_lun(imported: ImportedFile, block: Statement) -> None:
     try:
         key = WWID_PREFIX + parse_wwid(wwid)
     except UsageError as error:
-        imported.note(error.code, "", block, f"the LUN is skipped: {error.message}", error.hint)
+        imported.note(
+            error.code, WWID_PREFIX + wwid if wwid.startswith("0x") else "", block, f"the LUN is skipped: {error.message}", error.hint
+        )
         return
     if key in imported.sections:
         message = f"LUN {wwid} appears more than once, so the last value of a repeated option applies"

@@ -26,7 +26,8 @@ DETAILS: Mapping[str, str] = {
     "bad-wwid": (
         "A file must have the WWID, and not the alias. A longer name that contains a WWID, such as `san:WWID` or VMware's `vml.…`, does "
         "not select the LUN. An EUI-64 alone is ambiguous: put `2` in front of its digits for a SCSI disk, or `eui.` for an NVMe "
-        "namespace. To remove a section that is stored in another notation, write it exactly as it is stored."
+        "namespace. To remove a section that is stored in another notation, write it exactly as it is stored. A map "
+        "whose WWID begins with `0x`, as with `uid_attribute ID_WWN`, is monitored but cannot be configured."
     ),
     "ambiguous-table": (
         "Columns can be in any order, separated by commas, semicolons, tabs, vertical bars or spaces. Give the two columns the titles "
