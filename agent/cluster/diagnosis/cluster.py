@@ -26,7 +26,8 @@ from store.codes.cluster import CONFLICTS, NODE_BEHIND
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
-from store.codes.host import APPLY_BEHIND
+from store.codes.host import APPLY_BEHIND, SAME_INITIATOR
+from store.codes.initiators import shared_name_advice
 from store.codes.maps import PATH_USED_DIRECTLY, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
 from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.table import HIDES_STATE, lookup_condition, needs_action, worst_first
@@ -262,4 +263,6 @@ def _note_findings(evidence: Evidence) -> Iterator[Finding]:
         for note in map(decode_note, notes):
             if lookup_condition(note.code) is not None and needs_action(note.code):
                 advice = as_advice(note.advice).rewritten(partial(with_initramfs_command, message=note.message))
+                if note.code == SAME_INITIATOR:
+                    advice = shared_name_advice(note.message) or advice
                 yield note._replace(advice=advice, nodes=(node,))

@@ -1,6 +1,5 @@
 """The reader of the array ports that this host reaches. It also remembers how each connection was made, for when it is lost."""
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -15,6 +14,7 @@ from apply.cells.connections import ConnectionFacts, Protocol, Reach, ReachedPor
 from apply.cells.ports import MAX_ARRAY_PORTS, MAX_HOST_PORTS
 from apply.health.identify_paths import identify_path
 from apply.health.reasons.connections import HostConnections, load_known, save_known, session_path
+from apply.host.iscsi.initiator_name import configured_initiator_name
 from apply.host.kernel import fc
 from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.nvme_connections import TIMEOUT_OPTIONS
@@ -28,7 +28,6 @@ READ_SECONDS = 60.0
 MAX_TARGETS = 128
 """How many targets and subsystems a node lists for all its ports together."""
 _MAX_TARGETS_PER_GAP = 8
-_INITIATOR_NAME = re.compile(r"^\s*InitiatorName\s*=\s*(\S+)", re.MULTILINE)
 
 
 class ConnectionReader:
@@ -84,7 +83,7 @@ def connection_facts(root: Path, connections: HostConnections, sees_no_lun: bool
     ]
     # Without a connection, the files have the names that the first one will use.
     iscsi_names = {session.initiator for session in connections.sessions} - {""}
-    iscsi_names = iscsi_names or set(_INITIATOR_NAME.findall(read_or_empty(root / "etc/iscsi/initiatorname.iscsi"))[-1:])
+    iscsi_names = iscsi_names or {configured_initiator_name(root)} - {""}
     host_nqns = {controller.host_nqn for controller in connections.controllers} - {""} or {read_or_empty(root / "etc/nvme/hostnqn")}
     return ConnectionFacts(
         ports[:MAX_ARRAY_PORTS],

@@ -6,12 +6,15 @@ from typing import Any
 
 import pytest
 
+from agent.cluster.diagnosis.cluster import _note_findings
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from apply.cells.node_facts import NodeFacts
 
 pytestmark = pytest.mark.anyio
 
 MASTER, OWN = "iqn.1993-08.org.debian:01:master", "iqn.1993-08.org.debian:01:own"
+NQN = "nqn.2014-08.com.example:image"
+UUID = "11111111-2222-3333-4444-555555555555"
 
 
 def sessions(root: Path, *names: str) -> None:
@@ -19,6 +22,11 @@ def sessions(root: Path, *names: str) -> None:
         session = root / f"sys/class/iscsi_session/session{number}"
         session.mkdir(parents=True, exist_ok=True)
         (session / "initiatorname").write_text(f"{name}\n")
+
+
+def write(root: Path, name: str, text: str) -> None:
+    (root / name).parent.mkdir(parents=True, exist_ok=True)
+    (root / name).write_text(f"{text}\n")
 
 
 async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Path) -> None:
@@ -31,6 +39,7 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     facts["n1"] = NodeFacts(initiators=[OWN])
     assert (await found.notes(), found.names) == ([], (OWN,))
     sessions(tmp_path, OWN, MASTER.upper())
+    write(tmp_path, "etc/iscsi/initiatorname.iscsi", f"InitiatorName={MASTER.upper()}")
     assert await found.notes() == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]
     received.remove("n2")
     assert await found.notes() == []
@@ -54,3 +63,26 @@ async def test_only_the_names_of_fabric_controllers_are_compared(tmp_path: Path,
     view: Any = SimpleNamespace(node_facts=lambda _: NodeFacts(initiators=["nqn.clone", "1-1", "0-0"]), fresh_nodes=lambda: ["n1", "n2"])
     notes = await DuplicateIqnCheck("n1", view, tmp_path).notes()
     assert notes == [f"same-initiator: several hosts have the NVMe {name}" for name in expected]
+
+
+@pytest.mark.parametrize(
+    ("shared", "file", "text", "words"),
+    [
+        (MASTER, "etc/iscsi/initiatorname.iscsi", f"InitiatorName={MASTER}", {"iscsi-iname"}),
+        (MASTER, "etc/iscsi/initiatorname.iscsi", f"InitiatorName={OWN}", {"container", "iscsid"}),
+        (MASTER, "etc/hostname", "n1", {"container", "iscsid"}),
+        (NQN, "etc/nvme/hostnqn", NQN, {"/etc/nvme"}),
+        (NQN, "etc/nvme/hostnqn", "nqn.own", {"container", "/etc/nvme"}),
+        (UUID, "etc/hostname", "n1", {"/etc/nvme"}),
+        (UUID, "etc/nvme/hostid", UUID.replace("1", "a"), {"container", "/etc/nvme"}),
+    ],
+)
+async def test_the_step_fits_the_transport_and_the_origin(tmp_path: Path, shared: str, file: str, text: str, words: set[str]) -> None:
+    sessions(tmp_path, MASTER)
+    for name, value in {"transport": "tcp", "hostnqn": NQN, "hostid": UUID}.items():
+        write(tmp_path, f"sys/class/nvme-subsystem/nvme-subsys0/nvme0/{name}", value)
+    write(tmp_path, file, text)
+    view: Any = SimpleNamespace(node_facts=lambda _: NodeFacts(initiators=[shared]), fresh_nodes=lambda: ["n1", "n2"])
+    evidence: Any = SimpleNamespace(notes={"n1": await DuplicateIqnCheck("n1", view, tmp_path).notes()})
+    [problem] = _note_findings(evidence)
+    assert {word for word in ("iscsi-iname", "iscsid", "/etc/nvme", "container") if word in problem.hint} == words
