@@ -12,7 +12,7 @@ from apply.host.scsi.scan_scope import scan_scope, unreachable_ports
 from apply.multipathd.topology import sanitize
 from apply.tasks.activation import ActiveVolumes, activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
-from apply.tasks.manual_scan import running_targets, scan_commands, was_scanned
+from apply.tasks.manual_scan import namespace_scan_commands, running_targets, scan_commands, was_scanned
 from apply.tasks.retire.manual import delete_command
 from apply.tasks.retire.stale_paths import check_before_scan
 from store.codes.resize import SCAN_INCOMPLETE
@@ -84,13 +84,17 @@ async def _watch_manual_scan(context: TaskContext, record: RescanRecord) -> Outc
     disks = await context.host.devices.disks()
     scope = await run_in_thread(scan_scope, context.host.root)
     commands = scan_commands(scope)
+    for_nvme = await run_in_thread(namespace_scan_commands, context.host.root)
+    if for_nvme and not scope.requests and not scope.excluded:  # the task sees only SCSI disks, so it would wait forever
+        message = "this node has only NVMe, which the task does not scan: run the commands there if a namespace is missing"
+        return Outcome(StepState.DONE, TaskProgress(message=message, commands=for_nvme))
     if len(disks) != record.last_total:
         await context.journal.save(msgspec.json.encode(msgspec.structs.replace(record, last_total=len(disks))))
     elif not commands or was_scanned(disks, record.paths_before, record.targets_before, context.configured()):
         return await _finish(context, disks, record, [*await _down_ports(context), *scope.excluded])
     progress = await _result(context, disks, record.paths_before, scope.excluded)
     message = "this node is in monitor mode: run the command there to scan for LUNs"
-    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=commands))
+    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=[*commands, *for_nvme]))
 
 
 async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: RescanRecord, not_scanned: Sequence[str]) -> Outcome:
