@@ -16,8 +16,8 @@ import structlog
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import history_entry_json, writer_of
 from agent.cluster.view.history.previous_values import DotRanges, KeyHistory, checkpoint_state, dots_of, edit_sort_key
-from agent.cluster.view.history.rejected_checkers import rejecting_nodes
 from agent.cluster.view.queries.lun_names import lun_names
+from agent.cluster.view.queries.unapplied import rejecting_nodes
 from agent.edits.history.discarded import LostSection, find_lost_sections
 from agent.edits.history.effects import EditEffects, needs_history
 from agent.edits.merge import Ancestor, common_ancestor

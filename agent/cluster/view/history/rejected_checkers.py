@@ -2,11 +2,8 @@
 
 from collections.abc import Mapping
 
-from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.previous_values import DotRanges, KeyHistory, checkpoint_state, dots_of, edit_sort_key
-from agent.cluster.view.queries.unapplied import apply_detail
 from apply.config.checker_changes import CHECKER_SECTIONS, changes_checker
-from store.codes.host import CHECKER_REJECTED
 from store.errors import abbreviate_list
 from store.replica.clocks import short_edit_id
 from store.replica.edits import CHANGE, Edit
@@ -19,13 +16,6 @@ AppliedClock = Mapping[str, int]
 _TRY_AGAIN = (
     "To try the same checker again, run `pathmesh apply --now` on that node, which interrupts the map's I/O if the array rejects it"
 )
-
-
-def rejecting_nodes(view: ClusterView) -> dict[str, AppliedClock]:
-    """Return the nodes whose last report has a rejected checker, also if they are silent now."""
-    details = {node: apply_detail(view, node) for node in view.node_names()}
-    rejecting = (node for node, detail in details.items() if any(error.code == CHECKER_REJECTED for error in detail.errors))
-    return {node: details[node].applied_clock or {} for node in rejecting}
 
 
 def rolled_back_on(edit: Edit, past: KeyHistory, rejecting: Mapping[str, AppliedClock]) -> list[str]:

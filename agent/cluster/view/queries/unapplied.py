@@ -1,6 +1,6 @@
 """The parts of the configuration that have no effect on a node although it has applied them: kept names and maps, and local values."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import ReportedCells
@@ -9,7 +9,7 @@ from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.options.multipath import PER_MAP
 from store.codes.finding import Finding, Subject, finding
-from store.codes.host import PRUNE_DEFERRED, QUEUEING_KEPT
+from store.codes.host import CHECKER_REJECTED, PRUNE_DEFERRED, QUEUEING_KEPT
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 
@@ -20,6 +20,13 @@ def apply_detail(cells: ReportedCells, node: str) -> ApplyDetail:
     """Return the outcome of the last apply that a node has reported."""
     cell = cells.cell(node, MULTIPATH_APPLY, APPLY_ID)
     return cell.read(ApplyDetail) if cell is not None else ApplyDetail()
+
+
+def rejecting_nodes(view: ClusterView) -> dict[str, Mapping[str, int]]:
+    """Return the applied clock of each node whose last report has a rejected path checker, also if it is silent now."""
+    details = {node: apply_detail(view, node) for node in view.node_names()}
+    rejecting = (node for node, detail in details.items() if any(error.code == CHECKER_REJECTED for error in detail.errors))
+    return {node: details[node].applied_clock or {} for node in rejecting}
 
 
 def kept_names(view: ClusterView, node: str) -> dict[str, KeptName]:
