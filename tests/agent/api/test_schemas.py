@@ -144,7 +144,7 @@ def walk_routes(busy: Any, map_cell: Any, ask: Callable[..., Any]) -> None:
     ask("PUT", "/v1/san/maintenance", {"part": LOST_PORT, "on": True, "even_if_unsafe": True})
     ask("POST", "/v1/san/audit/accept", {"ids": [ask("GET", "/v1/san/audit")["findings"][0]["id"]], "reason": "intended"})
     spans = [Span(0, 10, "n2", "1"), Span(170, 180, "n2", "1")]
-    incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5, failures=2, spans=spans)
+    incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5, failures=2, spans=spans, mounts=[("n2", "/srv")])
     problem_ids = [problem["id"] for problem in ask("GET", "/v1/status")["problems"]]
     for problem_id in (*problem_ids, ask("GET", "/v1/san/audit")["findings"][0]["id"]):
         ask("GET", "/v1/problems/{id}", id=problem_id)

@@ -42,7 +42,7 @@ def doctor_node(node: Any, settings: Any) -> Any:
     """Return an in-memory node with the attributes that the doctor reads."""
     return node.shown(
         settings=settings,
-        host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False, root=Path("/")),
+        host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False, root=Path("/"), portals=SimpleNamespace(cached=lambda: None)),
         clock_skew=SimpleNamespace(offsets=dict),
         disk_calls=PendingCalls(settings.node.state_dir),
     )
