@@ -13,7 +13,6 @@ import click
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
 from agent.cli.param_types import Duration, with_bare_values
 from agent.cli.process import EXIT_INTERRUPTED, run_command
-from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError, quote_for_message, redact_tokens
@@ -25,8 +24,6 @@ _HELP_ALL = "pathmesh.help_all"
 _WORDS = "pathmesh.words"
 """The key in `Context.meta` for the arguments of the command that was parsed last."""
 _LONG_VERBS = {"list": "ls", "remove": "rm"}
-_OLD_NAMES = {"fallen": "revoked", "anew": "force-new"}
-"""Released command names and their replacements. The old names keep working, but are not listed."""
 MAX_ARGUMENT_CHARS = 4096
 """The agent's limit `parameter_chars`, which is also the kernel's limit for a path."""
 _LONG_TEXTS = frozenset({"token", "check", "words"})
@@ -190,7 +187,7 @@ class CommandGroup(Command, click.Group):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in self.import_paths:
-            return super().get_command(ctx, _OLD_NAMES.get(cmd_name, cmd_name))
+            return super().get_command(ctx, cmd_name)
         module, _, attribute = self.import_paths[cmd_name].partition(":")
         command: click.Command = getattr(import_module(module), attribute)
         return command
@@ -248,7 +245,7 @@ class CommandGroup(Command, click.Group):
 
     def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
         """Return the names of the commands that the help lists, by the title of their section."""
-        return {"Commands": [name for name in self.list_commands(ctx) if f"{self.name} {name}" not in REPEATED_COMMANDS]}
+        return {"Commands": self.list_commands(ctx)}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         for title, names in self.help_sections(ctx).items():
@@ -290,15 +287,12 @@ class RootGroup(CommandGroup):
             formatter.write_text(inspect.cleandoc(self.help or "").partition("\n\n")[0])
 
     def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
-        listed = self.import_paths.keys() - REPEATED_COMMANDS.keys() if ctx.meta.get(_HELP_ALL) else self.everyday
+        listed = self.import_paths if ctx.meta.get(_HELP_ALL) else self.everyday
         return {title: [name for name in names if name in listed] for title, names in self.sections.items()}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         super().format_commands(ctx, formatter)
-        if ctx.meta.get(_HELP_ALL):
-            with formatter.section("Commands that repeat another one"):
-                formatter.write_dl([(name, f"See `{usual}`.") for name, usual in REPEATED_COMMANDS.items()])
-        else:
+        if not ctx.meta.get(_HELP_ALL):
             formatter.write_paragraph()
             formatter.write_text(f"Run `{ctx.command_path} --help-all` for all commands, options and exit statuses.")
 

@@ -170,9 +170,7 @@ def _bash_assignment_name() -> str:
 
 _SOURCES: Mapping[str, CandidateSource] = {
     **dict.fromkeys(("wwid", "wwids", "lun", "luns", "resource", "ignore_lun"), _luns),
-    **dict.fromkeys(
-        ("node", "nodes", "canaries", "ignore_node", "node name", "member name", "storage create-vg ignored", "lun retire ignored"), _nodes
-    ),
+    **dict.fromkeys(("node", "nodes", "canaries", "ignore_node", "node name", "storage create-vg ignored", "lun retire ignored"), _nodes),
     **dict.fromkeys(("storage", "storages", "storage_id", "storage_ids"), _storages),
     **dict.fromkeys(("options", "lun more"), _assignments),
     **dict.fromkeys(("lun unset options", "defaults unset options", "storage set unwanted"), lambda ctx, _: _section(ctx)["options"]),

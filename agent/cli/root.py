@@ -46,7 +46,6 @@ COMMAND_SECTIONS = {
         "init": "agent.cli.commands.node_setup:init",
         "join": "agent.cli.commands.node_setup:join",
         "token": "agent.cli.commands.membership:token",
-        "member": "agent.cli.commands.membership:member",
         "key": "agent.cli.commands.keys:key",
         "leave": "agent.cli.commands.membership:leave",
         "cluster": "agent.cli.commands.membership:cluster",

@@ -1,6 +1,7 @@
 """Suggestions ("did you mean") for a mistyped or unknown command. A suggested command is never run.
 
-A suggestion is a guess, and users paste it. It therefore parses, and only previews a change to the storage or the configuration.
+Except for a removed name, a suggestion is a guess, and users paste it. It therefore parses, and only previews a change
+to the storage or the configuration.
 """
 
 import re
@@ -11,7 +12,6 @@ from itertools import takewhile
 
 import click
 
-from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.syntax_check import is_well_formed, parse_raw
 from store.codes.hints import fill_placeholders
 from store.shell import shell_command
@@ -44,10 +44,8 @@ _EQUIVALENTS = {
     **dict.fromkeys(("prometheus", "exporter", "stats"), "pathmesh metrics"),
     **dict.fromkeys(("nagios", "icinga"), "pathmesh check"),
     **dict.fromkeys(("web", "ui", "gui"), "pathmesh web-login"),
-    **dict.fromkeys(("node add", "member add"), "pathmesh token create"),
+    "node add": "pathmesh token create",
     **dict.fromkeys(("setup", "cluster add"), "pathmesh init"),
-    "fallen": "pathmesh node revoked",
-    "anew": "pathmesh cluster force-new",
     "version": "pathmesh --version",
     "wait": "pathmesh config rollout --wait",
     "node paths": "pathmesh node maps NODE",
@@ -64,6 +62,18 @@ _EQUIVALENTS = {
 }
 """Suggested command lines by group and word. The first verb of a group in `_SYNONYMS` represents the whole group."""
 
+_FORMER_NAMES = {
+    "member ls": "node members",
+    "member list": "node members",
+    "member fallen": "node revoked",
+    "member": "node",
+    "node fallen": "node revoked",
+    "cluster anew": "cluster force-new",
+    "san audit": "audit",
+    "san accept": "accept",
+}
+"""The successor of each removed command, which takes the same arguments. The first match counts."""
+
 _HOST_CHANGES_WITHOUT_DRY_RUN = frozenset({"deactivate", "init", "join", "restore"})
 
 _NOUNS = {**dict.fromkeys(("peer", "host"), "node"), **dict.fromkeys(("vm", "ct", "container"), "guest")}
@@ -77,6 +87,10 @@ def is_verb(word: str) -> bool:
 
 def suggest_commands(ctx: click.Context, word: str, arguments: Sequence[str] = ()) -> list[str]:
     """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
+    typed = [*ctx.command_path.split()[1:], word, *arguments]
+    for former, successor in _FORMER_NAMES.items():
+        if typed[: len(former.split())] == former.split():  # this is no guess, so it needs no dry run
+            return [shell_command("pathmesh", *successor.split(), *typed[len(former.split()) :])]
     suggestions = []
     for guess in _guesses(ctx, word.lower(), arguments):
         is_own_command = guess.startswith("pathmesh ")
@@ -190,12 +204,11 @@ def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:
     root = ctx.find_root().command
     assert isinstance(root, click.Group)
     for name in root.list_commands(ctx):
-        is_repeated = name in REPEATED_COMMANDS or f"{name} {verb}" in REPEATED_COMMANDS
         if name == verb:
             yield shell_command("pathmesh", name)
         elif name == "demo":  # its commands do not act on the cluster
             continue
-        elif not is_repeated and verb in _subcommand_names(ctx, root.get_command(ctx, name)):
+        elif (name, verb) != ("audit", "accept") and verb in _subcommand_names(ctx, root.get_command(ctx, name)):
             yield shell_command("pathmesh", name, verb)
 
 

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: one alert for each warning and error of `pathmesh status`.
-# Load either this file or pathmesh.rules.yml, not both. PathmeshAgentDown needs the scrape job to be named "pathmesh".
+# PathmeshAgentDown needs the scrape job to be named "pathmesh".
 groups:
   - name: pathmesh-problems
     rules:
@@ -80,11 +80,3 @@ groups:
         annotations:
           summary: "A part of {{ $labels.cluster }} has been in an unknown state for 15 minutes"
           description: "For the reason, run: pathmesh status"
-
-      - alert: PathmeshAgentsTooOld
-        expr: count by (cluster) (pathmesh_build_info) unless on (cluster) pathmesh_problems_omitted
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "No agent of {{ $labels.cluster }} exports the list of problems"
-          description: "Upgrade Pathmesh, or load pathmesh.rules.yml instead of pathmesh.problems.yml."

@@ -150,7 +150,7 @@ class RoleTest:
         return [host.sh(_SNAPSHOT) for host in self._hosts.values()]
 
     def _require_members(self, name: str, expected: Mapping[str, str]) -> None:
-        members = json.loads(self._hosts[name].sh("pathmesh member ls --json"))["members"]
+        members = json.loads(self._hosts[name].sh("pathmesh node members --json"))["members"]
         roles = {member["name"]: member["role"] for member in members if member["state"] == "joined"}
         _require(roles == expected, f"the nodes as seen from {name}: {roles}, but should be {expected}")
 

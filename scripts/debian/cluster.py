@@ -68,7 +68,7 @@ class PackagedCluster:
 
     def state(self) -> tuple[Any, ...]:
         """Return the state that n1 must preserve: members, configuration, keys and settings."""
-        members = json.loads(self._root.sh("pathmesh member ls --json"))["members"]
+        members = json.loads(self._root.sh("pathmesh node members --json"))["members"]
         rest = self._root.sh(f"pathmesh config export; sha256sum /etc/pathmesh/keys/* /{CONFFILE}")
         return sorted((member["name"], member["actor"], member["role"]) for member in members), rest
 

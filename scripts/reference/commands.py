@@ -97,10 +97,10 @@ def _commands() -> Iterator[str]:
 
 
 def _walk(parent: click.Context, group: click.Group, names: Iterable[str]) -> Iterator[click.Context]:
-    """Yield the contexts of the named commands and of their subcommands, except those that `member` shares with `node`."""
+    """Yield the contexts of the named commands and of their subcommands."""
     for name in names:
         command = group.get_command(parent, name)
-        if command is None or (parent.info_name == "member" and command is _node_command(parent, name)):
+        if command is None:
             continue
         context = click.Context(command, parent, name)
         yield context
@@ -135,12 +135,6 @@ def _command(context: click.Context, shared: list[_OptionRow]) -> Iterator[str]:
         yield from _table(own)
     if flags := [f"`{_flag(row)}`" for row in rows if row in shared]:
         yield f"\n[Shared options](#shared-options): {', '.join(flags)}"
-
-
-def _node_command(context: click.Context, name: str) -> click.Command | None:
-    node = root.get_command(context, "node")
-    assert isinstance(node, CommandGroup)
-    return node.get_command(context, name)
 
 
 def _prose(command: click.Command) -> Iterator[str]:

@@ -210,7 +210,7 @@ def removed_hanging(world: World) -> Iterator[None]:
 def offline(world: World, *, in_maintenance: bool = False) -> Iterator[None]:
     node = world.nodes[1]
     if in_maintenance:
-        world.run("member", "maintenance", "n2", "on")
+        world.run("node", "maintenance", "n2", "on")
     node.stop()
     wait_for("n2 is offline", lambda: world.nodes[0].get("/v1/nodes/n2")["state"] == "offline")
     try:
@@ -218,7 +218,7 @@ def offline(world: World, *, in_maintenance: bool = False) -> Iterator[None]:
     finally:
         node.start_agent()
         if in_maintenance:
-            world.run("member", "maintenance", "n2", "off")
+            world.run("node", "maintenance", "n2", "off")
 
 
 @contextlib.contextmanager

@@ -257,7 +257,7 @@ def test_signed_but_invalid_health_does_no_harm(pair: tuple[Node, Node]) -> None
     lun = good.get(f"/v1/luns/{LUN_A}")
     assert lun["nodes"]["n2"]["state"] == "unknown" and lun["nodes"]["n2"]["paths"]["usable"] == 0
     before = good.get("/v1/nodes/n1")["observed_at"]
-    for command in (["node", "ls"], ["lun", "ls"], ["lun", "show", LUN_A], ["lun", "scan"], ["node", "maps", "n2"], ["member", "ls"]):
+    for command in (["node", "ls"], ["lun", "ls"], ["lun", "show", LUN_A], ["lun", "scan"], ["node", "maps", "n2"], ["node", "members"]):
         done = good.run(*command, check=False)
         assert done.returncode == 0 and "Traceback" not in done.stderr, (command, done)
     assert_working(good)

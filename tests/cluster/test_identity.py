@@ -334,7 +334,7 @@ def test_a_cloned_node(cluster: list[Node], tmp_path: Path) -> None:
 def test_a_rejoining_node_recognizes_its_managed_files(cluster: list[Node]) -> None:
     """The node has only the records it left in the multipath directory. In its absence one LUN was renamed and another removed."""
     first, _, third = cluster
-    first.run("member", "evict", third.name)
+    first.run("node", "evict", third.name)
     assert third.stop() in (0, None)
     before = host_files(third)
     assert f"\n/{LUN_B}/" in before["wwids"]

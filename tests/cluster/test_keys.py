@@ -76,7 +76,7 @@ def test_a_member_that_moved_during_the_change_receives_the_keys_after_member_fi
     n2.start_agent()
     command = f"`pathmesh node find n2 tcp://127.0.0.1:{port}` on n1"
     wait_for("the doctor names the command", lambda: command in n2.run("doctor", check=False).stdout, 60)
-    n1.run("member", "find", "n2", f"tcp://127.0.0.1:{port}")
+    n1.run("node", "find", "n2", f"tcp://127.0.0.1:{port}")
     assert_edit_reaches(n1, n2, comment="found")
     settled(n1)
 
@@ -117,14 +117,14 @@ def test_leaked_keys_are_revoked_immediately_and_an_offline_node_receives_the_ne
 
 def test_a_majority_elects_an_admin_when_none_is_reachable(members):
     n1, n2, n3 = members("observer", "editor").nodes
-    assert "not offline" in n3.run("member", "vote", "n2", check=False).stderr
+    assert "not offline" in n3.run("node", "vote", "n2", check=False).stderr
     n1.stop()
-    vote = wait_for("n3 votes", lambda: n3.run("member", "vote", "n2", check=False).stdout, 60)
-    own = wait_for("n2 votes", lambda: n2.run("member", "vote", "n2", check=False).stdout, 60)
-    assert "1 of 3 nodes have voted" in n2.run("member", "promote", write_transfer_file(n2, own), check=False).stderr
-    n2.run("member", "promote", write_transfer_file(n2, vote), "--dry-run")
-    n2.run("member", "promote", write_transfer_file(n2, vote))
-    n2.run("member", "retire", "n1")
+    vote = wait_for("n3 votes", lambda: n3.run("node", "vote", "n2", check=False).stdout, 60)
+    own = wait_for("n2 votes", lambda: n2.run("node", "vote", "n2", check=False).stdout, 60)
+    assert "1 of 3 nodes have voted" in n2.run("node", "promote", write_transfer_file(n2, own), check=False).stderr
+    n2.run("node", "promote", write_transfer_file(n2, vote), "--dry-run")
+    n2.run("node", "promote", write_transfer_file(n2, vote))
+    n2.run("node", "retire", "n1")
     together(n2, n3)
     assert [(m["role"], m["state"]) for m in n3.get("/v1/members")["members"]][:2] == [("admin", "retired"), ("admin", "joined")]
 
@@ -140,15 +140,15 @@ def test_the_last_node_without_an_admin_founds_a_new_cluster_and_its_host_is_unc
     cluster.heal()
     wait_for("n2 knows", lambda: "cluster force-new" in n2.run("doctor", check=False).stdout, 10)
     assert "has no admin node" in n2.run("token", "create", check=False).stderr
-    assert "at least three" in n2.run("member", "vote", "n2", check=False).stderr
-    assert n2.run("cluster", "anew", check=False).returncode, "its agent runs"
+    assert "at least three" in n2.run("node", "vote", "n2", check=False).stderr
+    assert n2.run("cluster", "force-new", check=False).returncode, "its agent runs"
     n2.stop()
 
     def files():
         return {path: (path.read_bytes(), path.stat().st_mtime_ns) for path in (*n2.etc.glob("conf.d/*"), n2.etc / "wwids")}
 
     before = files()
-    n2.run("cluster", "anew")
+    n2.run("cluster", "force-new")
     n2.start_agent()
     wait_for("it is in sync", lambda: n2.get("/v1/nodes")["nodes"][0]["apply"]["state"] == "in-sync", 60)
     assert files() == before and [(m["name"], m["role"]) for m in n2.get("/v1/members")["members"]] == [("n2", "admin")]

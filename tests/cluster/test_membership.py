@@ -100,7 +100,7 @@ def test_invalid_joins_are_refused(cluster: list[Node], tmp_path: Path, nodes_in
     check_failure(stranger.run("init", check=False), "already set up")
     [another] = nodes_in(tmp_path / "another")
     check_failure(another.run("join", good, "--name", "n10", check=False), "no uses left")
-    first.run("member", "retire", "n9")
+    first.run("node", "retire", "n9")
     assert "n9" not in states(first)
 
 
@@ -143,7 +143,7 @@ def test_a_retired_node_is_excluded_permanently(cluster: list[Node]) -> None:
     lun = {"wwid": LUN_B, "options": {"nodes": "n1,n2,n3"}}
     assert second.ask("POST", "/v1/config/wwids", lun, if_match=second.ask("GET", "/v1/config").digest).status == 200
     assert "n3" in second.get(f"/v1/luns/{LUN_B}")["nodes"]
-    second.run("member", "retire", "n3", "--reason", "sold")
+    second.run("node", "retire", "n3", "--reason", "sold")
     for node in (first, second):
         wait_for(f"{node.name} has dropped n3", lambda node=node: set(states(node)) == {"n1", "n2"})
         assert "n3" not in node.get("/v1/matrix")["reporters"]

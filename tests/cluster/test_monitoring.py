@@ -20,7 +20,7 @@ from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
-from tests.agent.reports.scrapes import DASHBOARD, PROBLEM_RULES, RULES, promtool, tool
+from tests.agent.reports.scrapes import DASHBOARD, PROBLEM_RULES, promtool, tool
 from tests.cluster.agents import run
 
 pytestmark = pytest.mark.slow
@@ -84,7 +84,7 @@ def test_check_and_metrics_report_a_failed_path(nodes: list[Node], tmp_path: Pat
     lines = [re.fullmatch(r'(\d) "Pathmesh LUN (\w+)" \S+\|paths_min=(\d) .+', line) for line in luns]
     assert [line and line.groups() for line in lines] == [("1", LUN_A, "1"), ("0", LUN_B, "2")]
 
-    run(n1, "member maintenance n2 on")
+    run(n1, "node maintenance n2 on")
     for words in ("check", "check --node n2", "check --node n2 --checkmk"):
         status, line = run(n1, words)
         assert status == 0 and "skipped because of maintenance: n2" in line
@@ -135,7 +135,7 @@ def prometheus(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Prome
     program, targets = tool("prometheus"), [listen(node) for node in request.getfixturevalue("nodes")]
     address, file = f"127.0.0.1:{free_ports(1)[0]}", tmp_path / "prometheus.yml"
     job = {"job_name": "pathmesh", "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
-    file.write_text(json.dumps({"global": {"evaluation_interval": "500ms"}, "rule_files": [str(RULES)], "scrape_configs": [job]}))
+    file.write_text(json.dumps({"global": {"evaluation_interval": "500ms"}, "rule_files": [str(PROBLEM_RULES)], "scrape_configs": [job]}))
     options = [f"--config.file={file}", f"--storage.tsdb.path={tmp_path / 'tsdb'}", f"--web.listen-address={address}", "--log.level=warn"]
     with subprocess.Popen([program, *options]) as process:
         try:
@@ -161,63 +161,29 @@ def check_dashboard(prometheus: Prometheus) -> None:
 
 
 def test_rules_and_dashboard_on_a_real_prometheus(prometheus: Prometheus, nodes: list[Node]) -> None:
-    n1, n2, n3 = nodes
+    _, n2, n3 = nodes
     wait_for("each cell is there once", lambda: len(prometheus.query("pathmesh_lun_paths_usable == 2")) == 6, 60, 0.2)
     wait_for("no rule finds anything", lambda: not any(prometheus.query(rule["query"]) for rule in prometheus.rules().values()))
     n2.ask_host("fail path sda")
-    wait_for("only the path raises alerts", lambda: prometheus.alerts() == {("LunWarning", "n2"), ("LunLastPath", "n2")}, every=0.2)
+    prometheus.raises(("Warning", ""))
+    assert prometheus.alerts() <= {("Warning", ""), ("AuditWarnings", "")}
     check_dashboard(prometheus)
     promtool("check", "metrics", text=fetch(listen(n2))[1])
 
     n2.ask_host("fail path sdb")
     n3.stop("host", signal.SIGKILL)
-    assert run(n1, "storage add multipath far nodes=n9")[0] == 0
-    prometheus.raises(("LunCritical", "n2"), ("NodeError", "n3"), ("Configuration", ""))
+    prometheus.raises(("Error", ""))
     assert run(n2, "leave")[0] == 0
     n3.stop()
-    prometheus.raises(("AgentDown", ""), ("NodesSilent", ""), ("NodeUnknown", "n2"), ("NodeWarning", "n2"))
+    prometheus.raises(("AgentDown", ""))
     rules = prometheus.rules()
     assert prometheus.query(rules["MetricsOld"]["query"].replace("time()", "(time() + 301)"))
     assert {rule["health"] for rule in rules.values()} == {"ok"}
 
 
 def test_promtool_accepts_the_rules() -> None:
-    promtool("check", "rules", str(RULES), str(PROBLEM_RULES))
+    promtool("check", "rules", str(PROBLEM_RULES))
 
 
 def test_the_shipped_files_use_only_existing_metrics() -> None:
-    assert set(re.findall(r"pathmesh_(\w+)", RULES.read_text() + PROBLEM_RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()
-
-
-def test_a_last_path_is_reported_before_the_baseline_is_learned(tmp_path: Path) -> None:
-    series = [{"series": f'pathmesh_lun_{name}{{wwid="a"}}', "values": "1x9"} for name in ("status", "paths_usable", "paths_failed")]
-    fires = {"expr": 'count(ALERTS{alertname="PathmeshLunLastPath"})', "eval_time": "6m", "exp_samples": [{"labels": "{}", "value": 1}]}
-    case = {"interval": "1m", "input_series": series, "promql_expr_test": [fires]}
-    (tmp_path / "case.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [case]}))
-    promtool("test", "rules", str(tmp_path / "case.yml"))
-
-
-@pytest.mark.parametrize(("left", "planned", "alerts"), [(3, 0, ["SanPartDown"]), (1, 0, ["SanLastPath"]), (1, 1, [])])
-def test_one_port_fires_one_alert(tmp_path: Path, left: int, planned: int, alerts: list[str]) -> None:
-    per_lun = {"status": 1 - planned, "paths_usable": left, "paths_failed": 1, "explained": 1}
-    values = {f'lun_{name}{{node="{node}",wwid="{wwid}"}}': value for name, value in per_lun.items() for node in "ab" for wwid in "xy"}
-    for node in "ab":
-        values[f'cause_paths_left{{node="{node}",cause="c"}}'] = left
-        values[f'cause_maintenance{{node="{node}",cause="c"}}'] = planned
-        values[f'node_findings{{node="{node}",code="controller-lost",severity="warning",about="subsystem"}}'] = 1
-        values[f'node_findings_explained{{node="{node}",code="controller-lost"}}'] = 1
-    assert_alerts(tmp_path, values, alerts)
-
-
-@pytest.mark.parametrize(("code", "alert"), [("direct-path-down", "DirectPathDown"), ("last-path-in-maintenance", "LastPathInMaintenance")])
-def test_an_error_of_a_disk_without_a_map_fires_an_alert(tmp_path: Path, code: str, alert: str) -> None:
-    assert_alerts(tmp_path, {f'node_findings{{node="a",code="{code}",severity="error",about="lun"}}': 1}, [alert])
-
-
-def assert_alerts(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> None:
-    samples = [{"labels": f'{{alertname="Pathmesh{name}"}}', "value": 1} for name in alerts]
-    fires = {"expr": "count by (alertname) (ALERTS)", "eval_time": "8m", "exp_samples": samples}
-    series = [{"series": f"pathmesh_{name}", "values": f"{value}x9"} for name, value in values.items()]
-    case = {"interval": "1m", "input_series": series, "promql_expr_test": [fires]}
-    (tmp_path / "case.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [case]}))
-    promtool("test", "rules", str(tmp_path / "case.yml"))
+    assert set(re.findall(r"pathmesh_(\w+)", PROBLEM_RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()

@@ -1,4 +1,4 @@
-"""`san ok-to-stop` and `san audit` with real agents that poll so rarely that only a request shows them a new fault."""
+"""`san ok-to-stop` and the audit with real agents that poll so rarely that only a request shows them a new fault."""
 
 import json
 import tempfile
@@ -92,11 +92,11 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
 
             [weakness] = wait_for("n1 audits the weakness that n2 warns about", reported_by_both, 40)
             assert "n2 depends on controller left" in n2.run("doctor", check=False).stdout
-            assert n1.run("san", "accept", weakness["id"], check=False).returncode == 2
-            n1.run("san", "accept", weakness["id"], "--reason", "one cable", "--dry-run")
+            assert n1.run("accept", weakness["id"], check=False).returncode == 2
+            n1.run("accept", weakness["id"], "--reason", "one cable", "--dry-run")
             assert f"san/accepted/{weakness['id']}" not in n1.get("/v1/dump")["san_keys"]
-            n1.run("san", "accept", weakness["id"], "--reason", "one cable")
+            n1.run("accept", weakness["id"], "--reason", "one cable")
             wait_for("the warning is gone", lambda: not warnings(), 40)
-            assert "accepted: one cable" in n2.run("san", "audit").stdout and ask("left")["answer"] == "no"
-            n1.run("san", "accept", weakness["id"], "--revoke")
+            assert "one cable" in n2.run("accept", "--list").stdout and ask("left")["answer"] == "no"
+            n1.run("accept", weakness["id"], "--revoke")
             wait_for("the warning is back", warnings, 40)

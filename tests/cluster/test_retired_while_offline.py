@@ -29,7 +29,7 @@ def test_the_node_learns_of_its_retirement_and_its_peers_ignore_it(tmp_path: Pat
     before = digest(third)
     assert third.stop() == 0
     first.run("defaults", "set", "polling-interval=7")
-    first.run("member", "retire", "n3")
+    first.run("node", "retire", "n3")
     wait_for("the other knows", lambda: members(second)["n3"] == "retired" and digest(second) == digest(first) != before)
     third.start_agent(wait=False)
     wait_for("the node learns that it is retired", lambda: members(third)["n3"] == "retired", 30)

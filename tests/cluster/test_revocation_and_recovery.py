@@ -34,9 +34,9 @@ def test_revoked_edits_change_no_host_until_confirmed(members):
         node.stop()
     n1.start_agent()
     token = json.loads(n1.run("token", "create", "--json").stdout)["id"]
-    foreseen = n1.run("member", "evict", "n3", "--dry-run").stderr
+    foreseen = n1.run("node", "evict", "n3", "--dry-run").stderr
     assert "n2 may have changes by n3" in foreseen and f"token revoke {token}" in foreseen
-    n1.run("member", "evict", "n3")
+    n1.run("node", "evict", "n3")
     n2.start_agent()
     n4.start_agent()
     together(n1, n2)
@@ -48,10 +48,10 @@ def test_revoked_edits_change_no_host_until_confirmed(members):
     n1.run("lun", "add", LUN_B, "--alias", "later")
     has_maps(n1, "honest", "later")
     has_maps(n2, "forged", "later")
-    assert "only an admin node" in n2.run("member", "fallen", "--confirm", check=False).stderr
-    assert n1.run("member", "fallen", "--confirm", "--digest", "0" * 64, check=False).returncode == 4
-    n1.run("member", "fallen", "--confirm", "--dry-run")
-    assert "alias=honest" in n1.run("member", "fallen", "--confirm", "--digest", fallen["digest"][:12]).stderr
+    assert "only an admin node" in n2.run("node", "revoked", "--confirm", check=False).stderr
+    assert n1.run("node", "revoked", "--confirm", "--digest", "0" * 64, check=False).returncode == 4
+    n1.run("node", "revoked", "--confirm", "--dry-run")
+    assert "alias=honest" in n1.run("node", "revoked", "--confirm", "--digest", fallen["digest"][:12]).stderr
     has_maps(n2, "honest", "later")
     wait_for("n4 learns that it is retired", lambda: "retired" in findings(n4), 90)
 
@@ -62,14 +62,14 @@ def test_two_sides_that_retired_each_other_detect_the_split(members):
         other.stop()
         if node.agent is None:
             node.start_agent()
-        node.run("member", "retire", other.name)
+        node.run("node", "retire", other.name)
         node.run("lun", "add", lun)
     n1.start_agent()
     wait_for("both know", lambda: "split" in findings(n1) and "split" in findings(n2), 120, every=0.5)
-    assert n1.run("member", "split").stdout == n1.run("config", "export").stdout == f"wwid: {LUN_A}\n\n", "nothing was merged automatically"
+    assert n1.run("node", "split").stdout == n1.run("config", "export").stdout == f"wwid: {LUN_A}\n\n", "nothing was merged automatically"
     file = n1.directory / "carried.cfg"
     file.write_text(n1.run("config", "export").stdout)
-    file.write_text(n2.run("member", "split", str(file)).stdout)
+    file.write_text(n2.run("node", "split", str(file)).stdout)
     n1.run("config", "apply", str(file))
     assert {section["id"] for section in n1.get("/v1/config")["sections"]} == {LUN_A, LUN_B}
 
@@ -118,5 +118,5 @@ def test_peers_follow_a_node_that_moved_and_all_find_each_other_by_one_address(m
     move(*nodes)
     assert "node find" in n2.run("doctor", check=False).stdout
     for node in (n2, n3):
-        node.run("member", "find", "n1", f"127.0.0.1:{n1.ports[0]}")
+        node.run("node", "find", "n1", f"127.0.0.1:{n1.ports[0]}")
     registered()

@@ -2,20 +2,17 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import contextmanager
-from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.commands.lun_accept import confirm_and_write, preview_write
-from agent.cli.errors import ApiError
 from agent.cli.param_types import Duration
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cli.writes import WriteOptions, checked_client, write_options
-from store.errors import UsageError, format_author
+from store.errors import format_author
 
 if TYPE_CHECKING:
     from agent.responses.acceptances import (
@@ -30,10 +27,6 @@ if TYPE_CHECKING:
 ACCEPTANCES_ROUTE = "/v1/acceptances"
 _SUMMARY_ENTRIES = 3
 """Without -v, how many silenced warnings are listed, and how many remaining ones."""
-_OLDER_COMMANDS = (
-    "Upgrade Pathmesh on this node, and restart its agent. Until then, use `pathmesh lun accept` for paths, `pathmesh san accept` for "
-    "single points of failure, and `pathmesh audit accept` for other warnings of the audit"
-)
 
 
 @click.command(cls=Command)
@@ -69,30 +62,12 @@ def accept(console: Console, ids: tuple[str, ...], expires: int | None, list_all
         raise CliUsageError("--expires cannot be combined with --revoke")
     if not (list_all or revoke or write.dry_run or (write.reason or "").strip()):
         raise CliUsageError("specify why this is intended, with --reason TEXT")
-    with _requiring_route(console):
-        if list_all:
-            _list(console)
-        elif revoke:
-            _revoke(console, ids, write)
-        else:
-            _accept(console, ids, expires, write)
-
-
-@contextmanager
-def _requiring_route(console: Console) -> Iterator[None]:
-    """Explain the error of an agent that lacks these routes. An unknown ID has the same status, so the list is requested to tell."""
-    try:
-        yield
-    except ApiError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        try:
-            console.get(ACCEPTANCES_ROUTE)
-        except ApiError as second:
-            if second.status == HTTPStatus.NOT_FOUND:
-                message = "the agent on this node is too old for `pathmesh accept`, so nothing was changed"
-                raise UsageError(message, code="level-too-low", hint=_OLDER_COMMANDS) from None
-        raise
+    if list_all:
+        _list(console)
+    elif revoke:
+        _revoke(console, ids, write)
+    else:
+        _accept(console, ids, expires, write)
 
 
 def _accept(console: Console, ids: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:

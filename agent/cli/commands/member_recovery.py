@@ -1,4 +1,4 @@
-"""The `pathmesh member` and `cluster` commands for emergencies: eviction, revoked edits, a lost admin, moved members, split brain."""
+"""The `pathmesh node` and `cluster` commands for emergencies: eviction, revoked edits, a lost admin, moved members, split brain."""
 
 import contextlib
 import time
@@ -113,8 +113,6 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
 
     Each host keeps its current settings for the affected sections until an admin runs this command with --confirm, or changes those
     sections again.
-
-    The former name of this command, `pathmesh node fallen`, still works.
     """
     body: RevokedJson = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
@@ -337,8 +335,6 @@ def force_new(console: Console, as_it_is: bool, dry_run: bool) -> None:
     keeps its configuration. The host's multipath setup does not change.
 
     Warning: This node leaves the old cluster permanently. The other nodes are not part of the new cluster, and the history is not copied.
-
-    The former name of this command, `pathmesh cluster anew`, still works.
     """
     import asyncio
 

@@ -1,4 +1,4 @@
-"""The `pathmesh member`, `token`, `leave` and `cluster` commands, which manage membership, join tokens and the feature level."""
+"""The `pathmesh node`, `token`, `leave` and `cluster` commands, which manage membership, join tokens and the feature level."""
 
 from typing import TYPE_CHECKING
 
@@ -6,8 +6,7 @@ import click
 
 from agent.cli.base import Command, CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.commands.member_recovery import evict, find, force_new, list_revoked, promote, split, take_over, vote
-from agent.cli.commands.node_maintenance import maintenance
+from agent.cli.commands.member_recovery import force_new
 from agent.cli.param_types import Duration
 from agent.cli.selection import node_option
 from agent.cli.terminal.console import Console
@@ -37,18 +36,10 @@ RESPONSE_MARGIN_SECONDS = 10
 PURGE_MARGIN_SECONDS = 120
 """Extra time for the response to `leave`, without and with --purge. A purge runs host tools, which may be slow."""
 MAX_REACH_COLUMNS = 12
-"""The largest cluster for which `member reach` shows the full matrix."""
+"""The largest cluster for which `node reach` shows the full matrix."""
 
 
-@click.group(cls=CommandGroup)
-def member() -> None:
-    """Manage cluster membership.
-
-    All of these commands are also available under `pathmesh node`, where `ls` is called `members`.
-    """
-
-
-@member.command("ls")
+@click.command("members", cls=Command)
 @node_option("Show only node N.")
 @click.pass_obj
 def list_members(console: Console, node: str | None) -> None:
@@ -86,11 +77,7 @@ def list_members(console: Console, node: str | None) -> None:
     console.table(header, rows, empty="no nodes")
 
 
-for command in (maintenance, evict, find, list_revoked, promote, split, take_over, vote):
-    member.add_command(command)
-
-
-@member.command("retire")
+@click.command("retire", cls=Command)
 @click.argument("name")
 @write_options
 @click.pass_obj
@@ -122,7 +109,7 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
 _REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreached": "degraded", "cut": "failed", "offline": "offline"}
 
 
-@member.command("reach")
+@click.command("reach", cls=Command)
 @click.pass_obj
 def reach(console: Console) -> None:
     """Show the connectivity between the nodes.

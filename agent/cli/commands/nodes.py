@@ -20,31 +20,29 @@ if TYPE_CHECKING:
     from agent.responses.status import NodesJson
 
 _DAILY_COMMANDS = ("ls", "maps", "maintenance", "members", "reach", "retire")
+_IMPORT_PATHS = {
+    "maintenance": "agent.cli.commands.node_maintenance:maintenance",
+    "members": "agent.cli.commands.membership:list_members",
+    "reach": "agent.cli.commands.membership:reach",
+    "retire": "agent.cli.commands.membership:retire",
+    "evict": "agent.cli.commands.member_recovery:evict",
+    "find": "agent.cli.commands.member_recovery:find",
+    "promote": "agent.cli.commands.member_recovery:promote",
+    "revoked": "agent.cli.commands.member_recovery:list_revoked",
+    "split": "agent.cli.commands.member_recovery:split",
+    "take-over": "agent.cli.commands.member_recovery:take_over",
+    "vote": "agent.cli.commands.member_recovery:vote",
+}
 
 
 class _NodeGroup(CommandGroup):
-    """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others.
-
-    `member ls` is `node members` here, because `node ls` is another list.
-    """
-
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        from agent.cli.commands.membership import member
-
-        return sorted({*super().list_commands(ctx), *member.list_commands(ctx), "members"})
+    """The `node` group, whose help lists the daily commands first."""
 
     def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
         return {"Commands": _DAILY_COMMANDS, "Recovery": [name for name in self.list_commands(ctx) if name not in _DAILY_COMMANDS]}
 
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if (command := super().get_command(ctx, cmd_name)) is not None:
-            return command
-        from agent.cli.commands.membership import member
 
-        return member.get_command(ctx, "ls" if cmd_name == "members" else cmd_name)
-
-
-@click.group(cls=_NodeGroup)
+@click.group(cls=_NodeGroup, import_paths=_IMPORT_PATHS)
 def node() -> None:
     """Inspect nodes, start maintenance, and remove nodes."""
 

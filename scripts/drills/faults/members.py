@@ -15,7 +15,7 @@ def evicted(rig: DrillHarness) -> str:
     n1, n2, n3 = rig.start("editor", "admin")
     rig.edits.write(n3)
     rig.wait_converged()
-    n1.run("member", "evict", "n3")
+    n1.run("node", "evict", "n3")
     rig.replicas = [n1, n2]
     rig.wait_converged()
     wait_for_finding(n3, "retired")
@@ -30,7 +30,7 @@ def evicted(rig: DrillHarness) -> str:
 def evicted_restored(rig: DrillHarness) -> str:
     n1, n2 = rig.start("admin", relayed=True)
     copy = copy_state_dir(n2, "before")
-    n1.run("member", "evict", "n2")
+    n1.run("node", "evict", "n2")
     rig.replicas = [n1]
     restore_state_dir(n2, copy)
     rig.cluster.partition([n1], [n2])
@@ -48,7 +48,7 @@ def evicted_restored(rig: DrillHarness) -> str:
 def retired_while_apart(rig: DrillHarness) -> str:
     n1, n2, n3 = rig.start("editor", "editor", relayed=True)
     rig.cluster.partition([n1], [n2, n3])
-    n1.run("member", "retire", "n3")
+    n1.run("node", "retire", "n3")
     for _ in range(5):
         rig.edits.write(n3)
     until("its side has them", lambda: not rig.edits.missing([n2]))
@@ -63,7 +63,7 @@ def both_retired(rig: DrillHarness) -> str:
     n1, n2 = rig.start("admin", relayed=True)
     rig.cluster.partition([n1], [n2])
     for node, other in ((n1, n2), (n2, n1)):
-        node.run("member", "retire", other.name)
+        node.run("node", "retire", other.name)
         rig.edits.write(node)
     rig.replicas = [n1]
     with rig.timed_recovery():
@@ -73,7 +73,7 @@ def both_retired(rig: DrillHarness) -> str:
         assert rig.edits.missing([n1]), "an edit crossed the split automatically"
         file = rig.directory / "carried.cfg"
         file.write_text(n1.run("config", "export").stdout)
-        file.write_text(n2.run("member", "split", str(file)).stdout)
+        file.write_text(n2.run("node", "split", str(file)).stdout)
         n1.run("config", "apply", str(file))
     return "both report split; member split and config apply brought everything to n1"
 
@@ -131,7 +131,7 @@ def last_admin_leaves(rig: DrillHarness) -> str:
     rig.wait_converged()
     with rig.timed_recovery():
         file = rig.directory / "vote"
-        file.write_text(n3.run("member", "vote", "n2").stdout)
-        n2.run("member", "promote", str(file))
+        file.write_text(n3.run("node", "vote", "n2").stdout)
+        n2.run("node", "promote", str(file))
         create_join_token(n2)
     return "refused; after a vote n2 makes tokens"

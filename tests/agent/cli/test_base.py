@@ -15,7 +15,6 @@ from click.testing import CliRunner, Result
 
 from agent.base.settings import file as settings
 from agent.base.settings import schema
-from agent.cli.base import CommandGroup
 from agent.cli.root import root
 from agent.cli.terminal import console
 from scripts.cluster.patience import patient
@@ -23,23 +22,6 @@ from tests.agent.cli.command_tree import all_commands
 
 Run = Callable[..., Result]
 Spawn = Callable[..., "subprocess.CompletedProcess[str]"]
-
-
-RELEASED = """init/join/agent/status/matrix/dump/conflicts/resolve/render/apply/simulate-host/record/settings check
-token create/token ls/token revoke/member ls/member evict/member retire/node ls/node maps
-member maintenance/member reach/leave/cluster level/doctor
-lun ls/lun show/lun add/lun set/lun unset/lun rm/lun scan/lun accept/lun accept-adapter
-defaults show/defaults set/defaults unset/overrides show/overrides set/overrides check/overrides clear
-storage ls/storage add/storage set/storage rm/storage status
-storage volumes/storage activate/storage deactivate/storage create-vg
-config show/config edit/config apply/config diff/config export/config import
-config history/config revert/config rollout/events/web-login/web-sessions"""
-"""The commands of the first release. Scripts call them, so every later version must have them."""
-
-
-def test_no_released_command_was_removed() -> None:
-    there = {path.removeprefix("pathmesh ") for path, command in all_commands() if not isinstance(command, CommandGroup)}
-    assert set(RELEASED.replace("\n", "/").split("/")) <= there
 
 
 @pytest.mark.parametrize(("path", "command"), all_commands(), ids=lambda value: value if isinstance(value, str) else "")
@@ -84,34 +66,28 @@ def test_the_help_begins_as_the_readme_does(run: Run) -> None:
     assert "ZeroMQ" in description and readme.startswith(f"# Pathmesh {description}")
 
 
-@pytest.mark.parametrize("repeated", ["member", "audit accept", "san accept", "san audit"])
-def test_only_help_all_lists_a_command_that_repeats_another(run: Run, repeated: str) -> None:
-    *group, name = repeated.split()
-    assert name not in listed_commands(run(*group, "--help").stdout)
-    assert f"\n  {repeated}  " in run("--help-all").stdout
-    assert run(*group, name, "--help").stdout.startswith(f"Usage: pathmesh {repeated} ")
-
-
 def test_the_help_of_node_lists_the_daily_commands_first(run: Run) -> None:
     daily, recovery = map(listed_commands, run("node", "--help").stdout.split("\nRecovery:\n"))
     assert {"ls", "maps", "maintenance"} <= daily and {"evict", "vote", "take-over"} <= recovery
     assert daily | recovery == {path.split()[2] for path, _ in all_commands() if path.startswith("pathmesh node ")}
 
 
-def test_member_commands_are_also_under_node_except_for_ls() -> None:
-    commands = dict(all_commands())
-    names = {path.split()[-1] for path in commands if path.startswith("pathmesh member ")}
-    assert {name for name in names if commands[f"pathmesh node {name}"] is not commands[f"pathmesh member {name}"]} == {"ls"}
-    assert commands["pathmesh node members"] is commands["pathmesh member ls"]
-
-
 @pytest.mark.parametrize(
-    ("old", "new"), [("member fallen", "node revoked"), ("node fallen", "member revoked"), ("cluster anew", "cluster force-new")]
+    ("old", "new"),
+    [
+        ("member ls --json", "node members --json"),
+        ("member retire n2 --reason sold", "node retire n2 --reason sold"),
+        ("member fallen", "node revoked"),
+        ("node fallen --confirm", "node revoked --confirm"),
+        ("cluster anew", "cluster force-new"),
+        ("san audit -o tsv", "audit -o tsv"),
+        ("san accept 5f0c2a91 --revoke", "accept 5f0c2a91 --revoke"),
+    ],
 )
-def test_old_command_names_keep_working(run: Run, old: str, new: str) -> None:
-    by_old, by_new = run(*old.split(), "--help"), run(*new.split(), "--help")
-    assert (by_old.exit_code, by_new.exit_code) == (0, 0)
-    assert by_old.stdout.splitlines()[1:] == by_new.stdout.splitlines()[1:]
+def test_a_removed_name_prints_the_new_command(run: Run, old: str, new: str) -> None:
+    result = run(*old.split())
+    assert result.exit_code == 2 and f"'pathmesh {new}'" in " ".join(result.stderr.split())
+    assert run(*new.split(), "--help").exit_code == 0
 
 
 @pytest.mark.parametrize(
@@ -278,7 +254,7 @@ NON_UTF8_ARGUMENT = "K\udcf6ln"
         ("config", "history", NON_UTF8_ARGUMENT),
         ("config", "revert", NON_UTF8_ARGUMENT),
         ("matrix", "--resource", NON_UTF8_ARGUMENT),
-        ("member", "maintenance", NON_UTF8_ARGUMENT, "on"),
+        ("node", "maintenance", NON_UTF8_ARGUMENT, "on"),
         ("token", "revoke", NON_UTF8_ARGUMENT),
         ("lun", "set", "a", f"alias={NON_UTF8_ARGUMENT}"),
         ("join", NON_UTF8_ARGUMENT),

@@ -26,7 +26,7 @@ LUN_B = "360014050000000100004000800000000"
         ("lun retire pool --ignore-node ", "n1 n2"),
         ("lun rescan --node ", "n1 n2"),
         ("status --node ", "n1 n2"),
-        ("member maintenance ", "n1 n2"),
+        ("node maintenance ", "n1 n2"),
         ("node maintenance ", "n1 n2"),
         ("node maps ", "n1 n2"),
         ("node re", "reach retire revoked"),

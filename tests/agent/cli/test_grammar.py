@@ -68,7 +68,7 @@ def test_long_verbs_work_wherever_the_short_ones_do() -> None:
 
 
 def test_lists_have_both_filters_and_whole_documents_have_none() -> None:
-    exceptions = {"pathmesh token ls": set(), "pathmesh member ls": {"node"}}
+    exceptions = {"pathmesh token ls": set(), "pathmesh node members": {"node"}}
     for path, command in COMMANDS.items():
         filters = {param.name for param in command.params} & {"node", "lun"}
         if path.endswith((" ls", "pathmesh status", " matrix")):

@@ -55,7 +55,6 @@ LUN = "3624a9370e92ace0b12e941bf000cb4d5"
         ("node history n2", "'pathmesh config history'?"),
         ("maintenance", "'pathmesh node maintenance --help', 'pathmesh san maintenance --help'?"),
         ("node maintenace", "'maintenance'"),
-        ("fallen", "'pathmesh node revoked --dry-run'"),
         ("list luns", "'pathmesh lun ls'"),
         ("show luns", "'pathmesh lun ls'"),
         ("show lun x", "'pathmesh lun show x'"),

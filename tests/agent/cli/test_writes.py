@@ -171,9 +171,9 @@ def test_a_digest_is_accepted_as_the_status_shows_it(run: Run, two_luns: Any, wr
     assert shown is not None
     digest = written.format(shown[1])
     assert run("config", "diff", "-", "--if-match", digest, input=two_luns.text).exit_code == 0
-    assert run("member", "retire", "n2", "--digest", digest).exit_code == 0
+    assert run("node", "retire", "n2", "--digest", digest).exit_code == 0
     assert run("lun", "set", LUN_A, "alias=x", "--digest", digest).exit_code == 0
-    assert run("member", "retire", "n1", "--digest", digest).exit_code == 4
+    assert run("node", "retire", "n1", "--digest", digest).exit_code == 4
     assert run("config", "diff", "-", "--digest", digest, input=two_luns.text).exit_code == 4
     assert run("lun", "set", LUN_A, "alias=y", "--digest", digest).exit_code == 4
 
@@ -336,13 +336,13 @@ def test_the_paths_of_an_nvme_subsystem_are_accepted_by_its_nqn(run: Run, fake_a
 
 
 def test_removing_a_member_as_a_dry_run_sends_no_write(run: Run, fake_agent: Any) -> None:
-    result = run("member", "retire", "n2", "--dry-run")
+    result = run("node", "retire", "n2", "--dry-run")
     assert (result.exit_code, result.stderr) == (0, "dry run: n2 (admin, joined) would be removed, nothing was written\n")
-    assert run("member", "retire", "n9", "--dry-run").exit_code == 1
+    assert run("node", "retire", "n9", "--dry-run").exit_code == 1
     assert fake_agent.writes() == []
 
 
-@pytest.mark.parametrize("args", [("member", "retire", "n2"), ("lun", "accept", LUN_A), ("resolve", "defaults", "--take", "1")])
+@pytest.mark.parametrize("args", [("node", "retire", "n2"), ("lun", "accept", LUN_A), ("resolve", "defaults", "--take", "1")])
 def test_a_stale_digest_is_refused_where_the_api_uses_another_guard(run: Run, fake_agent: Any, args: tuple[str, ...]) -> None:
     assert run(*args, "--digest", STALE).exit_code == 4
     assert fake_agent.writes() == []
@@ -359,17 +359,17 @@ def test_tokens(run: Run, fake_agent: Any) -> None:
 
 
 def test_removing_members(run: Run, fake_agent: Any) -> None:
-    assert run("member", "evict", "n2", "--reason", "stolen").exit_code == 0
+    assert run("node", "evict", "n2", "--reason", "stolen").exit_code == 0
     assert fake_agent.requests == [
         ("DELETE", "/v1/members/n2?evict=true&dry_run=true"),
         ("DELETE", "/v1/members/n2?reason=stolen&evict=true"),
     ]
-    gone = run("member", "retire", "n2")
+    gone = run("node", "retire", "n2")
     assert (gone.exit_code, gone.stderr) == (1, "pathmesh: no member n2\n")
 
 
 def test_a_name_cannot_leave_its_path_segment(run: Run, fake_agent: Any) -> None:
-    run("member", "retire", "../config?x=1")
+    run("node", "retire", "../config?x=1")
     assert fake_agent.requests == [("DELETE", "/v1/members/..%2Fconfig%3Fx%3D1")]
 
 
@@ -412,5 +412,5 @@ def test_two_similar_warnings_share_one_line_that_names_both(capsys: pytest.Capt
 
 
 def test_a_dry_run_of_retire_prints_json(run: Run) -> None:
-    result = run("member", "retire", "n2", "--dry-run", "--json")
+    result = run("node", "retire", "n2", "--dry-run", "--json")
     assert json.loads(result.stdout) == {"retired": "n2", "evicted": False, "dry_run": True}

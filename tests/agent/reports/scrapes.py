@@ -14,7 +14,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from scripts.cluster.patience import patient
 
 SHIPPED = Path(__file__).parents[3] / "packaging/monitoring"
-PROBLEM_RULES, RULES, DASHBOARD = (SHIPPED / f"pathmesh.{name}" for name in ("problems.yml", "rules.yml", "dashboard.json"))
+PROBLEM_RULES = SHIPPED / "pathmesh.problems.yml"
+DASHBOARD = SHIPPED / "pathmesh.dashboard.json"
 MINUTES = 20
 """How long the metrics last before the alerts are examined. No rule waits longer."""
 PAGING = 'ALERTS{alertstate="firing", severity!="info"}'

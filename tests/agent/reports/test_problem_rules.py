@@ -16,7 +16,6 @@ from tests.agent.reports.scrapes import (
     DASHBOARD,
     MINUTES,
     PROBLEM_RULES,
-    RULES,
     alerts_named,
     alerts_of,
     evaluate,
@@ -115,16 +114,7 @@ def test_the_summary_of_an_outage_begins_with_its_harm(guests, harm):
     evaluate(PROBLEM_RULES, lasting({"n1": scrape}), alerts=[expected])
 
 
-def test_the_symptom_rules_do_not_blame_a_port_for_a_dead_lun(seen):
-    evaluate(RULES, seen["port and LUN"].series, alerts_named({"LunCritical": 2, "SanPartDown": 1}))
-
-
-@pytest.mark.parametrize(("situation", "alerts"), [("healthy", {}), ("planned", {}), ("port", {"SanPartDown": 1})])
-def test_the_symptom_rules_fire_once_for_a_port(seen, situation, alerts):
-    evaluate(RULES, seen[situation].series, alerts_named(alerts))
-
-
-def test_both_files_fire_for_a_disk_without_a_map():
+def test_the_rules_fire_for_a_disk_without_a_map():
     with virtual_nodes(2, {"multipath": {"mode": "monitor"}}) as cluster:
         hosts = Hosts(cluster.directory, 2, 2, users={"n1": {1: User("mount", 0)}})
         hosts.write()
@@ -136,7 +126,6 @@ def test_both_files_fire_for_a_disk_without_a_map():
     assert [problem["code"] for problem in now.problems] == ["path-used-directly"]
     assert [lun["wwid"] for lun in samples(now.scrapes["n1"], "lun_status")] == [hosts.wwids["vm-01"]]
     evaluate(PROBLEM_RULES, now.series, alerts_of(now.problems), alerts_named({"Warning": 1, "AuditWarnings": 1}, ANY_ALERT))
-    evaluate(RULES, now.series, alerts_named({"NodeWarning": 1}))
     totals = {node: samples(text, "cluster_audit_warnings")[0]["value"] for node, text in now.scrapes.items()}
     assert totals["n1"] == totals["n2"] > sum(sample["value"] for sample in samples(now.scrapes["n2"], "audit_warnings"))
 
@@ -159,12 +148,6 @@ def constant(values):
     return {name: value if isinstance(value, str) else f"{value}+0x{MINUTES}" for name, value in values.items()}
 
 
-@pytest.mark.parametrize(("code", "alert"), [("fault", "NodeError"), ("direct-path-down", "DirectPathDown")])
-def test_the_symptom_rules_fire_once_for_a_hidden_error(code, alert):
-    labels = f'{{node="n1",code="{code}",severity="error",about="lun"}}'
-    evaluate(RULES, constant({f"pathmesh_node_findings{labels}": 1, f"pathmesh_node_findings_other{labels}": 1}), alerts_named({alert: 1}))
-
-
 def on_both(name, labels="", value=1):
     return {f'pathmesh_{name}{{cluster="c",node="{node}",{labels}}}': value for node in ("n1", "n2")}
 
@@ -181,8 +164,6 @@ TARGET = 'job="pathmesh",instance="n1"'
         (on_both("report_timestamp_seconds"), {"MetricsOld": 2}),
         (on_both("cluster_status", value=3) | on_both("problem", 'id="1",severity="info"'), {"StateUnknown": 1}),
         (on_both("node_status", value=3), {"StateUnknown": 1}),
-        (on_both("build_info"), {"AgentsTooOld": 1}),
-        (on_both("build_info") | {'pathmesh_problems_omitted{cluster="c",node="n1",severity="error"}': 0}, {}),
         (on_both("problems_omitted", 'severity="warning"', 7), {"MoreProblems": 1}),
         (on_both("problems_omitted", 'severity="info"', 7), {}),
         (on_both("audit_warnings", 'code="a"') | on_both("audit_warnings", 'code="b"'), {"AuditWarnings": 1}),

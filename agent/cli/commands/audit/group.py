@@ -11,15 +11,16 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup, exit_with
 from agent.cli.commands.audit.outline import blocking_checks
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
-from agent.cli.commands.san.audit import send_acceptance
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
-from agent.cli.writes import WriteOptions, write_options
+from agent.cli.terminal.output import format_value
+from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.errors import PathmeshError, UsageError, abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.audit import AuditReportJson
+    from agent.responses.san import AuditChangeJson
 
 MAX_WAITS = 9
 """How many requests wait for nodes that are still reading their facts. Each waits for up to 10 seconds."""
@@ -84,7 +85,7 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
 @write_options
 @click.pass_obj
 def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOptions) -> None:
-    """Accept a warning that describes an intended setup.
+    """Accept an error that `pathmesh accept` refuses.
 
     ID is shown by `pathmesh audit`. The option --reason is required. The same fault on another node is a new warning.
 
@@ -92,7 +93,14 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
     """
     if not revoke and not (write.reason or "").strip():
         raise CliUsageError("specify why the warning is acceptable, with --reason TEXT")
-    send_acceptance(console, "/v1/audit/accept", ids, revoke, write)
+    answer: AuditChangeJson = write.send(checked_client(console, write), "POST", "/v1/audit/accept", ids=list(ids), revoke=revoke)
+    if console.output == "json":
+        console.json(answer)
+    elif not answer["ids"]:
+        console.info("nothing to change")
+    else:
+        outcome = f"{'revoked' if revoke else 'accepted'}: {format_value(answer['ids'])}"
+        console.info(f"dry run: would be {outcome}" if write.dry_run else outcome)
 
 
 def _cluster_report(console: Console, refresh: bool | None, *, strict: bool, inventory: bool) -> "AuditReportJson":

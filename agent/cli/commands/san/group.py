@@ -3,7 +3,6 @@
 import click
 
 from agent.cli.base import CommandGroup
-from agent.cli.commands.san.audit import accept, audit
 from agent.cli.commands.san.confirm import confirm
 from agent.cli.commands.san.listing import list_parts
 from agent.cli.commands.san.maintenance import part_maintenance
@@ -22,5 +21,3 @@ san.add_command(label)
 san.add_command(confirm)
 san.add_command(forget)
 san.add_command(ok_to_stop)
-san.add_command(audit)
-san.add_command(accept)

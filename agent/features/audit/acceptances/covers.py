@@ -1,4 +1,4 @@
-"""The acceptances of the audit's warnings. They are stored beside those of `pathmesh san accept`, from which `check` tells them apart.
+"""The acceptances of the audit's warnings. They are stored beside those of the SAN's weaknesses, from which `check` tells them apart.
 
 An acceptance covers the nodes and LUNs that the warning had, so the same fault elsewhere is a new warning. Only a weakness of
 another object, such as an interface, also covers later LUNs. An accepted weakness warns again if something breaks.

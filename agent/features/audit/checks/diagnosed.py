@@ -1,4 +1,4 @@
-"""The checks whose findings other commands compute: `pathmesh doctor` and `pathmesh san audit`."""
+"""The checks whose findings others compute: `pathmesh doctor` and the audit of the SAN."""
 
 from collections.abc import Iterator
 

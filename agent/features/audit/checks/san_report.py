@@ -1,4 +1,4 @@
-"""The report for `pathmesh san audit`, and the warnings that the audit adds to the status."""
+"""The report of the single points of failure, and the warnings that the audit adds to the status."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator

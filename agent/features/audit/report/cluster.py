@@ -152,7 +152,7 @@ def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
             cause: MaybeCode = Code(item["code"]) if item["code"] in SETUP_CODES else ""
             outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure, cause=cause), places, acceptance))
         else:
-            outcome.notes.setdefault(item["message"], places)
+            outcome.notes.setdefault(f"{item['message']} (ID {item['id']})", places)
 
 
 async def accept_warnings(

@@ -31,46 +31,46 @@ LEVEL = {"level": 1, "highest": 1, "members": [{"name": "n1", "level": 2}, {"nam
 def test_maintenance_begins_and_ends(run: Run, fake_agent: Any) -> None:
     found = {"reason": "HBA", "since": "2026-07-03T12:46:00Z", "expires": "2026-07-03T14:46:00Z"}
     answers(fake_agent, "/v1/members/n2/maintenance", {"name": "n2", "maintenance": found, "edit": "aa:1", "dry_run": False})
-    result = run("member", "maintenance", "n2", "on", "--expires", "2h", "--reason", "HBA")
+    result = run("node", "maintenance", "n2", "on", "--expires", "2h", "--reason", "HBA")
     assert (result.exit_code, result.stderr) == (0, "maintenance of n2 is on until 2026-07-03T14:46:00Z\n")
     assert fake_agent.requests == [("PUT", "/v1/members/n2/maintenance")]
     assert fake_agent.bodies[-1] == {"on": True, "expires_seconds": 7200, "reason": "HBA"}
-    assert json.loads(run("member", "maintenance", "n2", "on", "--json").stdout)["maintenance"] == found
+    assert json.loads(run("node", "maintenance", "n2", "on", "--json").stdout)["maintenance"] == found
     answers(fake_agent, "/v1/members/n2/maintenance", {"name": "n2", "maintenance": None, "edit": None, "dry_run": False})
-    assert run("member", "maintenance", "n2", "off").stderr == "n2 is not in maintenance: nothing to change\n"
-    assert "nothing was written" in run("member", "maintenance", "n2", "off", "--dry-run").stderr
+    assert run("node", "maintenance", "n2", "off").stderr == "n2 is not in maintenance: nothing to change\n"
+    assert "nothing was written" in run("node", "maintenance", "n2", "off", "--dry-run").stderr
     assert fake_agent.requests[-1] == ("PUT", "/v1/members/n2/maintenance?dry_run=true")
 
 
 def test_ending_maintenance_has_no_expiry(run: Run, fake_agent: Any) -> None:
-    result = run("member", "maintenance", "n2", "off", "--expires", "2h")
+    result = run("node", "maintenance", "n2", "off", "--expires", "2h")
     assert result.exit_code == 2 and fake_agent.requests == []
 
 
 def test_members_in_maintenance_are_marked(run: Run, fake_agent: Any) -> None:
     entry = {"name": "n2", "role": "editor", "state": "joined", "liveness": "offline", "endpoints": [], "actor": "aa", "age_seconds": None}
     fake_agent.answers["/v1/members"] = {"members": [{**entry, "maintenance": {"reason": ""}}]}
-    assert "joined (maintenance)" in run("member", "ls").stdout
-    assert "\tjoined\t" in run("member", "ls", "-o", "tsv").stdout
+    assert "joined (maintenance)" in run("node", "members").stdout
+    assert "\tjoined\t" in run("node", "members", "-o", "tsv").stdout
 
 
 def test_reachability_is_shown_as_a_matrix(run: Run, fake_agent: Any) -> None:
     fake_agent.answers["/v1/members/reach"] = REACH
-    result = run("member", "reach")
+    result = run("node", "reach")
     assert result.stdout.splitlines() == ["NODE  n1       n2", "n1    -        ok", "n2    unheard  -"]
     assert result.stderr == "n1 receives messages from n2, but n2 receives none from n1\n"
-    assert run("member", "reach", "-o", "tsv").stdout.splitlines()[1:] == ["n1\tn1\tself", "n1\tn2\tok", "n2\tn1\tunheard", "n2\tn2\tself"]
-    assert json.loads(run("member", "reach", "--json").stdout) == REACH
+    assert run("node", "reach", "-o", "tsv").stdout.splitlines()[1:] == ["n1\tn1\tself", "n1\tn2\tok", "n2\tn1\tunheard", "n2\tn2\tself"]
+    assert json.loads(run("node", "reach", "--json").stdout) == REACH
 
 
 def test_a_large_cluster_shows_only_the_exceptions(run: Run, fake_agent: Any) -> None:
     names = [f"n{n:02}" for n in range(40)]
     nodes = [row(a, **{b: "self" if a == b else "cut" if (a, b) == ("n03", "n07") else "ok" for b in names}) for a in names]
     fake_agent.answers["/v1/members/reach"] = {"nodes": nodes, "problems": []}
-    assert run("member", "reach").stdout.splitlines() == ["NODE  DOES NOT SEE", "n03   n07 (cut)"]
-    assert len(run("member", "reach", "-v").stdout.splitlines()) == 41
+    assert run("node", "reach").stdout.splitlines() == ["NODE  DOES NOT SEE", "n03   n07 (cut)"]
+    assert len(run("node", "reach", "-v").stdout.splitlines()) == 41
     fake_agent.answers["/v1/members/reach"] = {"nodes": [row(a, **dict.fromkeys(names, "ok")) for a in names], "problems": []}
-    result = run("member", "reach")
+    result = run("node", "reach")
     assert (result.stdout, result.stderr) == ("", "all nodes see each other\n")
 
 

@@ -21,7 +21,7 @@ SCREENS = """
 status; status -v; status n2; status vm-02; status 102; status {problem}; matrix; matrix n2; matrix vm-01
 audit; audit -v; accept --list; explain no-paths; explain no-path-retry; doctor; apply; settings check
 guest ls; guest show 102; guest show 102 -v; node ls; node maps n1; node maps n2; node members; node reach; node revoked
-san audit; san ls; san ls -v; san ok-to-stop CT1; san ok-to-stop CT1.FC0; san maintenance CT1 on --even-if-unsafe --dry-run
+san ls; san ls -v; san ok-to-stop CT1; san ok-to-stop CT1.FC0; san maintenance CT1 on --even-if-unsafe --dry-run
 incidents; incidents --summary; incidents show {incident}; events; events -v; task ls; task show {task}
 lun ls; lun scan; lun show vm-01; lun show vm-02; lun show vm-02 -v; lun show vm-02 --users; lun accept vm-01 --dry-run
 lun resize vm-01 --dry-run; lun retire vm-01 --dry-run; lun rm vm-01 --dry-run; node maintenance n2 on --dry-run

@@ -65,7 +65,7 @@ def strings_in(document):
 def all_texts(node, wwid):
     """Yield the output of the commands, and the texts that the web page gets."""
     commands = ["status", "status -v", "check", "doctor", "audit", "events", "incidents", "incidents summary", "lun ls", "matrix"]
-    commands += [f"lun show {wwid}", f"lun retire {wwid} --dead --dry-run", "guest ls", "san ls", "san audit", "task ls"]
+    commands += [f"lun show {wwid}", f"lun retire {wwid} --dead --dry-run", "guest ls", "san ls", "task ls"]
     commands += [f"san ok-to-stop {part['id']}" for part in node.get("/v1/san")["parts"] if part["kind"] == "array-port"][:1]
     commands += [f"status {problem['id']}" for problem in node.get("/v1/status")["problems"]]
     commands += [f"incidents show {incident['id']}" for incident in node.get("/v1/incidents")["incidents"]]

@@ -209,8 +209,8 @@ def test_a_node_that_is_zoned_to_one_controller(new_array: Callable[..., Site]) 
     site.expect(
         lambda node: [item["nodes"] for item in node.get("/v1/status")["findings"] if item["code"] == "single-point-of-failure"], [["n3"]]
     )
-    audit = site.n1.run("san", "audit", check=False).stdout
-    assert any("n3" in line and "CT0" in line for line in audit.splitlines()), audit
+    audit = site.n1.get("/v1/san/audit")["findings"]
+    assert any("n3" in item["message"] and "CT0" in item["message"] for item in audit), audit
     lost = site.ok_to_stop(site.part("controller", "CT0.FC0"), "no")["would_lose"]
     assert sorted((entry["node"], entry["lun"]) for entry in lost) == [("n3", wwid) for wwid in site.san.wwids.values()]
     site.ok_to_stop(site.part("controller", "CT1.FC0"), "yes")
@@ -256,9 +256,9 @@ def test_an_iscsi_array_of_an_unknown_vendor_needs_labels(new_array: Callable[..
     site.n1.run("san", "label", site.port("CT0.ETH0"), "--controller", "left")
     site.ok_to_stop(site.port("CT0.ETH0"), "yes")
     site.ok_to_stop("left", "unknown")
-    assert "not checked" in site.n1.run("san", "audit", check=False).stdout
+    assert site.n1.get("/v1/san/audit")["not_checked"]
 
     site.n1.run("san", "label", site.port("CT0.ETH1"), "--controller", "left")
     site.n1.run("san", "label", site.port("CT1.ETH0"), site.port("CT1.ETH1"), "--controller", "right")
     site.ok_to_stop("left", "yes")
-    assert "not checked" not in site.n1.run("san", "audit", check=False).stdout
+    assert not site.n1.get("/v1/san/audit")["not_checked"]

@@ -7,7 +7,6 @@ import shlex
 
 import pytest
 
-from agent.api import app
 from agent.cli.client import AgentClient
 from agent.cli.errors import ApiError
 from agent.cli.root import root
@@ -218,14 +217,6 @@ def test_a_changed_disk_and_contradicting_labels_need_their_own_commands():
         ids = [item["id"] for item in problems(night) if item["code"] == "product-differs"]
         repeated = [item["id"] for _, item in audit_warnings(night) if "product-differs" in item["evidence"]]
         assert ids and repeated and all("lun confirm-disk" in refused(night, name) for name in (*ids, *repeated))
-
-
-def test_an_older_agent_gets_an_error_that_names_the_older_commands(monkeypatch):
-    monkeypatch.setattr(app, "OPERATIONS", tuple(item for item in app.OPERATIONS if "/acceptances" not in item.path))
-    with running() as night:
-        for words in (["5f0c2a91", "--reason", "x"], ["--list"], ["--revoke", "5f0c2a91"]):
-            result = night.cluster.run("accept", *words, check=False)
-            assert result.returncode == 1 and "too old" in result.stderr and "lun accept" in result.stderr
 
 
 @pytest.mark.parametrize("line", ["", "a", "--list a", "--list --revoke", "--revoke", "--revoke a --expires 1d"])

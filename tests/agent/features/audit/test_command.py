@@ -1,6 +1,7 @@
 """`pathmesh audit` with an agent on a simulated host, and without an agent."""
 
 import csv
+import json
 
 import pytest
 
@@ -61,7 +62,7 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
     run(settings, "audit", "accept", warning["id"], "--reason", "on purpose")
     file.write_text("# another line number\n" + TYPO)
     assert "accepted: on purpose" in run(settings, "audit")
-    assert warning["id"] not in run(settings, "san", "audit")
+    assert warning["id"] not in str(json.loads(run(settings, "dump"))["audit"])
     file.unlink()
     assert f"accepted, but not present now: {warning['id']}" in run(settings, "audit")
     run(settings, "audit", "accept", "--revoke", warning["id"])
