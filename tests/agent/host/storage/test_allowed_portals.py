@@ -152,6 +152,7 @@ async def test_the_end_of_a_trial_allows_no_portal(site: Site) -> None:
     await site.cluster.converged()
     await site.cluster["admin"].writer.end_trial(None, abort=True)
     assert await site.allowed() == []
+    assert not site.portals._storages_written_by_admins()
     as_new_node(site)
     assert await site.allowed() == []
 
