@@ -61,6 +61,7 @@ HARMLESS = {
 """By program, a pattern for the start of its harmless arguments. X is a variable part."""
 NO_PROGRAMS = {
     *("ctrl_loss_tmo", "detect_prio", "failback", "find_multipaths", "option", "path_grouping_policy", "prio", "proxy_set_header"),
+    *("recheck_wwid", "uid_attribute"),
     *(
         "pathmesh_up",
         "recheck-wwid",
