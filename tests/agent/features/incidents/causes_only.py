@@ -20,7 +20,7 @@ class CausesOnly(Observation):
             san_maintenance=dict,
             cell=lambda *_: None,
         )
-        super().__init__(SimpleNamespace(view=view, rows=lambda: SimpleNamespace(rows=defaultdict(dict))))
+        super().__init__(SimpleNamespace(view=view, rows=lambda: SimpleNamespace(rows=defaultdict(dict), contributions=())))
 
     def _problems(self):
         return {}
