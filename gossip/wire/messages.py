@@ -47,7 +47,7 @@ class Hello(WireMessage, frozen=True):
     """The first message on every connection, with the sender's identity, protocol versions and features.
 
     `ask` requests the receiver's hello. `hears` is the receiver's session that the sender accepts, or empty if there is none.
-    `series` is that of the sender's release, or empty for 0.1.
+    `series` is that of the sender's release. The series 0.1 does not send it.
     """
 
     CLASS = 1
@@ -62,7 +62,7 @@ class Hello(WireMessage, frozen=True):
     features: Annotated[tuple[Annotated[str, Meta(max_length=64)], ...], Meta(max_length=64)] = ()
     ask: bool = False
     hears: Annotated[bytes, Meta(max_length=SESSION_BYTES)] = b""
-    series: Annotated[str, Meta(max_length=16)] = ""
+    series: Annotated[str, Meta(max_length=16)] | msgspec.UnsetType = msgspec.UNSET
 
 
 class StreamVersion(msgspec.Struct, frozen=True, array_like=True):

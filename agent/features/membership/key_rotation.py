@@ -150,7 +150,7 @@ class KeyRotation:
             hello = Hello(replica.cluster_id, change.name, change.former, codec.VERSION_MIN, codec.VERSION_MAX, identity.boot_nonce)
             delta = Delta(edits=(replica.raw(replica.authors[change.actor][0].by) or b"",))
             old = dataclasses.replace(self._keys, mesh_public=change.old_mesh[0], mesh_secret=change.old_mesh[1])
-            located = self._engine.mesh.address_overrides  # The addresses that `member find` has named.
+            located = self._engine.mesh.address_overrides  # The addresses that `node find` has named.
             chosen = [
                 msgspec.structs.replace(member, endpoint=located.get(member.curve_key, member.endpoint))
                 for member in random.sample(disconnected, min(len(disconnected), _MAX_ANNOUNCE_PEERS))

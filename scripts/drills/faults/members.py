@@ -75,7 +75,7 @@ def both_retired(rig: DrillHarness) -> str:
         file.write_text(n1.run("config", "export").stdout)
         file.write_text(n2.run("node", "split", str(file)).stdout)
         n1.run("config", "apply", str(file))
-    return "both report split; member split and config apply brought everything to n1"
+    return "both report split; node split and config apply brought everything to n1"
 
 
 @drill(13, "an invalid join is rejected with the reason")

@@ -44,9 +44,9 @@ def pathmesh(run: Any, node: Any) -> Any:
         "storage add LVM vms vgname=vms base=san:pool nodes=n2,n1",
         "storage set san --delete nodes",
         "storage allow 127.0.0.9",
-        "member maintenance n2 on --reason HBA",
-        "member retire n3",
-        "member evict n4",
+        "node maintenance n2 on --reason HBA",
+        "node retire n3",
+        "node evict n4",
         f"cluster level --raise {MAX_LEVEL}",
     ],
 )

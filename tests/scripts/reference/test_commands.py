@@ -14,7 +14,7 @@ def test_every_command_is_in_it() -> None:
 def test_a_command_in_two_groups_is_described_once() -> None:
     text = commands.reference()
     assert text.count("Remove a node that you no longer trust.") == 1
-    assert "List the nodes with their roles and addresses." in text, "`member ls` is not `node ls`"
+    assert "List the nodes with their roles and addresses." in text, "`node members` is not `node ls`"
 
 
 def section(command: str) -> str:

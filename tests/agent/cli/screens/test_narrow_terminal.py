@@ -26,7 +26,7 @@ incidents; incidents --summary; incidents show {incident}; events; events -v; ta
 lun ls; lun scan; lun show vm-01; lun show vm-02; lun show vm-02 -v; lun show vm-02 --users; lun accept vm-01 --dry-run
 lun resize vm-01 --dry-run; lun retire vm-01 --dry-run; lun rm vm-01 --dry-run; node maintenance n2 on --dry-run
 storage ls; storage status; storage status san; storage volumes san; defaults show; overrides show
-config history; config rollout; conflicts; web-sessions; token ls; member ls; member reach; key show; key status
+config history; config rollout; conflicts; web-sessions; token ls; key show; key status
 cluster level
 """
 COMMANDS = [command.strip() for command in re.split(r"[;\n]", SCREENS.strip())]
@@ -34,7 +34,7 @@ NOT_SCREENS = {
     "for programs, or a document": "check, metrics, dump, render, config show, config export, config diff, overrides check, web-login",
     "runs or sets up a node": "agent, init, join, restore, backup, simulate-host, record, alerts test",
     "changes something, and has no --dry-run": "apply, node find, node split, node take-over, node vote, storage deactivate, token create, "
-    "token revoke, member find, member split, member take-over, member vote",
+    "token revoke",
 }
 UNSPLITTABLE = re.compile(r" *(`[^`]*`\S*|pathmesh .*|\S+)")
 """A row with only a command or one word may be wider, because it must not be split."""
