@@ -87,11 +87,11 @@ class SampleWriter:
 
 
 def to_json_data(value: object) -> object:
-    """Convert a value to plain JSON data, with bytes as hex and structs as objects with all their fields."""
+    """Convert a value to plain JSON data, with bytes as hex and structs as objects with all fields that are set."""
     if isinstance(value, bytes):
         return value.hex()
     if isinstance(value, msgspec.Struct):
-        return {field: to_json_data(getattr(value, field)) for field in value.__struct_fields__}
+        return {field: to_json_data(item) for field, item in msgspec.structs.asdict(value).items() if item is not msgspec.UNSET}
     if isinstance(value, Mapping):
         return {str(to_json_data(name)): to_json_data(item) for name, item in value.items()}
     if isinstance(value, list | tuple):
