@@ -83,8 +83,8 @@ LEVEL_ABOVE = MEMBERSHIP_CODES.error(
 )
 NODE_TOO_OLD = MEMBERSHIP_CODES.error(
     "node-too-old",
-    "the node's version is too old for this cluster, so renames and writes to LUNs are refused",
-    "die Version des Knotens ist für diesen Cluster zu alt, daher werden Umbenennungen und Schreibzugriffe auf LUNs abgelehnt",
+    "the node's version is too old, so renames, create-vg and pvresize are refused",
+    "die Version des Knotens ist zu alt, daher werden Umbenennungen, create-vg und pvresize abgelehnt",
     "Upgrade Pathmesh on that node. If it is gone for good, retire it with `pathmesh node retire NODE`",
 )
 DIVERGED = MEMBERSHIP_CODES.error(
