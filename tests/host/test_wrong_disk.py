@@ -69,7 +69,7 @@ def test_a_map_that_leads_to_another_disk_is_an_error(guests):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("mode", ["monitor"])
+@pytest.mark.parametrize("mode", ["monitor", "manage"])
 def test_paths_that_return_on_another_disk_are_an_error(guests, mode):
     """Two LUNs are unmapped until their paths fail. One returns, and the number of the other leads to a new disk."""
     reused, returned, other = lun(1), lun(2), lun(11)
@@ -115,3 +115,12 @@ def test_paths_that_return_on_another_disk_are_an_error(guests, mode):
 
         remap(reused, returned)
         wait_for("the error ends", lambda: "wrong-disk" not in problems(node, reused), 90, 0.5)
+
+        if mode == "manage":
+            node.run("defaults", "set", "recheck-wwid=yes")
+            wait_in_sync([node])
+            assert "recheck_wwid is off" not in node.run("audit", "--refresh", check=False).out
+            remap(other, returned)
+            wait_for("multipathd drops the paths", lambda: not paths(node, reused), 60, 0.3)
+            wait_for("the error", lambda: any(problem["severity"] == "error" for problem in problems(node, reused).values()), 60, 0.3)
+            assert node.run("check", check=False).code == 2
