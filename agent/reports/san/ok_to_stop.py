@@ -26,7 +26,7 @@ from agent.cluster.view.san.link_ages import node_ages
 from agent.cluster.view.san.reasons import current_reasons
 from agent.host.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
-from agent.reports.san.stop_evidence import UPGRADE_HERE, gone_lun_doubts, report_doubts, reported_no_guests
+from agent.reports.san.stop_evidence import UPGRADE_HERE, gone_lun_doubts, report_doubts, reported_no_guests, unused_luns
 from agent.responses.cells import GuestsJson
 from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from apply.cells.audit.facts import read_facts
@@ -143,6 +143,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         general_doubts=list(_general_doubts(view, san)),
         pathless={name: view.direct_disks(name).pathless for name in san.nodes},
         without_guests=[name for name, node in san.nodes.items() if not node.fresh and reported_no_guests(view, node)],
+        unused_luns={name: unused_luns(view, node) for name, node in san.nodes.items() if not node.fresh},
         ignored_nodes=request.ignore_nodes,
         ignored_luns=ignored_luns,
         level=view.config.level,

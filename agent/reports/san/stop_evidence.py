@@ -11,6 +11,7 @@ from agent.cluster.view.queries.too_old import is_too_old
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, UsableFacts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
+from apply.cells.situations import split_cell
 from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
@@ -51,8 +52,8 @@ def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
     direct = view.direct_disks(node.name)
     if node.gaps or direct.pathless or any(report_doubts(view, node.name)):
         return False
-    if (ages := view.cell(node.name, *LINK_AGES_CELL)) is not None and ages.read(LinkAges).simulated:
-        return True  # the host has no block devices
+    if _has_no_block_devices(view, node.name):
+        return True
     if not all(disk.guests and disk.guests.complete and not disk.guests.running for disk in direct.disks):
         return False
     namespaces = view.namespaces(node.name)
@@ -64,3 +65,15 @@ def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
             if guests is None or guests["running"] or not guests["complete"]:
                 return False
     return True
+
+
+def unused_luns(view: ClusterView, node: SanNode) -> set[str]:
+    """Return the LUNs that a node's last report shows as unused, although their patterns do not."""
+    if _has_no_block_devices(view, node.name):
+        return {wwid for group in (*node.groups, *node.detaching) if group.pattern.in_use is InUse.UNKNOWN for wwid in group.luns}
+    return {wwid for wwid, cell in view.namespaces(node.name).items() if split_cell(cell).situation.fields.in_use is False}
+
+
+def _has_no_block_devices(view: ClusterView, name: str) -> bool:
+    ages = view.cell(name, *LINK_AGES_CELL)
+    return ages is not None and bool(ages.read(LinkAges).simulated)

@@ -26,7 +26,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, SanNode, SanPath
 from store.codes.hints import fill_place
-from store.errors import amount, list_nodes
+from store.errors import abbreviate_list, amount, list_nodes
 from store.limits import limit
 from store.shell import shell_command
 
@@ -99,7 +99,7 @@ class _Check:
 
     def run(self, name_of: Callable[[str], str]) -> StopVerdict:
         question = self._question
-        left_out = [node for node in self._san.nodes.values() if question.leaves_out(node)]
+        left_out = []
         agentless = check_agentless(self._san, question)
         general = [*question.general_doubts, *agentless.doubts]
         for node in self._san.nodes.values():
@@ -108,6 +108,10 @@ class _Check:
                 self._check_node(node)
             elif not question.leaves_out(node):
                 general.append(_unreachable(node))
+            elif node.name not in question.ignored_nodes and (needed := self._last_needed(node)):
+                general.append(_may_need_part(node, sorted(map(name_of, needed))))
+            else:
+                left_out.append(node)
         objections = self._objections.texts(name_of)
         doubts = [*map(self._explain, dict.fromkeys(general)), *self._doubts.texts(name_of)]
         if self._needed_level > question.level:
@@ -151,7 +155,7 @@ class _Check:
                 yield f"{name} is left out at your request"
             else:
                 why = "has left the cluster" if self._san.nodes[name].left else "is in maintenance and unreachable"
-                yield f"{name} is left out, because it {why}, and its last report had no running guests"
+                yield f"{name} is left out, because it {why}, and its last report had no running guests and no affected LUN in use"
         for lun in sorted(self._question.ignored_luns):
             yield f"{name_of(lun)} is left out at your request, and may lose its last path"
         if self._assumes_fabrics:
@@ -181,6 +185,28 @@ class _Check:
                 self._unrelated.add("{luns}, whose adapter cannot lead through these parts", node, Group(group.pattern, unrelated))
             if luns := group.luns - unrelated - self._question.ignored_luns:
                 self._check_group(node, Group(group.pattern, luns))
+
+    def _last_needed(self, node: SanNode) -> set[str]:
+        """Return the LUNs that keep a silent node from being left out. Its old paths never count as working.
+
+        These are the LUNs that it last used with a path through the parts or with none, and those for which the answer was no.
+        """
+        question = self._question
+        needed: set[str] = set()
+        for group in (*node.groups, *node.detaching):
+            pattern = group.pattern
+            luns = group.luns - question.ignored_luns - unrelated_luns(node, group, question.parts, self._paths.exposures)
+            paths = [(Link(node.name, path.host_port, path.array_port), path) for path in pattern.paths]
+            alive = [(link, path) for link, path in paths if path.state not in DOWN_STATES]
+            remaining = [(link, path) for link, path in alive if self._paths.exposure(link).dependence is not Dependence.CERTAIN]
+            is_exposed = any(self._paths.exposure(link).dependence >= Dependence.POSSIBLE for link, _ in paths)
+            was_refused = bool(alive) and not pattern.detaching and _count_links(remaining) < question.min_paths
+            may_be_affected = is_exposed or not alive or not pattern.known or pattern.truncated
+            if was_refused:
+                needed |= luns
+            elif may_be_affected and pattern.in_use is not InUse.NO:
+                needed |= luns.difference(question.unused_luns.get(node.name, ()))
+        return needed
 
     def _doubt_lun(self, why: str, remedy: str, node: SanNode, group: Group) -> None:
         self._doubts.add(f"{why}. {remedy}", node, group, offers_ignore=True)
@@ -263,8 +289,17 @@ class _Check:
 
 def _unreachable(node: SanNode) -> Doubt:
     why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
-    remedy = f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
-    return Doubt(f"{node.name} is unreachable, {why}", remedy)
+    return Doubt(f"{node.name} is unreachable, {why}", _start_or_ignore(node))
+
+
+def _may_need_part(node: SanNode, luns: Sequence[str]) -> Doubt:
+    return Doubt(
+        f"{node.name} is unreachable, and may still need its paths to {abbreviate_list(luns, _MAX_LISTED)}", _start_or_ignore(node)
+    )
+
+
+def _start_or_ignore(node: SanNode) -> str:
+    return f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
 
 
 def _few_paths(counted: int, waiting: int, min_paths: int) -> str:

@@ -1,6 +1,6 @@
 """The question whether parts of the SAN can be stopped, with the evidence that the snapshot does not contain."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
@@ -53,6 +53,8 @@ class Question:
     pathless: Mapping[str, Sequence[PathlessStorage]] = field(default_factory=dict)
     without_guests: Collection[str] = ()
     """The unreachable nodes whose last report shows that no guest was running."""
+    unused_luns: Mapping[str, Set[str]] = field(default_factory=dict)
+    """For the same nodes, the LUNs that were unused although their patterns do not show that."""
     ignored_nodes: Collection[str] = ()
     ignored_luns: frozenset[str] = frozenset()
     """WWIDs, and names of storages without paths."""
@@ -67,7 +69,7 @@ class Question:
     agentless: AgentlessNodes = field(default_factory=AgentlessNodes)
 
     def leaves_out(self, node: SanNode) -> bool:
-        """Return whether the answer does not depend on the node. A reachable node is never left out."""
+        """Return whether the node's links are not awaited. The LUNs that it last used may still prevent a yes."""
         is_idle = (node.maintenance or node.left) and node.name in self.without_guests
         return not node.fresh and (is_idle or node.name in self.ignored_nodes)
 

@@ -15,10 +15,10 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
-from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, SanNode
+from agent.cluster.san.paths import DOWN_STATES, Group, InUse, LunAccess, PathState, Pattern, SanNode, SanPath
 from agent.cluster.san.patterns import subsystem_patterns
 from apply.cells.connections import ConnectionFacts, ReachedPort
-from apply.cells.ports import ArrayPort
+from apply.cells.ports import ArrayPort, PortFacts
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import Freshness
@@ -100,8 +100,37 @@ def test_a_node_without_a_current_report_is_left_out_only_in_maintenance(freshne
     assert_unknown(ask(site, "A", without_guests=["n3"]), "n3 is unreachable")
     assert_unknown(ask(site.node("n3", maintenance=True), "A"), "may still run guests")
     assert ask(site, "A", ignored_nodes=["n3"]).answer == "yes"
-    verdict = ask(site, "A", without_guests=["n3"])
+    assert_unknown(ask(site, "A", without_guests=["n3"]), "may still need its paths")
+    unused = {"n3": {lun for group in site.san().nodes["n3"].groups for lun in group.luns}}
+    verdict = ask(site, "A", without_guests=["n3"], unused_luns=unused)
     assert (verdict.answer, verdict.left_out) == ("yes", ("n3",)) and "n3 is left out" in verdict.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("in_use", "states", "answer"),
+    [
+        (InUse.YES, {"a0": PathState.WORKING, "a1": PathState.WORKING}, "unknown"),
+        (InUse.UNKNOWN, {"a0": PathState.WORKING, "a1": PathState.WORKING}, "unknown"),
+        (InUse.YES, {"a0": PathState.FAILED, "a1": PathState.WORKING}, "unknown"),
+        (InUse.YES, {"a1": PathState.FAILED}, "unknown"),
+        (InUse.YES, {"a1": PathState.WORKING}, "yes"),
+        (InUse.NO, {"a0": PathState.WORKING, "a1": PathState.WORKING}, "yes"),
+        (InUse.NO, {"a0": PathState.WORKING, "a1": PathState.FAILED}, "unknown"),
+        (InUse.NO, {"a0": PathState.FAILED, "a1": PathState.FAILED}, "yes"),
+    ],
+)
+def test_a_silent_node_in_maintenance_is_left_out_only_if_it_did_not_need_the_part(
+    in_use: InUse, states: dict[str, PathState], answer: str
+) -> None:
+    ports = {"a0": "fc:524a937000bb0200", "a1": "fc:524a937000bb0210"}
+    facts = PortFacts((), [ArrayPort(port, "PURE", "FlashArray") for port in ports.values()])
+    sound = SanNode("n1", (Group(working(("fc:1", ports["a0"]), ("fc:2", ports["a1"])), frozenset({"lun"})),), ports=facts)
+    pattern = Pattern(tuple(SanPath(f"fc:3{port}", ports[port], state) for port, state in states.items()), in_use=in_use)
+    silent = SanNode("n2", (Group(pattern, frozenset({"lun"})),), freshness=Freshness.OFFLINE, maintenance=True, ports=facts)
+    san = San([sound, silent])
+    assert ask(san, "CT0", without_guests=["n2"]).answer == answer
+    assert ask(san, "CT0", without_guests=["n2"], ignored_nodes=["n2"]).answer == "yes"
+    assert ask(san, "CT0", without_guests=["n2"], ignored_luns=frozenset({"lun"})).answer == "yes"
 
 
 def test_a_reachable_node_in_maintenance_counts() -> None:
