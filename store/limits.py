@@ -52,6 +52,9 @@ LIMITS: dict[str, Limit] = {
     "direct_disks": Limit(
         1024, "disks", "disks in use without a map that one node reports", "the rest are omitted, and the node reports their number"
     ),
+    "stranded_disks": Limit(32, "disks", "dead disks in use that a node remembers, in one cell", "the error names only these"),
+    "stranded_guests": Limit(4, "guests", "guests that a node remembers for each of those disks", "the rest are only counted"),
+    "absent_luns": Limit(128, "LUNs", "LUNs that a node reports as not back after a boot", "those that other nodes use come first"),
     "host_ports": Limit(64, "ports", "host ports that one node describes", "the facts about the rest are unknown"),
     "path_reasons": Limit(64, "entries", "reasons of down paths that one node reports, one per link and reason", "the rest are unknown"),
     "local_luns": Limit(128, "LUNs", "maps that one node reports as local disks", "the rest count as LUNs with unknown ports"),

@@ -8,6 +8,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, us
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.collector import stale_view_reason
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.absent_luns import awaited_luns
 from agent.features.audit.report.refresh import await_facts
 from agent.node import Node
 from agent.responses.membership import ObstacleJson, ReadinessJson
@@ -48,7 +49,12 @@ async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
     if whole.reporters.get(name) is not Freshness.FRESH:
         return [_obstacle("not-reporting", f"{name} is offline, or has no current report")]
     evidence = scope_to_node(whole, name)
-    obstacles = [*_problems(view, evidence, name), *_unsettled(evidence, name), *_last_paths(view, whole, name)]
+    obstacles = [
+        *_problems(view, evidence, name),
+        *_unsettled(evidence, name),
+        *_last_paths(view, whole, name),
+        *_absent(view, whole, name),
+    ]
     if view.node_facts(name).awaits_disks:
         obstacles.append(_obstacle("unsettled", f"an iSCSI session of {name} has no disk yet"))
     if not _has_applied(view, name):
@@ -102,6 +108,17 @@ def _last_paths(view: ClusterView, whole: Evidence, name: str) -> Iterator[Obsta
     yield _obstacle("one-path-only", f"only one path on {name}, but more on another node: {luns}", hint)
 
 
+def _absent(view: ClusterView, whole: Evidence, name: str) -> Iterator[ObstacleJson]:
+    """Yield the LUNs that have not returned. No warning shows them, because nothing on the node needs them yet."""
+    ids = awaited_luns(view, name)
+    if not ids:
+        return
+    luns = abbreviate_list([*map(whole.name_of, ids)], _MAX_LISTED)
+    accept = shell_command("pathmesh", "lun", "accept", ids[0], "--node", name)
+    hint = f"Check the sessions of {name}, the zoning and the array's mapping. If {name} no longer needs the LUN, run `{accept}`"
+    yield _obstacle("lun-absent", f"not back on {name}, but in use on another node: {luns}", hint)
+
+
 def _lacks_second_path(row: Row, name: str) -> bool:
     """Return whether a node has one path where another has more, and no admin has accepted or specified that."""
     own = row.nodes.get(name)
@@ -110,7 +127,16 @@ def _lacks_second_path(row: Row, name: str) -> bool:
     counts = path_counts(own)
     if counts["usable"] != 1 or counts["expected_source"] not in ("learned", "peers", "none"):
         return False
-    return any((usable_paths(other) or 0) > 1 for other in row.nodes.values())
+    return any(_last_usable_paths(other) > 1 for other in row.nodes.values())
+
+
+def _last_usable_paths(effective: EffectiveCell) -> int:
+    """Return a node's number of usable paths. If that is unknown, return the last one that it knew."""
+    usable = usable_paths(effective)
+    if usable is not None or effective.cell is None or effective.state is not CellState.UNKNOWN:
+        return usable or 0
+    situation = split_cell(effective.cell).situation
+    return (situation.last or situation.detail).paths["usable"]
 
 
 def _has_applied(view: ClusterView, name: str) -> bool:

@@ -30,11 +30,15 @@ class GuestsJson(TypedDict):
 
 
 class ImpactJson(TypedDict):
-    """The storages and guests that a problem affects on one node. `guests` is null if they are unknown."""
+    """The storages and guests that a problem affects on one node. `guests` is null if they are unknown.
+
+    `last_reported` is true if the node no longer knows the state of LUNs that served no I/O, or no longer reports.
+    """
 
     node: str
     storages: list[str]
     guests: GuestsJson | None
+    last_reported: NotRequired[bool]
 
 
 class AcceptanceJson(TypedDict):

@@ -102,6 +102,7 @@ from scripts.golden.host.port_reach import port_reach_files
 from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import checker_files, reconfigure_files
+from scripts.golden.host.remembered import remembered_files
 from scripts.golden.host.repairs import repair_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.side_effects import side_effect_files
@@ -195,6 +196,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"stop_requests-1": stop_request_files, "link_order-1": link_order_files})
             create_files(directory, {"suspected_links-1": suspected_link_files})
             create_files(directory, {"path_history-1": path_history_files, "other_disks-1": other_disk_files})
+            create_files(directory, {"remembered-1": remembered_files})
             create_files(
                 directory,
                 {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},

@@ -153,6 +153,7 @@ READINESS_WAITS = described_codes(
         "not-reporting": "the node is offline, or has no current report",
         "no-new-report": "the node has not answered the request for a new report",
         "not-applied": "the node has not applied the current configuration",
+        "lun-absent": "the node has not come back with a LUN that it had before, and that another node uses",
         "one-path-only": "the node has one path to an unconfigured LUN, and another node has more",
         "unsettled": "a LUN, a path or a mount of the node is still pending or unknown",
         "view-outdated": "the responding node's own view of the cluster is out of date",

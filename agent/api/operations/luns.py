@@ -28,7 +28,7 @@ from agent.cluster.view.san.reasons import current_reasons
 from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
-from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
+from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint, nodes_without
 from agent.node import Node
 from agent.reports.drift import lun_drift
 from agent.reports.lun_users import lun_users_json
@@ -282,6 +282,9 @@ async def post_accept_size(node: Node, request: Request) -> JsonResponse[Accepte
 async def post_accept_paths(node: Node, request: Request) -> JsonResponse[AcceptedPathsJson]:
     body = await body_as(request, AcceptBody)
     wwid, namespace = _resolve_lun(node, request, body.nodes, writing=True)
+    if namespace and body.nodes and nodes_without(node.view, namespace, body.nodes) == body.nodes:  # they may lack its subsystem too
+        wwid = namespace
+        namespace = ""
     options: dict[str, Any] = {
         "by": node.identity.name,
         "reason": body.reason,

@@ -21,6 +21,7 @@ from agent.cluster.diagnosis.last_outage import as_error, nodes_with_outage
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
+from apply.cells.remembered import StrandedDisk
 from store.codes.advice import as_advice
 from store.codes.cluster import CONFLICTS, NODE_BEHIND
 from store.codes.distributions import Distribution, with_initramfs_command
@@ -90,6 +91,10 @@ class Evidence:
     """The findings of features in the last reports of nodes that no longer report. They are shown, but do not count."""
     last_leads: Sequence[Finding] = ()
     """The findings that would name problems if those last reports were current. They only keep the IDs of other nodes' problems."""
+    hidden_errors: Mapping[str, Set[str]] = field(default_factory=dict)
+    """The nodes whose last report had errors, each with the IDs of their resources. They keep the check from being a mere warning."""
+    last_stranded: Mapping[str, Sequence[StrandedDisk]] = field(default_factory=dict)
+    """By node, the disks and guests of the findings that are marked as last reported."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
     file_owners: FileOwners = field(default_factory=dict)
@@ -103,7 +108,7 @@ class Evidence:
     undecided_nodes: Set[str] = frozenset()
     """The nodes that may have a problem which is not confirmed yet, such as a needed LUN that is late after a boot."""
     excused_nodes: Set[str] = frozenset()
-    """The nodes whose silence is never an error, because they have stopped in order or are in maintenance."""
+    """The nodes whose silence is never an error, because they are in maintenance, or stopped in order while all guests had disks."""
     grouped: ProblemIds | None = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 
@@ -117,6 +122,11 @@ class Evidence:
         """The nodes whose silence is an error."""
         silent = {node for node, freshness in self.reporters.items() if freshness in _UNREACHABLE_CODES} - self.excused_nodes
         return nodes_with_outage(self.luns, silent) if silent else frozenset()
+
+    @property
+    def hides_error(self) -> bool:
+        """Whether a node that no longer reports had an error."""
+        return not self.reporters.keys().isdisjoint(self.hidden_errors)
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings for display. A hint that offers `pathmesh accept` gets the ID of the finding's problem."""
@@ -133,6 +143,7 @@ class ClusterDiagnosis:
     state: RollUp
     findings: tuple[Finding, ...]
     local_findings: tuple[Finding, ...] = ()
+    hides_error: bool = False
 
 
 def diagnose_cluster(evidence: Evidence, of_resources: Iterable[Finding] | None = None) -> ClusterDiagnosis:
@@ -146,7 +157,7 @@ def diagnose_cluster(evidence: Evidence, of_resources: Iterable[Finding] | None 
     recent = [item for item in evidence.recent if item.code not in active_codes]
     combined = [*with_path_labels(evidence.with_problem_ids(active), evidence.label_paths), *recent]
     findings = sorted(combined, key=lambda item: (SEVERITY_RANK[item.severity], worst_first(item.code)))
-    return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent))
+    return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent), evidence.hides_error)
 
 
 def all_findings(evidence: Evidence) -> Iterator[Finding]:

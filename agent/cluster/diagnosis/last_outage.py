@@ -38,6 +38,11 @@ def is_used_without_path(cell: CellView) -> bool:
     return situation.fields.in_use is not False or IO_HANGS in situation.detail.flags
 
 
+def as_last_known(item: Finding) -> Finding:
+    """Return a finding that no current report confirms or ends."""
+    return item._replace(message=f"{item.message.removesuffix('.')} (last reported)")
+
+
 def as_error(silence: Finding) -> Finding:
     """Return the finding about the silence of a node that had an outage."""
     advice = Step(silence.hint, Role.GUESS) if silence.has_general_advice else silence.advice

@@ -52,11 +52,11 @@ def diagnose_current(evidence: Evidence, complete: ClusterDiagnosis | None = Non
 
 
 def plugin_status(diagnosis: ClusterDiagnosis) -> PluginStatus:
-    """Return the plugin status for a diagnosis. An unknown state never hides an error, and is never OK."""
+    """Return the plugin status for a diagnosis. An unknown state is never OK, and a silence turns no error into a warning."""
     severities = {finding.severity for finding in diagnosis.findings}
     if Severity.ERROR in severities or diagnosis.state in (RollUp.PARTIAL, RollUp.FAILED):
         return PluginStatus.CRITICAL
-    if diagnosis.state in _UNKNOWN_STATES:
+    if diagnosis.state in _UNKNOWN_STATES or diagnosis.hides_error:
         return PluginStatus.UNKNOWN
     return PluginStatus.WARNING if Severity.WARNING in severities or diagnosis.state is RollUp.DEGRADED else PluginStatus.OK
 

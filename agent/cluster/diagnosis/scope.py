@@ -97,6 +97,8 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         distributions=evidence.distributions,
         file_owners=evidence.file_owners,
         excused_nodes=evidence.excused_nodes,
+        hidden_errors={node: failed for node, failed in evidence.hidden_errors.items() if not all(map(failed.isdisjoint, ids.values()))},
+        last_stranded=evidence.last_stranded,
         learning_nodes=evidence.learning_nodes,
         grouped=evidence.grouped,
     )

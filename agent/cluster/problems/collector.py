@@ -19,6 +19,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
+from agent.cluster.diagnosis.grouped.last_report import last_errors
 from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, plugin_status
@@ -30,7 +31,7 @@ from agent.cluster.problems.last_leads import LastLeads
 from agent.cluster.problems.recorder import HISTORY_SECONDS, ProblemRecorder
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
-from agent.cluster.problems.stranded_guests import StrandedGuests
+from agent.cluster.problems.stranded_guests import StrandedGuests, last_reported_findings
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import command_aliases, display_names
 from agent.cluster.view.queries.file_owners import reported_owners
@@ -42,6 +43,7 @@ from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
 from apply.cells.activity import Activity
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
+from apply.cells.remembered import StrandedDisk
 from apply.config.checks.shadowed_options import defaults_needing_level, options_ignored_now
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
@@ -49,6 +51,7 @@ from apply.health.nvme.luns import namespace_cells
 from store.codes.advice import Hint
 from store.codes.cluster import CLONE, LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
+from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS
 from store.codes.node_lifecycle import DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL, STARTUP_CODES
@@ -60,6 +63,7 @@ from store.health.matrix import Freshness, Row
 _ABOUT_THE_AGENT = frozenset({ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS, *STARTUP_CODES.entries})
 """The codes of the notes that do not concern multipath. Those of the startup include the errors of the database."""
 _PREVENTS_WRITES = frozenset({DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL})
+_REPORTING_OR_LEFT = (Freshness.FRESH, Freshness.LEFT)
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 _WATCH_PAUSE_FACTOR = 100
@@ -84,6 +88,7 @@ class RowProblems(NamedTuple):
     setups: Setups
     contributions: Sequence[Contribution]
     reporting_in_maintenance: Sequence[str]
+    last_stranded: Mapping[str, Sequence[StrandedDisk]]
 
 
 class Problems:
@@ -215,14 +220,16 @@ class Problems:
         direct = single_path_uses({name: view.direct_disks(name).disks for name in fresh})
         silent = [name for name, freshness in reporters.items() if freshness is not Freshness.FRESH]
         reporting_in_maintenance = sorted(excluded.intersection(view.fresh_nodes()))
-        contributions = [source(Scope(view, fresh, rows, direct, silent, reporting_in_maintenance)) for source in self.sources]
-        stranded = list(self._stranded_guests.findings(reporting_in_maintenance))
+        away = [name for name, state in view.freshness_by_node().items() if name in excluded and state not in _REPORTING_OR_LEFT]
+        contributions = [source(Scope(view, fresh, rows, direct, silent, reporting_in_maintenance, away)) for source in self.sources]
+        last_stranded = _without_own_error(self._stranded_guests.unconfirmed(), in_maintenance, fresh)
+        stranded = [*self._stranded_guests.findings(reporting_in_maintenance), *last_reported_findings(last_stranded)]
         if including not in in_maintenance:
             rows = self._store_in_matrix(rows, contributions, stranded)
         setups = Setups.union(contribution.accepted for contribution in contributions)
         merged, without_row = _merge(rows, contributions, stranded)
         accepted_rows = {kind: setups.rows(by_id) for kind, by_id in merged.items()}
-        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance)
+        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance, last_stranded)
 
     def _store_in_matrix(self, rows: Rows, contributions: Sequence[Contribution], stranded: Sequence[Finding]) -> Rows:
         """Give the matrix the findings that its own diagnosis lacks, and return its rows with the resulting states."""
@@ -232,6 +239,7 @@ class Problems:
 
     def _evidence(self, found: RowProblems) -> Evidence:
         view = self.view
+        unconfirmed = self._stranded_guests.unconfirmed()
         evidence = Evidence(
             rows=found.rows,
             reporters=found.reporters,
@@ -251,11 +259,14 @@ class Problems:
             san_errors=san_errors(view, _fresh(found.reporters), found.reporting_in_maintenance),
             distributions=other_distributions(view),
             file_owners=reported_owners(view, found.reporters),
-            excused_nodes=_excused_nodes(view),
+            excused_nodes=_excused_nodes(view, unconfirmed),
+            last_stranded=found.last_stranded,
             learning_nodes=_learning_nodes(view),
             undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},
         )
-        return replace(evidence, last_leads=self._last_leads.find(evidence, found.contributions))
+        leads = self._last_leads.find(evidence, found.contributions)
+        last = (*evidence.last_findings, *leads, *last_reported_findings(unconfirmed))
+        return replace(evidence, last_leads=leads, hidden_errors=_hidden_errors(evidence, last))
 
 
 def stale_view_reason(whole: Evidence) -> str:
@@ -265,6 +276,32 @@ def stale_view_reason(whole: Evidence) -> str:
 
 def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:
     return [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
+
+
+def _hidden_errors(evidence: Evidence, last_findings: Sequence[Finding]) -> dict[str, set[str]]:
+    """Return the silent nodes whose last report had errors, each with the IDs of the resources."""
+    hidden = {}
+    for node, freshness in evidence.reporters.items():
+        if freshness is Freshness.FRESH:
+            continue
+        errors = [item for item in last_findings if item.severity is Severity.ERROR and node in item.nodes]
+        errors += last_errors(evidence.rows, node, ())
+        if errors:
+            hidden[node] = {name for item in errors for name in item.ids}
+    return hidden
+
+
+def _without_own_error(
+    unconfirmed: Mapping[str, Sequence[StrandedDisk]], in_maintenance: Collection[str], fresh: Collection[str]
+) -> dict[str, Sequence[StrandedDisk]]:
+    """Return the disks that need a finding. Outside maintenance, a silence, a stopped multipathd or a dead map is the error."""
+    disks: dict[str, Sequence[StrandedDisk]] = {}
+    for node, stranded in unconfirmed.items():
+        if node in in_maintenance:
+            disks[node] = [disk for disk in stranded if disk.has_guests]
+        elif node in fresh:
+            disks[node] = [disk for disk in stranded if disk.path]
+    return disks
 
 
 def _merge(rows: Rows, contributions: Sequence[Contribution], stranded: Iterable[Finding]) -> tuple[Rows, list[Finding]]:
@@ -282,7 +319,10 @@ def _merge(rows: Rows, contributions: Sequence[Contribution], stranded: Iterable
                 without_row.append(problem)
     for item in stranded:
         kind = NVME_SUBSYSTEM if item.about is Subject.SUBSYSTEM else MULTIPATH_MAP
-        added[kind, item.wwid].append(item._replace(advice=hints.get(item.wwid, item.advice)))
+        if item.wwid in rows[kind] and rows[kind][item.wwid].nodes.keys() >= set(item.nodes):
+            added[kind, item.wwid].append(item._replace(advice=hints.get(item.wwid, item.advice)))
+        else:
+            without_row.append(item)
     changed: dict[str, dict[str, Row]] = defaultdict(dict)
     for kind, name in added.keys() | {(MULTIPATH_MAP, wwid) for wwid in hints if wwid in rows[MULTIPATH_MAP]}:
         own = [problem._replace(advice=hints.get(name, problem.advice)) for problem in rows[kind][name].findings]
@@ -296,9 +336,10 @@ def other_distributions(view: ClusterView) -> dict[str, Distribution]:
     return {name: reported_distribution(family) for name, family in reported.items() if family and family != Distribution.DEBIAN}
 
 
-def _excused_nodes(view: ClusterView) -> set[str]:
+def _excused_nodes(view: ClusterView, unconfirmed: Mapping[str, Sequence[StrandedDisk]]) -> set[str]:
+    with_stranded_guests = [name for name, disks in unconfirmed.items() if any(disk.has_guests for disk in disks)]
     stopped = {name for name in view.node_names() if view.activity(name) == Activity.STOPPING}
-    return stopped.union(view.maintenance())
+    return stopped.difference(with_stranded_guests).union(view.maintenance())
 
 
 def _learning_nodes(view: ClusterView) -> frozenset[str]:

@@ -22,6 +22,8 @@ class Scope(NamedTuple):
     """The nodes outside maintenance whose report is not current."""
     in_maintenance: Sequence[str] = ()
     """The nodes in maintenance that have a current report. Of their problems, those that forbid reassurance are wanted too."""
+    silent_in_maintenance: Sequence[str] = ()
+    """The other nodes in maintenance. The same problems of their last reports are wanted, marked by `as_last_known`."""
 
 
 class Contribution(NamedTuple):

@@ -12,6 +12,7 @@ from apply.cells.namespace_pages import SubsystemReader
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
+from apply.cells.remembered import MAX_ABSENT, MAX_STRANDED, REMEMBERED_CELL, Remembered
 from apply.cells.situations import Situation, split_cell
 from apply.health.nvme.luns import disk_cells, supersedes
 from apply.multipathd.topology import DaemonSnapshot
@@ -90,6 +91,12 @@ class ReportedCells(Protocol):
     def activity(self, node: str) -> str:
         """Return the `Activity` that the node's agent last reported. An older version reports nothing."""
         return read_activity(self.cell(node, *ACTIVITY_CELL))
+
+    def remembered(self, node: str) -> Remembered:
+        """Return what the node last reported about its own past. An older version reports nothing."""
+        cell = self.cell(node, *REMEMBERED_CELL)
+        remembered = cell.read(Remembered) if cell is not None else Remembered()
+        return Remembered(remembered.stranded[:MAX_STRANDED], remembered.absent_luns[:MAX_ABSENT])
 
     def port_facts(self, node: str) -> PortFacts:
         """Return what the node last reported about the ports of its paths. An older version reports nothing."""

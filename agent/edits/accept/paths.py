@@ -92,9 +92,12 @@ async def accept_paths(
     Raises UsageError `not-found` or `cell-unknown` if there is nothing to accept, and `nothing-usable` if a node sees paths but
     cannot use any. Raises ConflictError `accept-changed` if the paths differ from `shown`.
     """
-    plan = plan_paths(view, wwid, nodes)
+    absent = nodes_without(view, wwid, nodes)
+    others = None if nodes is None else [name for name in nodes if name not in absent]
+    plan = AcceptedPaths({}, {}, None) if absent and not others else plan_paths(view, wwid, others)
+    cells = {name: cell_with_paths(view, name, wwid) for name in plan.paths}
+    plan = plan._replace(paths=plan.paths | dict.fromkeys(absent, NodePaths((), ())))
     accepted, lun = plan.paths, display_names(view).short(wwid)
-    cells = {name: cell_with_paths(view, name, wwid) for name in accepted}
     problems = {name: {*cell.reasons, *cell.read(MapDetail).flags} for name, cell in cells.items()}
     _require_as_shown(lun, {name: paths.kept for name, paths in accepted.items()}, shown)
     expiry = expiry_fields(expires_seconds)
@@ -104,14 +107,21 @@ async def accept_paths(
     acks = view.config.acks
     for name in accepted:
         key = f"ack/{name}/{wwid}"
-        if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
+        if NO_OPTIMIZED in problems.get(name, ()) or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
             changes[key][NON_OPTIMIZED] = "yes"
     unchanged = all(key in acks and acks[key][1] == value for key, value in changes.items())
     unchanged = unchanged and all(map(ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
+    unchanged = unchanged and not any(wwid in view.remembered(name).absent_luns for name in accepted)  # only a new edit ends that
     if unchanged and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
         return plan
     edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
     return plan._replace(edit=edit)
+
+
+def nodes_without(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> list[str]:
+    """Return those of the named nodes that came back without a LUN, and have no cell for it."""
+    absent = [name for name in nodes or () if wwid in view.remembered(name).absent_luns]
+    return [name for name in absent if view.cell(name, MULTIPATH_MAP, wwid) is None and wwid not in view.namespaces(name)]
 
 
 def plan_paths(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> AcceptedPaths:

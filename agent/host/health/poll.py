@@ -33,6 +33,7 @@ from agent.host.health.poll_context import PollContextBuilder, UsageSource
 from agent.host.health.poll_pacing import PollPacing
 from agent.host.health.publisher import HealthPublisher
 from agent.host.health.uevents import UeventWatcher
+from agent.host.remembered.keeper import MemoryKeeper
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
 from agent.host.storage.saved_value import SavedValue
@@ -108,6 +109,7 @@ class PollLoop:
         self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS, boot_id())
         self._saved_link_order = saved_link_order(records)
         self._saved_history = SavedValue(records, "path-history", "paths", SavedHistory())
+        self._memory = MemoryKeeper(state, view, records, boot_id())
         self._has_no_devices = has_no_devices
         self._probes = DaemonProbes(client, self.collector)
         self._last_requests: Mapping[str, int] = {}
@@ -185,12 +187,14 @@ class PollLoop:
         self.link_ages.resume(await self._saved_link_order.load(LinkOrder))
         boot = boot_id()
         self.collector.resume((await self._saved_history.load(SavedHistory)).in_boot(boot))
+        await self._memory.load()
         while True:
             self._state.poll.clear()
             before = self._probes.daemon_state()
             await self._poll()
             await self._saved_link_order.save(self.link_ages.order())
             await self._saved_history.save(self.collector.path_history(boot))
+            await self._memory.update()
             self._questions.wake()
             if self._probes.daemon_state() != before or self._has_recovered():
                 self._state.apply.set()
@@ -237,7 +241,7 @@ class PollLoop:
         self.link_ages.record_poll(self._cells if observed else None, now)
         report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
         report.append(self._agent_cells.update_connectivity(boottime_ms()))
-        report += [*self._baselines.offers(), *task_cells, *self._state.extra_cells]
+        report += [*self._baselines.offers(), *task_cells, *self._memory.cells, *self._state.extra_cells]
         self._last_report.publish(config, report, wall)
         self._pacing.last_duration = time.perf_counter() - started
 

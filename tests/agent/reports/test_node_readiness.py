@@ -9,7 +9,7 @@ import pytest
 from agent.host.health.grace_periods import GracePeriods
 from apply.reconcile.journal_store import JOURNAL_KIND
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
-from tests.agent.transports.site import running_site
+from tests.agent.transports.site import SPARE, running_site
 from tests.support.hanging_disk import hanging_records
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("checked_steps")]
@@ -98,6 +98,22 @@ def test_a_controller_that_is_reconnecting_is_awaited_and_wrong_requests_are_not
         assert run_gate(site, "n2", "off", "--reason", "--wait").returncode == 0
 
 
+def test_a_namespace_that_another_node_uses_is_awaited_until_its_absence_is_accepted():
+    with running_site("nvme") as site:
+        site.hosts.attached = dict.fromkeys(("n1", "n2"), 1 << 40)
+        site.hosts.is_used = True
+        site.wait(15)
+        site.run("node", "maintenance", "n2", "on")
+        site.cluster.stop("n2", "agent")
+        del site.hosts.attached["n2"]
+        site.hosts.write()
+        site.cluster.start("n2", "agent")
+        site.wait(15)
+        assert "lun-absent" in awaited(site)
+        site.run("lun", "accept", site.hosts.wwids[SPARE], "--node", "n2")
+        assert run_gate(site, "n2", "off", "--wait=30").returncode == 0
+
+
 def present(node, paths, *users):
     """Give a host this many paths to the one LUN."""
     lines = ["[[lun]]", f'wwid = "{WWID}"', "size_bytes = 67108864", 'vendor = "ACME"', 'product = "X"', "open = false", *users]
@@ -139,6 +155,8 @@ def test_a_detached_lun_is_no_obstacle_until_it_returns_with_one_path(monitored)
     assert not hints_after(monitored, 15)
     present(n1, 2)
     assert code in hints_after(monitored, 15)
+    n1.stop("host")
+    assert code in hints_after(monitored, 15), "n1 last knew two paths"
     n1.run(*hint.split("`")[1].split()[1:])
     assert not hints_after(monitored, 15)
 

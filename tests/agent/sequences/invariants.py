@@ -102,6 +102,7 @@ def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
         shown = worst(answers.status, *place)
         assert shown <= truth.at_most(*place, now), f"false alarm: {place} has {answers.status}"
     harmed = {GUESTS[guest] for guest in truth.harmed_guests(now)}.union(truth.harmed_domains())
+    harmed = harmed.union(*(truth.last_harmed[node] for node in truth.stopped))
     for entry in (entry for entry in answers.status if entry.node in truth.maintenance):
         is_harm = entry[:2] in harmed or entry.wwid in truth.retiring | truth.mounted_twice | truth.running_twice
         assert is_harm and entry.code in NEVER_HIDDEN, f"false alarm in maintenance: {entry}"

@@ -348,7 +348,7 @@ class Sequences(RuleBasedStateMachine):
 
     def _stop(self, node: str) -> None:
         if node not in self.truth.stopped:
-            self.truth.stopped.add(node)
+            self.truth.stop(node, self.clock.now)
             self._run(self.cluster.stop(node))
 
     def _set_paths(self, nodes: Iterable[str], wwid: str, paths: Iterable[int], state: PathState) -> None:

@@ -160,6 +160,8 @@ def guests_lose_their_disks_in_maintenance(steps: Sequences) -> None:
     steps.maintenance_begins_or_ends("n2")
     steps.paths_fail(["n2"], LUN, PATHS)
     steps.audit_fault_begins_or_ends(["n2"], LUNS[1], IO_FAILING)
+    steps.agent_stops("n2")
+    steps.seconds_pass()
     steps.agent_restarts("n2", reboot=False)
 
 

@@ -192,6 +192,9 @@ class Truth:
 
     luns: dict[tuple[str, str], HostLun] = field(default_factory=lambda: {(node, wwid): HostLun() for node in NODES for wwid in LUNS})
     stopped: set[str] = field(default_factory=set)
+    last_harmed: dict[str, set[tuple[str, str]]] = field(default_factory=dict)
+    last_failing: dict[str, set[str]] = field(default_factory=dict)
+    """By node, the places of its harmed guests, and its LUNs with failing I/O, when its agent last stopped."""
     maintenance: set[str] = field(default_factory=set)
     paths_accepted: set[str] = field(default_factory=set)
     """The LUNs with accepted paths. Nodes then differ in their expectations, which may be worth a warning."""
@@ -202,6 +205,16 @@ class Truth:
     paused: set[str] = field(default_factory=set)
     running_twice: set[str] = field(default_factory=set)
     """The LUNs whose libvirt guest an I/O error has paused, and those whose libvirt guest has two copies."""
+
+    def stop(self, node: str, now: float) -> None:
+        """Record the stop of an agent, and the harm that its last report keeps."""
+        self.last_harmed[node] = {GUESTS[guest] for guest in self.harmed_guests(now) if GUESTS[guest][0] == node}
+        self.last_failing[node] = {wwid for wwid in LUNS if self._has_failing_io(node, wwid)}
+        self.stopped.add(node)
+
+    def _has_failing_io(self, node: str, wwid: str) -> bool:
+        lun = self.luns[node, wwid]
+        return wwid in self.last_failing[node] if node in self.stopped else IO_FAILING in lun.faults - lun.accepted_faults
 
     def guest_fault(self, node: str, wwid: str) -> str:
         """Return the code of a node's libvirt guest, or an empty string if it has none. A copy is never reported as only paused."""
@@ -247,7 +260,7 @@ class Truth:
             if node in self.counted_nodes():
                 codes = (lun.faults - lun.accepted_faults) | ({WAITING_RETIREMENT} if wwid in self.retiring else set())
                 found |= {(node, wwid, code) for code in codes}
-            elif node not in self.stopped and IO_FAILING in lun.faults - lun.accepted_faults:
+            elif node in self.maintenance and self._has_failing_io(node, wwid):
                 found.add((node, wwid, IO_FAILING))
         return found
 

@@ -26,8 +26,9 @@ DETAILS: Mapping[str, str] = {
     ),
     "reporter-offline": (
         "The problem is an error if the node's last report had a LUN without a path, unless that LUN was known to be unused. It is only a "
-        "warning if the agent stopped in order, and a node in maintenance raises neither. No guest counts as harmed, because it may still "
-        "run, or may have been started on another node."
+        "warning if the agent stopped in order while all guests had their disks. No guest counts as harmed, because it may still run, or "
+        "may have been started on another node. A node in maintenance raises neither, but keeps the error of a guest without a disk, "
+        "marked as last reported. That ends when the disk works, the guest stops or runs on another node, or the node has booted or left."
     ),
     "not-connected": (
         'The log ("connection failed") and the JSON name the last failure. `unresolved`: the host name does not resolve. `no-answer`: '

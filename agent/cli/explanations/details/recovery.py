@@ -7,6 +7,10 @@ DETAILS: Mapping[str, str] = {
         "A path that is missing in the first two minutes after a boot is pending. If you have changed a map by hand, wait a minute before "
         "you end the maintenance, because `map-differs` can take that long to appear."
     ),
+    "lun-absent": (
+        "This concerns LUNs that disappeared while the agent or multipathd was not running. A LUN that a platform attaches on demand is "
+        "not awaited. If the node no longer needs the LUN, run `pathmesh lun accept` with `--node`."
+    ),
     "one-path-only": "If the LUN has one path by design, accept that with `pathmesh lun accept`.",
     "database-failed": (
         "SQLite reports a read error as damage, so a running agent reports both with this code. Pathmesh moves a database aside only if "

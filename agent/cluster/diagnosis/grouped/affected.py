@@ -3,9 +3,10 @@
 from collections.abc import Iterable, Sequence
 
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent, places_of, takes_disk
-from agent.cluster.diagnosis.grouped.harm import TAKES_DISK, GuestsByNode, HarmedGuests
+from agent.cluster.diagnosis.grouped.harm import GuestsByNode, HarmedGuests
 from agent.cluster.diagnosis.grouped.last_report import last_guests
 from agent.cluster.diagnosis.impact.collect import guests_json, impact_on_node
+from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.responses.cells import GuestsJson, ImpactJson
 from agent.responses.problems import ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
@@ -109,10 +110,13 @@ def _affects(problem: ProblemExtent) -> list[ImpactJson]:
 
 
 def _disks(problem: ProblemExtent, node: str, wwids: Sequence[str]) -> list[DirectDisk]:
-    """Return the devices that are in use without a map, if the problem concerns them."""
+    """Return the devices that are in use without a map, if the problem concerns them, and its last reported disks."""
     evidence = problem.evidence
     errors = (error for error in evidence.san_errors if error.node == node and error.template.code in problem.codes)
     disks = [disk for error in errors for disk in error.disks if (disk.wwid or disk.dev) in wwids]
+    for last in evidence.last_stranded.get(node, ()):  # no current cell has their guests
+        if (last.subsystem or last.lun) in wwids and not problem.codes.isdisjoint(last.codes):
+            disks.append(DirectDisk(last.lun, guests=last.guests))
     if evidence.direct and problem.outage is None and FOLLOWS_PATH_LOSS.isdisjoint(problem.codes):
         disks += [disk for wwid in wwids for disk in evidence.direct.get((wwid, node), ())]
     return disks

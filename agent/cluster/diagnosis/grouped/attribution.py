@@ -23,9 +23,9 @@ from itertools import islice
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order, on_nodes
-from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.grouped.merging import Bundle, general_groups, merged_groups, set_ids
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
+from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject

@@ -6,10 +6,10 @@ from functools import cached_property
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order
-from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.grouped.last_report import NOT_REPORTING, last_errors
 from agent.cluster.diagnosis.grouped.text import with_section
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.rows.layouts import layout_of

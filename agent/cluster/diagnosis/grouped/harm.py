@@ -4,13 +4,9 @@ from collections.abc import Mapping, Set
 
 from agent.responses.cells import GuestsJson
 from agent.responses.problems import AffectedGuestJson, Harm
-from store.codes.guests import GUEST_PAUSED
-from store.codes.table import FORBIDS_REASSURANCE, RISKS_DATA
 
 MAX_GUESTS = 100
 """How many guests a problem lists. The others are counted."""
-TAKES_DISK = FORBIDS_REASSURANCE - RISKS_DATA - {GUEST_PAUSED}
-"""The codes of a LUN that serves no I/O on a node, with or without paths."""
 
 GuestsByNode = Mapping[str, GuestsJson | None]
 

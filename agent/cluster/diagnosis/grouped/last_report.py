@@ -7,8 +7,8 @@ They are not findings, because it is unknown whether they still apply. They chan
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.impact.collect import guests_json
+from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.last_outage import is_used_without_path
 from agent.cluster.diagnosis.outages import Rows

@@ -1,19 +1,20 @@
 """The storages and running guests on affected LUNs, per node, in their JSON form. This module does no I/O."""
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain, groupby
 
 from msgspec import UNSET
 
-from agent.cluster.diagnosis.rows.layouts import layout_of
+from agent.cluster.diagnosis.impact.dead_disks import codes_without_io
+from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson, ImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
 from store.health.cells import MULTIPATH_MAP, CellView
-from store.health.matrix import CellState, EffectiveCell, Row
+from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 from store.limits import limit
 
 _UNKNOWN_STATES = frozenset({CellState.UNKNOWN, CellState.PENDING})
@@ -89,7 +90,11 @@ def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn, disk
 
 
 def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[ImpactJson]:
-    """Return the impact on each node where one of these LUNs has a warning or an error. Those of the worst LUN come first."""
+    """Return the impact on each node where one of these LUNs has a warning or an error. Those of the worst LUN come first.
+
+    The nodes whose last report had guests on a dead LUN come last.
+    """
+    rows = list(rows)
     rows_by_node: dict[str, list[Row]] = {}
     ranked = sorted((row for row in rows if row.findings and row.kind == MULTIPATH_MAP), key=lambda row: (row.rank, row.id))
     # In an outage, long runs of rows have the same layout, and problems on the same nodes.
@@ -98,7 +103,30 @@ def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[ImpactJson
         known = [node for node in set(chain(*node_lists)) if node in cells and cells[node].state not in _UNKNOWN_STATES]
         for node in sorted(known, key=lambda node: (cells[node].state is not CellState.FAILED, node)):
             rows_by_node.setdefault(node, []).extend(run)
-    return [impact_on_node(node, affected, storages_on) for node, affected in rows_by_node.items()]
+    current = [impact_on_node(node, affected, storages_on) for node, affected in rows_by_node.items()]
+    return [*current, *(impact for impact in _last_impact(rows, storages_on) if impact["node"] not in rows_by_node)]
+
+
+def _last_impact(rows: Iterable[Row], storages_on: StoragesOn) -> Iterator[ImpactJson]:
+    nodes_of: dict[Layout, list[str]] = {}
+    rows_by_node: dict[str, list[Row]] = {}
+    for row in rows:
+        if row.kind != MULTIPATH_MAP or row.state in (RollUp.HEALTHY, RollUp.UNUSED):
+            continue
+        layout = layout_of(row)
+        if layout not in nodes_of:
+            nodes_of[layout] = [node for node, effective in layout.cells.items() if _was_dead(effective)]
+        for node in nodes_of[layout]:
+            rows_by_node.setdefault(node, []).append(row)
+    for node, dead in sorted(rows_by_node.items()):
+        reports = dict.fromkeys(split_cell(cell).inventory.guests for row in dead if (cell := row.nodes[node].cell) is not None)
+        guests = _merged_json([bounded_guests(report) for report in reports])
+        if has_guests(guests):
+            yield {"node": node, "storages": storages_on.of_luns([row.id for row in dead], node), "guests": guests, "last_reported": True}
+
+
+def _was_dead(effective: EffectiveCell) -> bool:
+    return effective.state is CellState.UNKNOWN and effective.cell is not None and bool(codes_without_io(effective.cell))
 
 
 def _troubled_nodes(row: Row) -> list[tuple[str, ...]]:

@@ -25,7 +25,7 @@ def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3) -> str:
     if not storages and all(entry["guests"] is None for entry in impact):
         return ""
     with_guests = [entry for entry in impact if entry["guests"] and (entry["guests"]["running"] or entry["guests"]["omitted"])]
-    parts = [f"{describe_guests(entry['guests'], max_listed)} on {entry['node']}" for entry in with_guests[:max_listed]]
+    parts = [f"{describe_guests(entry['guests'], max_listed)} on {_place(entry)}" for entry in with_guests[:max_listed]]
     if further := [entry["node"] for entry in with_guests[max_listed:]]:
         parts.append(f"guests on {abbreviate_list(further, max_listed)}")
     if storages:
@@ -36,6 +36,10 @@ def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3) -> str:
         parts.append(f"no running guest on {abbreviate_list(idle, max_listed)}")
     affected = [f"affects {'; '.join(parts)}"] if parts else []
     return "; ".join([*affected, *([f"guests unknown on {abbreviate_list(unknown, max_listed)}"] if unknown else [])])
+
+
+def _place(entry: "ImpactJson") -> str:
+    return f"{entry['node']} (last reported)" if entry.get("last_reported") else entry["node"]
 
 
 def running_guest_lines(by_node: "Mapping[str, GuestsJson | None]") -> list[str]:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
+from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.problems.sources import Contribution, Scope
 from agent.features.audit.model.rival_mounts import Compared, DoubleMount, MountReport, MountReports, double_mounts

@@ -6,6 +6,7 @@ from operator import is_
 
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.last_outage import as_last_known
 from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.problems.stranded_guests import strands_guest
 from agent.cluster.view.cluster_view import ClusterView
@@ -35,7 +36,8 @@ class AuditProblems:
 
     def __call__(self, scope: Scope) -> Contribution:
         view = scope.view
-        fresh, silent, in_maintenance = nodes = sorted(scope.nodes), sorted(scope.silent), sorted(scope.in_maintenance)
+        nodes = tuple(map(sorted, (scope.nodes, scope.silent, scope.in_maintenance, scope.silent_in_maintenance)))
+        fresh, silent, in_maintenance, silent_in_maintenance = nodes
         inputs = [view.config, *map(view.entries, view.node_names())]
         is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
         if not is_unchanged:
@@ -43,8 +45,9 @@ class AuditProblems:
             last = _find_problems(view, silent, rows) if silent else Contribution()
             found = _find_problems(view, fresh, rows)
             findings = list(found.findings)
-            for node in in_maintenance:
-                findings += [item for item in _find_problems(view, [node], rows).findings if strands_guest(view, node, item)]
+            for node in (*in_maintenance, *silent_in_maintenance):
+                stranding = [item for item in _find_problems(view, [node], rows).findings if strands_guest(view, node, item)]
+                findings += stranding if node in in_maintenance else map(as_last_known, stranding)
             self._cached = found._replace(findings=findings, last_findings=last.findings, last_accepted=lambda _rows: last.accepted)
             self._nodes, self._inputs = nodes, inputs
         return self._cached

@@ -50,7 +50,9 @@ def test_a_node_in_maintenance_alerts_only_for_a_running_guest(setup):
 
         site.cluster.stop("n2", "agent")
         site.cluster.wait(25)
-        assert not site.problems() and len(site.inbox) == 1, "silence is no problem in a maintenance, and no recovery either"
+        [last] = site.problems()
+        assert (last["id"], last["severity"], guests_without_disk(site)) == (problem["id"], "error", [102])
+        assert "last reported" in site.text("status") and len(site.inbox) == 1
         site.cluster.start("n2", "agent")
         site.hosts.restore()
         site.settle(45)

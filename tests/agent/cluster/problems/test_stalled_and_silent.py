@@ -84,7 +84,7 @@ def test_a_sender_that_falls_silent_before_it_has_sent_its_outage_is_an_error(mo
         other_lun = scope_to_resources(cluster._nodes["n2"].problems.snapshot(), {MULTIPATH_MAP: [hosts.wwids["vm-02"]]})
         assert [problem.severity for problem in problems_in(other_lun)] == ["warning"]
         peer.run("node", "maintenance", "n1", "on", "--reason", "repair")
-        assert problems(peer.get("/v1/status")) == []
+        assert problems(peer.get("/v1/status")) == [("error", "all-paths-failed", "n1")], "its guest may still run without a disk"
         assert not cluster._nodes["n2"].problems.snapshot(including="n1").silent_in_outage
 
 

@@ -19,7 +19,7 @@ from agent.base.settings.schema import Settings
 from agent.web.listeners import Listeners
 from tests.agent.cluster.san.setups.nodes import VirtualNodes
 
-_OWNER: ContextVar[str] = ContextVar("owner", default="")
+OWNER: ContextVar[str] = ContextVar("owner", default="")
 """The agent that a callback of the shared event loop belongs to."""
 
 
@@ -37,7 +37,7 @@ class DisturbedNodes(VirtualNodes):
         run_callback, open_agent = asyncio.Handle._run, main.open_agent
 
         def run_unless_paused(handle: asyncio.Handle) -> None:
-            if not self._paused or handle._context.get(_OWNER) != self._paused:
+            if not self._paused or handle._context.get(OWNER) != self._paused:
                 run_callback(handle)
             elif not self._suspend_socket(handle):
                 self._backlog.append(lambda: handle.cancelled() or run_callback(handle))
@@ -94,7 +94,7 @@ class DisturbedNodes(VirtualNodes):
             super().stop(node, process)
 
     async def _run_agent(self, settings: Settings) -> None:
-        _OWNER.set(settings.node.name)
+        OWNER.set(settings.node.name)
         # The network schedules its steps from within an agent's callback, but must go on while that agent is paused.
         self._network.later = partial(self._loop.call_later, context=Context())
         stopping = self._stop_signals[settings.node.name] = asyncio.Event()
@@ -115,7 +115,7 @@ class DisturbedNodes(VirtualNodes):
         """Let the agent receive its messages in callbacks of its own."""
         self._nodes[name] = node
         transport, context = node.runner._transport, Context()
-        context.run(_OWNER.set, name)
+        context.run(OWNER.set, name)
         receive = transport.sink
         transport.sink = lambda event: self._loop.call_soon(receive, event, context=context)
 

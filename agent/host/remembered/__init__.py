@@ -1,0 +1,1 @@
+"""What a node remembers about its own earlier reports (`apply.cells.remembered`)."""
