@@ -131,6 +131,7 @@ class NodeBuilder:
         await self._stack.enter_async_context(view.expiry_timers.persisted(self._records.deferred))
         await self._stack.enter_async_context(view.matrix.state_times.persisted(self._records.deferred))
         await self._stack.enter_async_context(view.san_watch.persisted(self._records.deferred))
+        await self._stack.enter_async_context(view.report_times.persisted(self._records.deferred))
         return view
 
     def build_node(self, view: ClusterView, events: EventLog) -> Node:

@@ -9,7 +9,7 @@ a `Freshness`, and publishes every change.
 from collections.abc import Iterable, Mapping
 
 from gossip.peers.connections import Mesh
-from gossip.peers.failure_detector import FailureDetector, PeerStatus
+from gossip.peers.failure_detector import PROCESS_PAUSE_MS, FailureDetector, PeerStatus
 from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS
 from gossip.peers.peer import MessageHandlers, Peer
 from gossip.state import EngineState
@@ -32,6 +32,8 @@ FORWARD_INTERVAL_MS = 250
 HEARTBEAT_FANOUT = 2
 """The number of random peers that new heartbeats are forwarded to. Anti-entropy reaches the few nodes that this misses."""
 STALE_MS = 15_000
+RESUME_MS = 3_000
+"""How long the reports may take to arrive after a pause of this process, beyond one heartbeat interval."""
 PROBE_FANOUT = 3
 SCAN_MS = 1_000
 EVALUATE_INTERVAL_MS = 450
@@ -64,6 +66,9 @@ class Heartbeats:
         """The nodes whose latest heartbeat is waiting to be forwarded, and the peer that each came from."""
         self._forward_due = now_ms
         self._scan_due = now_ms
+        self._ticked_ms = now_ms
+        self._pause_ms = 0
+        self._resumed_until = now_ms
         self._evaluate_due = now_ms
         self.handlers: MessageHandlers = {Ping: self.on_ping, Probe: self.on_probe, Alive: self.on_alive}
 
@@ -97,7 +102,7 @@ class Heartbeats:
         if name == state.identity.name:
             if state.health.awaits_first_report:
                 return Freshness.UNHEARD
-            return Freshness.STALE if state.health.own.stream.age_ms(now_ms) > STALE_MS else Freshness.FRESH
+            return self._freshness_by_age(state.health.own.stream.age_ms(now_ms), now_ms)
         member = state.replica.registry.by_name.get(name)
         if member is None or member.state is not MemberState.JOINED:
             return Freshness.LEFT
@@ -109,7 +114,21 @@ class Heartbeats:
             return Freshness.UNHEARD
         if status is PeerStatus.SUSPECT:
             return Freshness.SUSPECT
-        return Freshness.STALE if stream.age_ms(now_ms) > STALE_MS else Freshness.FRESH
+        return self._freshness_by_age(stream.age_ms(now_ms), now_ms)
+
+    def _freshness_by_age(self, age_ms: int, now_ms: int) -> Freshness:
+        """Return the freshness of a reachable node. A report that only a pause of this process has aged is unknown, but not stale."""
+        if age_ms <= STALE_MS:
+            return Freshness.FRESH
+        self._notice_pause(now_ms)
+        is_aged_by_pause = now_ms < self._resumed_until and age_ms - self._pause_ms <= STALE_MS
+        return Freshness.SUSPECT if is_aged_by_pause else Freshness.STALE
+
+    def _notice_pause(self, now_ms: int) -> None:
+        """Record a pause since the last tick. A request may be served before the next one."""
+        if now_ms - self._ticked_ms > PROCESS_PAUSE_MS:
+            self._pause_ms = now_ms - self._ticked_ms
+            self._resumed_until = now_ms + self.interval_ms + RESUME_MS
 
     def published_freshness(self, name: str) -> Freshness | None:
         """Return the freshness that was last published, or None if there is none."""
@@ -215,6 +234,8 @@ class Heartbeats:
     def tick(self, now_ms: int, *, beats: bool) -> None:
         """Emit a heartbeat if one is due and `beats` is set, forward new heartbeats, and check on silent members."""
         state = self._state
+        self._notice_pause(now_ms)
+        self._ticked_ms = now_ms
         if now_ms >= self._heartbeat_due:
             self._heartbeat_due = now_ms + self.interval_ms - TICK_SLACK_MS
             if beats:

@@ -104,6 +104,7 @@ from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import checker_files, reconfigure_files
 from scripts.golden.host.remembered import remembered_files
 from scripts.golden.host.repairs import repair_files
+from scripts.golden.host.report_times import report_time_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.side_effects import side_effect_files
 from scripts.golden.host.storage_lock import autoactivation_files, storage_lock_files
@@ -197,6 +198,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"suspected_links-1": suspected_link_files})
             create_files(directory, {"path_history-1": path_history_files, "other_disks-1": other_disk_files})
             create_files(directory, {"remembered-1": remembered_files})
+            create_files(directory, {"report_times-1": report_time_files})
             create_files(
                 directory,
                 {"return_times-1": return_time_files, "trial_requests-1": trial_request_files},

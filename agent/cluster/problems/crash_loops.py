@@ -20,7 +20,7 @@ def crash_loops(scope: Scope) -> Contribution:
         crashes = cell.read(NodeFacts).crashes if cell is not None else 0
         if not crashes:
             continue
-        age = scope.view.age_seconds(node)
+        age = scope.view.report_times.age_seconds(node)
         if age is not None and age < QUIET_SECONDS:
             findings.append(finding(AGENT_CRASHING, f"the agent on {node} keeps crashing (at least {crashes} times)", nodes=[node]))
     return Contribution(findings)

@@ -30,6 +30,7 @@ from agent.cluster.view.san.fault_ages import FaultAgeTracker
 from agent.cluster.view.san.index import SanIndex
 from agent.cluster.view.san.link_ages import LinkAgeArrivals, recent_failures
 from agent.cluster.view.san.outages import SanOutages
+from agent.cluster.view.san.report_times import ReportTimes
 from agent.cluster.view.san.watch import MaintenanceWatch
 from apply.cells.namespace_pages import SubsystemReader
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
@@ -48,6 +49,8 @@ from store.threads import run_in_own_thread
 
 _MAX_PREPARE_ATTEMPTS = 3
 """How often preparation is attempted while the configuration keeps changing."""
+_FIRST_REPORT_SECONDS = 30.0
+"""How long the causes wait for this node's first poll, which may hang."""
 
 
 class ClusterView(ReportedCells):
@@ -90,7 +93,9 @@ class ClusterView(ReportedCells):
         self._proxmox_luns = ReportedProxmoxLuns()
         self._proxmox_luns.update(engine.health.streams)
         self.link_age_arrivals = LinkAgeArrivals()
-        self._fault_ages = FaultAgeTracker(self, clock_offsets)
+        self.report_times = ReportTimes(self)
+        self._fault_ages = FaultAgeTracker(self, clock_offsets, self.report_times.age_seconds)
+        self._started_at = time.monotonic()
         self.replication_lag = ReplicationLag(engine, self)
         self.matrix = Matrix(engine, self)
         self.json_cache = RowJsonCache(self.matrix, self, lambda: self.config, self.seq)
@@ -108,6 +113,7 @@ class ClusterView(ReportedCells):
         """Record a change from the engine, without rebuilding anything."""
         self.expiry_timers.on_change(change)
         self.san_watch.on_change(change)
+        self.report_times.on_change(change)
         if change.keys:
             self._config = None
         if change.health:
@@ -211,6 +217,8 @@ class ClusterView(ReportedCells):
 
     def san_causes(self) -> list[Cause]:
         """Return the causes of the failed and lost paths. While all maps are healthy, this builds no snapshot."""
+        if self._engine.health.awaits_first_report and time.monotonic() - self._started_at < _FIRST_REPORT_SECONDS:
+            return []  # without this node's working paths, a wider part would be blamed
         in_maintenance = list(self.san_outages.parts_in_maintenance().values())
         causes = self.san_index.causes(lambda causes: recent_failures(self, causes), in_maintenance, self._fault_ages.ages)
         if not causes:

@@ -19,6 +19,7 @@ from gossip.peers.heartbeats import (
     LARGE_HEARTBEAT_MS,
     PROBE_FANOUT,
     PROBE_REPLY_TIMEOUT_MS,
+    RESUME_MS,
     STALE_MS,
 )
 from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS
@@ -339,3 +340,29 @@ def test_with_an_older_node_heartbeats_are_relayed_and_timeouts_are_not_shortene
             p.heartbeats.record_alive(name, p.now, direct=True)
         pass_time(p, 100, step=100)
     assert p.heartbeats.failure_detector.status("n2") is (PeerStatus.SUSPECT if older else PeerStatus.OFFLINE)
+
+
+@pytest.mark.parametrize("ticks_first", [False, True])
+def test_a_pause_of_this_process_makes_no_node_stale(parts: Make, ticks_first: bool) -> None:
+    p = parts("n2", "n3")
+    for name, seconds in (("n3", STALE_MS // 1_000 + 1), ("n2", 0)):
+        p.open(name)
+        RemoteStream(p, name).content(name)
+        for _ in range(seconds):
+            pass_time(p, 1_000)
+            p.heartbeats.record_alive(name, p.now, direct=True)
+
+    def freshness() -> list[Freshness]:
+        for name in ("n2", "n3"):
+            p.heartbeats.record_alive(name, p.now, direct=True)
+        return [p.heartbeats.freshness(name, p.now) for name in ("n2", "n3")]
+
+    assert freshness() == [Freshness.FRESH, Freshness.STALE]
+    p.now += 2 * STALE_MS
+    if ticks_first:
+        p.heartbeats.tick(p.now, beats=True)
+    assert freshness() == [Freshness.SUSPECT, Freshness.STALE]
+    for _ in range((HEARTBEAT_MS + RESUME_MS) // 1_000 + 1):
+        pass_time(p, 1_000)
+        last = freshness()
+    assert last == [Freshness.STALE, Freshness.STALE], "no heartbeat has followed"

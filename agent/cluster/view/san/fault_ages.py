@@ -5,7 +5,6 @@ Both grow at the same rate, so they are measured once for each snapshot of the S
 
 import time
 from collections.abc import Callable, Mapping
-from typing import Protocol
 
 from agent.cluster.san.faults.losses import observed_groups
 from agent.cluster.san.faults.sick import groups_by_link
@@ -19,16 +18,11 @@ from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
 from gossip.runner import boottime_ms
 
 
-class FaultAgeInputs(AgeInputs, Protocol):
-    """The inputs of the tracker. `ClusterView` provides them."""
-
-    def age_seconds(self, node: str) -> float | None: ...
-
-
 class FaultAgeTracker:
-    """The source of the `ages` of `find_causes`. `clock_offsets` is as in `ClusterView`."""
+    """The source of the `ages` of `find_causes`. `clock_offsets` is as in `ClusterView`, and `age_of` is `ReportTimes.age_seconds`."""
 
-    def __init__(self, view: FaultAgeInputs, clock_offsets: Callable[[], Mapping[str, float]]) -> None:
+    def __init__(self, view: AgeInputs, clock_offsets: Callable[[], Mapping[str, float]], age_of: Callable[[str], float | None]) -> None:
+        self._age_of = age_of
         self._view = view
         self._clock_offsets = clock_offsets
         self._sick_since: dict[Link, float] = {}
@@ -41,7 +35,7 @@ class FaultAgeTracker:
         """Return the ages for a snapshot, and the same object until they must be measured again. Call this for every snapshot."""
         reports = {}
         for node in san.nodes.values():
-            if not node.fresh and not node.left and (age := self._view.age_seconds(node.name)) is not None:
+            if not node.fresh and not node.left and (age := self._age_of(node.name)) is not None:
                 reports[node.name] = age
         if san is not self._san or reports.keys() != self._silent:
             self._san = san

@@ -26,7 +26,7 @@ class Site:
         self.view = FakeView().report("n1")
         self.view.link_age_arrivals = LinkAgeArrivals()
         self.view.age_seconds = {"n2": 7}.get
-        self.tracker = FaultAgeTracker(self.view, lambda: {"n1": 3600})
+        self.tracker = FaultAgeTracker(self.view, lambda: {"n1": 3600}, lambda node: self.view.age_seconds(node))
 
     def report(self, ages, written_ago=0):
         self.view.report("n1", Cell(*LINK_AGES_CELL, "healthy", (), ages.to_plain(), {}, time.time() + 3600 - written_ago))
