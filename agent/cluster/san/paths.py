@@ -92,6 +92,8 @@ class Pattern(NamedTuple):
     """Whether an admin has set or accepted one path as the expected number."""
     lacks_expected: bool = False
     """Whether only one path is listed, although the node expects more, or has more to a disk that it uses without a map."""
+    was_known: bool = False
+    """Whether the paths are the last that the node knew before it lost its multipathd, and were complete then."""
     is_unmapped: bool = False
     """Whether the LUN is known to be missing behind a connection that works, so that no failed part explains its loss."""
     is_withdrawn: bool = False

@@ -54,7 +54,9 @@ def map_pattern(cell: CellView) -> Pattern:
     in_use = _IN_USE[situation.fields.in_use]
     known = state in _KNOWN_STATES or PATHS_SETTLING in reasons
     detail = situation.detail
+    was_known = False
     if not known and not detail.path_list and situation.last is not None:
+        was_known = bool(detail.last and detail.last.state in _KNOWN_STATES)
         detail = situation.last
     missing = detail.missing_paths
     if state == "missing":
@@ -76,7 +78,7 @@ def map_pattern(cell: CellView) -> Pattern:
     has_outside_device = PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons or bool(detail.paths_arriving)
     detaching, lacks_dropped = DETACHING in reasons, has_outside_device and not missing
     pattern = Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
-    pattern = pattern._replace(arriving=bool(detail.paths_arriving), is_new=bool(detail.is_new))
+    pattern = pattern._replace(arriving=bool(detail.paths_arriving), is_new=bool(detail.is_new), was_known=was_known)
     return pattern._replace(has_one_by_design=_expects_one(counts), lacks_expected=len(paths) == 1 < (counts["expected"] or 0))
 
 

@@ -238,7 +238,7 @@ def _is_comparable(use: _Use) -> bool:
     """Return whether the paths are those that the node should have. A booting node still lacks some, and a disk without a map has one."""
     pattern = use.group.pattern
     is_complete = not (pattern.lacks_dropped or pattern.is_new)
-    return pattern.known and is_complete and pattern.attachment is not LunAccess.DIRECT
+    return (pattern.known or pattern.was_known) and is_complete and pattern.attachment is not LunAccess.DIRECT
 
 
 def _contradictions(san: San) -> Iterator[Weakness]:
