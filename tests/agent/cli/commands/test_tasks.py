@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
-from apply.cells.tasks import TASK_PROGRESS, FoundLun, LunInspection, TaskProgress
+from apply.cells.tasks import TASK_PROGRESS, DiskUsers, FoundLun, LunInspection, TaskProgress
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica import feature_level
 from tests.support.command_line import completions
 from tests.support.nodes import LiveNode, make_settings, plant
 
 A, NEW = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
-FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"]}
+FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"], "disk_users": DiskUsers(known=True)}
 
 
 class Agent:

@@ -16,7 +16,7 @@ from tests.agent.pasting import commands_in
 
 pytestmark = pytest.mark.anyio
 
-GROUP = free(volume_group="vms")
+GROUP = free(volume_group="vms", disk_users=DiskUsers(known=True))
 
 
 def plan(site, second=GROUP, pvresize=True, **request):
@@ -28,7 +28,7 @@ async def test_the_plan_says_who_must_not_change_a_shared_group(site):
     await site.report("n2", map_of(A))
     [warning] = plan(site).warnings
     assert warning.startswith("several nodes see volume group vms")
-    locked = plan(site, free(volume_group="vms", needs_storage_lock=True))
+    locked = plan(site, free(volume_group="vms", needs_storage_lock=True, disk_users=GROUP.disk_users))
     assert locked.task.pvresize_node == "n2" and "lock" in locked.actions["n2"][-1] and "does not run pvresize" in locked.warnings[0]
 
 
