@@ -11,13 +11,15 @@ must not become one: the project has to test its limits on headers and bodies, c
 """
 
 import json
+import re
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from agent.cli.errors import AgentSilent, AgentUnreachable, ApiError
+from agent import __version__
+from agent.cli.errors import AgentSilent, AgentTooOld, AgentUnreachable, ApiError
 
 MAX_HEAD_BYTES = 64 * 1024
 """Maximum size of a response head. The agent never sends a longer one."""
@@ -38,6 +40,7 @@ DEFAULTS_ROUTE = "/v1/config/defaults"
 EDITS_ROUTE = "/v1/config/edits"
 OVERRIDES_ROUTE = "/v1/overrides"
 TASKS_ROUTE = "/v1/tasks"
+_WHOAMI_ROUTE = "/v1/whoami"
 
 _QUESTION_SUFFIXES = ("/users", "/overrides/check", "/alerts/test", "/vote", "/web/links")
 """The ends of the routes that use POST, but whose only purpose is their answer."""
@@ -108,7 +111,7 @@ class AgentClient:
         `path` must already be percent-encoded. Query values of None are omitted. A mapping is sent as JSON. Strings and bytes are
         sent as plain text, and the agent detects the encoding of bytes.
 
-        Raises `ApiError` for a status of 400 or above, and `AgentUnreachable` if no complete response arrives within the timeout.
+        Raises `ApiError` or `AgentTooOld` for a status of 400 or above, and `AgentUnreachable` if no complete response arrives in time.
         """
         head = _request_head(method, path, query, accept)
         if if_match is not None:
@@ -120,7 +123,7 @@ class AgentClient:
         if content or method in ("POST", "PUT", "PATCH"):
             head.append(f"Content-Length: {len(content)}")
         with self._send(head, content) as reader:
-            status, headers = reader.read_successful_head()
+            status, headers = self._successful_head(reader, path)
             if _is_change(method, path, query or {}):
                 self._on_change()
             if "pathmesh-unreplicated" in headers:
@@ -145,7 +148,7 @@ class AgentClient:
         if last_event_id is not None:
             head.append(f"Last-Event-ID: {last_event_id}")
         with self._send(head) as reader:
-            reader.read_successful_head()
+            self._successful_head(reader, path)
             yield b""
             rest = b""
             for chunk in reader.iter_chunks(idle_timeout):
@@ -154,6 +157,23 @@ class AgentClient:
                     raise _bad_response()
                 yield from lines
         raise _bad_response()
+
+    def require_current_agent(self) -> None:
+        """Raise `AgentTooOld` if the agent reports a version before this one. Call it only after a request has failed."""
+        try:
+            version = self.get(_WHOAMI_ROUTE)["version"]
+        except (AgentUnreachable, ApiError):
+            return
+        if _version_numbers(version) < _version_numbers(__version__):
+            raise AgentTooOld from None
+
+    def _successful_head(self, reader: "_ResponseReader", path: str) -> tuple[int, dict[str, str]]:
+        try:
+            return reader.read_successful_head()
+        except ApiError as error:
+            if error.is_unknown_request and path != _WHOAMI_ROUTE:
+                self.require_current_agent()
+            raise
 
     @contextmanager
     def _send(self, head: list[str], content: bytes = b"") -> "Iterator[_ResponseReader]":
@@ -183,6 +203,10 @@ class AgentClient:
             f"no response from the agent at {self.path} within {self.timeout:g} s",
             hint="A change may still take effect, even later, so check before you repeat the command. Use --timeout to wait longer",
         )
+
+
+def _version_numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"[0-9]+", version)[:3]]
 
 
 def _is_change(method: str, path: str, query: Mapping[str, str | None]) -> bool:

@@ -2,6 +2,7 @@
 
 PathmeshError
 ├── ApiError             the agent refused the request (has a code, and the problems of a refused edit)
+├── AgentTooOld          the running agent lacks something that the command needs
 ├── ConflictError        defined in `store.errors`
 └── AgentUnreachable     no agent answers at the socket
     ├── AgentSilent      the agent has its socket open, but does not answer in time
@@ -10,6 +11,7 @@ PathmeshError
 """
 
 import json
+import re
 from contextlib import suppress
 from typing import Any
 
@@ -21,6 +23,17 @@ EXIT_UNREACHABLE = 3
 EXIT_CONFLICT = 4
 
 CONFLICT_CODES = frozenset(("conflict", "conflict-open", "stale-digest"))
+
+_UNKNOWN_REQUEST = re.compile(r"^Nothing matches the given URI|^query parameter '\w+': (expected|this operation has)|unknown field")
+"""How released agents refuse a route, a parameter or a field that they do not know. They have no code of its own for that."""
+
+
+class AgentTooOld(PathmeshError):
+    """The agent is older than the command line, and does not know a request or does not send a field."""
+
+    def __init__(self) -> None:
+        message = "the running agent is too old for this command: restart or upgrade it"
+        super().__init__(message, code="node-too-old", hint="Upgrade Pathmesh on this node, and run `systemctl restart pathmesh`")
 
 
 class AgentUnreachable(UnavailableError):
@@ -79,9 +92,10 @@ class ApiError(PathmeshError):
         self.problems = problems
         self.check = check
 
-    def rejects_parameter(self, name: str) -> bool:
-        """Return whether the agent does not know a query parameter. Released agents report that only in these words."""
-        return self.code == "malformed" and self.message.startswith(f"query parameter {name!r}: expected")
+    @property
+    def is_unknown_request(self) -> bool:
+        """Whether the agent does not know the route, the method, a query parameter or a field of the body."""
+        return self.status == 405 or (self.code in ("not-found", "malformed") and bool(_UNKNOWN_REQUEST.search(self.message)))
 
     @classmethod
     def from_response(cls, status: int, content_type: str, body: bytes) -> "ApiError":

@@ -20,7 +20,7 @@ def run_command(console: Console, command: Callable[[], object]) -> int:
     _open_closed_streams()
     _escape_encoding_errors()
     try:
-        return _status_after_output(console, _run(command))
+        return _status_after_output(console, _run(console, command))
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
     except PathmeshError as error:
@@ -29,11 +29,15 @@ def run_command(console: Console, command: Callable[[], object]) -> int:
         return exit_status(error)
 
 
-def _run(command: Callable[[], object]) -> int:
+def _run(console: Console, command: Callable[[], object]) -> int:
     try:
         status = command()
     except OutputLost:
         return 0
+    except KeyError:  # a response may lack a field that every supported agent sends
+        if console.last_client is not None:
+            console.last_client.require_current_agent()
+        raise
     return status if isinstance(status, int) else 0
 
 

@@ -1,4 +1,4 @@
-"""The `--node` and `--lun` options of the lists. The client filters, so they also work with older agents.
+"""The `--node` and `--lun` options of the lists.
 
 An unknown name is always an error, because an empty list would suggest that all is well.
 """

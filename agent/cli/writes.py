@@ -223,7 +223,7 @@ def print_write_result(console: Console, result: "WriteJson", *, subject: str = 
 
 
 def _describe_changes(result: "WriteJson", keys: list[str]) -> str:
-    """Return a phrase such as "changed defaults; added LUN mail". An older agent reports every key only as changed."""
+    """Return a phrase such as "changed defaults; added LUN mail"."""
     names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in (result.get("aliases") or {}).items()}
     verbs = dict.fromkeys(result.get("added", ()), "added") | dict.fromkeys(result.get("removed", ()), "removed")
     names_by_verb: dict[str, list[str]] = {}

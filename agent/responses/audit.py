@@ -48,11 +48,11 @@ class AuditWarningJson(AuditPlaceJson):
     cure: str
     accept_command: str
     accepted: AuditReasonJson | None
-    title: NotRequired[str]
-    title_de: NotRequired[str]
-    severity: NotRequired[str]
-    broken: NotRequired[bool]
-    problems: NotRequired[list[str]]
+    title: str
+    title_de: str
+    severity: str
+    broken: bool
+    problems: list[str]
     fold: NotRequired[AuditFoldJson]
     is_repeat: NotRequired[bool]
 
@@ -86,7 +86,7 @@ class AuditNoteJson(AuditPlaceJson):
     """A statement that is no warning. A `detail` describes a sound setup."""
 
     text: str
-    detail: NotRequired[bool]
+    detail: bool
 
 
 class AuditCheckJson(TypedDict):
@@ -102,8 +102,8 @@ class AuditCheckJson(TypedDict):
     warnings: list[AuditWarningJson]
     not_checked: list[AuditGapJson]
     notes: list[AuditNoteJson]
-    examined: NotRequired[int]
-    unit: NotRequired[str]
+    examined: int
+    unit: str
 
 
 class AuditSummaryJson(TypedDict):
@@ -243,7 +243,7 @@ class AuditAnswerJson(TypedDict):
     nodes: list[str]
     by_node: dict[str, AuditAnswer]
     accepted: list[str]
-    doubts: NotRequired[dict[str, str]]
+    doubts: dict[str, str]
     paths_down: NotRequired[list[str]]
     not_checked: NotRequired[list[str]]
     reasons: NotRequired[list[str]]
@@ -271,10 +271,10 @@ class AuditReportJson(TypedDict):
     summary: AuditSummaryJson
     checks: list[AuditCheckJson]
     unused_acceptances: list[AuditUnusedJson]
-    answers: NotRequired[AuditAnswersJson]
-    verdict: NotRequired[AuditVerdict]
+    answers: AuditAnswersJson
+    verdict: AuditVerdict
     problems: NotRequired[list[ListedProblemJson]]
-    examined: NotRequired[AuditExaminedJson]
+    examined: AuditExaminedJson
     refresh: NotRequired[AuditRefreshJson]
     strict: NotRequired[AuditStrictJson]
     inventory: NotRequired[AuditInventoryJson]

@@ -187,7 +187,7 @@ class MapListJson(NodeReportJson):
     """The maps of one node."""
 
     maps: list[NodeMapJson]
-    path_labels: NotRequired[dict[str, str]]
+    path_labels: dict[str, str]
 
 
 class NodePathsJson(ResourceCellJson, TopologyJson):
@@ -242,7 +242,7 @@ class RowKeyJson(TypedDict):
 class RowJson(RowKeyJson):
     """The status of a resource on each node."""
 
-    alias: NotRequired[str | None]
+    alias: str | None
     state: str
     nodes: dict[str, ResourceCellJson]
 

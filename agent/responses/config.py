@@ -112,7 +112,7 @@ class SiblingJson(TypedDict):
     dot: str
     lamport: int
     author: str
-    person: NotRequired[str | None]
+    person: str | None
     wall: str
     reason: str
     value: dict[str, str] | None
@@ -140,7 +140,7 @@ class ConflictJson(TypedDict):
     siblings: list[SiblingJson]
     why_applied: str
     ancestor: AncestorJson
-    alias: NotRequired[str | None]
+    alias: str | None
     merge: NotRequired[MergeJson]
     trial_open: NotRequired[bool]
 

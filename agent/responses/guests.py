@@ -48,8 +48,8 @@ class GuestPathJson(TypedDict):
     id: str
     name: str
     state: str
-    host_port: NotRequired[str | None]
-    array_port: NotRequired[str | None]
+    host_port: str | None
+    array_port: str | None
     impairments: NotRequired[list[str]]
     reason: NotRequired[str | None]
     candidates: NotRequired[list[str]]
@@ -85,7 +85,7 @@ class GuestDetailsJson(GuestSummaryJson):
 
     disks: list[GuestDiskJson]
     volumes: list[str]
-    problems: NotRequired[list[HeadlineProblemJson]]
+    problems: list[HeadlineProblemJson]
     findings: list[FindingJson]
     targets: list[GuestTargetJson]
     gaps: list[GuestGapJson]

@@ -1,7 +1,7 @@
 """The part of the status that the web page shows on every panel."""
 
 from collections.abc import Mapping
-from typing import NotRequired, TypedDict
+from typing import TypedDict
 
 from agent.responses.cells import ImpactJson
 from agent.responses.problems import ClusterProblemJson
@@ -45,7 +45,7 @@ class HeadlineProblemJson(ClusterProblemJson):
     paths_left: int | None
     io_waits: bool
     standard_step: str | None
-    reason_step: NotRequired[ReasonStepJson | None]
+    reason_step: ReasonStepJson | None
 
 
 class WatchedJson(TypedDict):
@@ -68,12 +68,12 @@ class HeadlinesJson(TypedDict):
     those of the status.
     """
 
-    generated: NotRequired[str]
-    cluster_state: NotRequired[str]
-    maintenance: NotRequired[list[OpenMaintenanceJson]]
-    watched: NotRequired[WatchedJson]
-    problems: NotRequired[list[HeadlineProblemJson]]
-    omitted_problems: NotRequired[dict[str, int]]
+    generated: str
+    cluster_state: str
+    maintenance: list[OpenMaintenanceJson]
+    watched: WatchedJson
+    problems: list[HeadlineProblemJson]
+    omitted_problems: dict[str, int]
     errors: list[HeadlineJson]
     omitted: int
     causes: list[OutageJson]

@@ -17,7 +17,7 @@ class ChangeJson(TypedDict):
     """The effect of a change on one section."""
 
     key: str
-    name: NotRequired[str | None]
+    name: str | None
     action: str
     state: str
     winner: bool
@@ -34,7 +34,7 @@ class EditJson(TypedDict):
     edit: str
     kind: str
     author: str
-    person: NotRequired[str | None]
+    person: str | None
     wall: str
     reason: str
     state: str
@@ -82,7 +82,7 @@ class RolloutJson(TypedDict):
 
     edit: str
     author: str | None
-    person: NotRequired[str | None]
+    person: str | None
     wall: str | None
     reason: str | None
     keys: list[str] | None

@@ -48,11 +48,11 @@ class IncidentJson(TypedDict):
     seconds: int
     down_seconds: int
     down_periods: NotRequired[list[DownPeriodJson]]
-    stopped_seconds: NotRequired[int | None]
+    stopped_seconds: int | None
     failures: int
     planned: bool
     partly_observed: bool
-    estimated: NotRequired[bool]
+    estimated: bool
     uncertain_match: bool
     nodes: list[str]
     lun_count: int
@@ -72,7 +72,7 @@ class UnobservedJson(TypedDict):
     end: str | None
     reason: str
     message: str
-    nodes: NotRequired[list[str]]
+    nodes: list[str]
 
 
 class IncidentRangeJson(TypedDict):
@@ -104,10 +104,10 @@ class IncidentTotalJson(IncidentSubjectJson):
     planned: int
     failures: int
     seconds: int
-    down_seconds: NotRequired[int]
-    stopped_seconds: NotRequired[int | None]
-    partly_observed: NotRequired[bool]
-    estimated: NotRequired[bool]
+    down_seconds: int
+    stopped_seconds: int | None
+    partly_observed: bool
+    estimated: bool
 
 
 class IncidentSummaryJson(IncidentRangeJson):
@@ -148,13 +148,13 @@ class IncidentDetailJson(IncidentJson):
     """
 
     node: str
-    reason: NotRequired[str | None]
-    reason_code: NotRequired[str | None]
-    hint: NotRequired[str | None]
+    reason: str | None
+    reason_code: str | None
+    hint: str | None
     before: list[IncidentStepJson]
     course: list[IncidentStepJson]
     omitted_steps: int
     luns: list[IncidentSubjectJson]
     stopped_io: list[StoppedIoJson]
     omitted_stopped_io: int
-    follow_up: NotRequired[list[str]]
+    follow_up: list[str]

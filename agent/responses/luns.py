@@ -80,7 +80,7 @@ class ConfirmedDiskJson(RecordedJson):
     """The serial numbers and products that are confirmed to be one disk, and those that each node reports."""
 
     wwid: str
-    alias: NotRequired[str | None]
+    alias: str | None
     shown: dict[str, list[str]]
     nodes: dict[str, dict[str, list[str]]]
 
@@ -89,7 +89,7 @@ class AcceptedSizeJson(RecordedJson):
     """The accepted size of a LUN, and the size of its map on each node."""
 
     wwid: str
-    alias: NotRequired[str | None]
+    alias: str | None
     size_bytes: int
     map_sizes: Mapping[str, int]
 

@@ -20,8 +20,8 @@ class MaintenanceJson(TypedDict):
 class NodeMaintenanceJson(MaintenanceJson):
     """A node's maintenance window, with the node and the user that started it."""
 
-    author: NotRequired[str | None]
-    person: NotRequired[str | None]
+    author: str | None
+    person: str | None
 
 
 class MemberJson(TypedDict):

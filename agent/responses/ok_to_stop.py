@@ -38,9 +38,9 @@ class RestartJson(TypedDict):
     links_down: list[str]
     links_unknown: list[str]
     links_unsettled: list[str]
-    link_names: NotRequired[dict[str, str]]
-    ports_move: NotRequired[bool]
-    maintenance: NotRequired[str]
+    link_names: dict[str, str]
+    ports_move: bool
+    maintenance: str
 
 
 class OkToStopJson(TypedDict):
@@ -58,8 +58,8 @@ class OkToStopJson(TypedDict):
     left_out: list[str]
     confirmed: bool
     scope: str
-    not_checked: NotRequired[list[UncheckedJson]]
-    ignored_luns: NotRequired[list[str]]
+    not_checked: list[UncheckedJson]
+    ignored_luns: list[str]
     steps: NotRequired[list[str]]
     after: NotRequired[RestartJson]
     check: NotRequired[str]

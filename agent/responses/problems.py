@@ -1,6 +1,6 @@
 """Problems as a person counts them: one for each cause, or for each finding that no cause explains."""
 
-from typing import Literal, NotRequired, TypedDict
+from typing import Literal, TypedDict
 
 from agent.responses.cells import GuestJson, SinceJson
 from store.codes.finding_json import FindingJson, NoticeJson
@@ -12,7 +12,7 @@ class AffectedGuestJson(GuestJson):
     """A running guest, its node, and the `harm` that the problem does to it. It is `unknown` if the node no longer reports."""
 
     node: str
-    harm: NotRequired[Harm]
+    harm: Harm
 
 
 class ProblemImpactJson(TypedDict):
@@ -26,9 +26,9 @@ class ProblemImpactJson(TypedDict):
     more_guests: int
     guests_unknown: list[str]
     storages: list[str]
-    guests_without_disk: NotRequired[int]
-    guests_with_fewer_paths: NotRequired[int]
-    nodes_without_disk: NotRequired[list[str]]
+    guests_without_disk: int
+    guests_with_fewer_paths: int
+    nodes_without_disk: list[str]
 
 
 class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
@@ -41,11 +41,11 @@ class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
 
     id: str
     cause: str | None
-    reason: NotRequired[str | None]
+    reason: str | None
     ids: list[str]
     nodes: list[str]
-    last_reported: NotRequired[list[FindingJson]]
-    acceptable: NotRequired[bool]
+    last_reported: list[FindingJson]
+    acceptable: bool
 
 
 class ListedProblemJson(ClusterProblemJson):
@@ -73,12 +73,12 @@ class ProblemPathJson(TypedDict):
     name: str
     state: str
     luns: int
-    reason: NotRequired[str | None]
-    candidates: NotRequired[list[str]]
-    why: NotRequired[str]
-    evidence: NotRequired[list[str]]
-    commands: NotRequired[list[str]]
-    caveats: NotRequired[dict[str, str]]
+    reason: str | None
+    candidates: list[str]
+    why: str
+    evidence: list[str]
+    commands: list[str]
+    caveats: dict[str, str]
 
 
 class RequestedIdJson(TypedDict):
@@ -94,4 +94,4 @@ class ProblemDetailsJson(ClusterProblemJson):
 
     symptoms: list[FindingJson]
     paths: list[ProblemPathJson]
-    requested: NotRequired[RequestedIdJson | None]
+    requested: RequestedIdJson | None

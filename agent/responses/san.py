@@ -23,7 +23,7 @@ class SanPartJson(TypedDict):
     port: str | None
     paths: int
     paths_down: int
-    dead_lun_paths: NotRequired[int]
+    dead_lun_paths: int
     luns: int
     nodes: int
     controller: str | None
@@ -48,7 +48,7 @@ class SanLinkJson(TypedDict):
     state: str
     paths: int
     paths_down: int
-    dead_lun_paths: NotRequired[int]
+    dead_lun_paths: int
     reasons: NotRequired[list[PathReasonJson]]
 
 
@@ -129,9 +129,9 @@ class AuditFindingJson(TypedDict):
     nodes: list[str]
     luns: list[str]
     in_status: bool
-    code: NotRequired[str]
-    without_map: NotRequired[bool]
-    hint: NotRequired[str]
+    code: str
+    without_map: bool
+    hint: str
     accepted: AuditAcceptanceJson | None
 
 
@@ -156,7 +156,7 @@ class PartLunsJson(TypedDict):
 
     luns: list[str]
     nodes: list[str]
-    subsystems: NotRequired[list[str]]
+    subsystems: list[str]
 
 
 class PartMaintenanceJson(RecordedJson):
@@ -164,7 +164,7 @@ class PartMaintenanceJson(RecordedJson):
 
     part: str
     maintenance: MaintenanceJson | None
-    warnings: NotRequired[list[str]]
+    warnings: list[str]
     check: NotRequired[OkToStopJson]
 
 
@@ -175,7 +175,7 @@ class LabelJson(TypedDict):
     name: str | None
     controller: str | None
     fabric: str | None
-    array: NotRequired[str | None]
+    array: str | None
 
 
 class LabelsJson(TypedDict):
@@ -187,7 +187,7 @@ class LabelsJson(TypedDict):
 class LabelChangeJson(LabelsJson, RecordedJson):
     """The ports whose labels have changed, each with all its labels."""
 
-    warnings: NotRequired[Sequence[str]]
+    warnings: Sequence[str]
 
 
 class ConfirmationChangeJson(RecordedJson):

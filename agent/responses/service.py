@@ -24,7 +24,7 @@ class ReadyJson(TypedDict):
 class DoctorFindingJson(FindingJson):
     """A finding. If it is `listed`, it is a part of one of the `problems`."""
 
-    listed: NotRequired[bool]
+    listed: bool
 
 
 class DoctorJson(TypedDict):
@@ -95,7 +95,7 @@ class WebLinkJson(TypedDict):
     """A single-use link to the web page. `local_url` bypasses the proxy."""
 
     url: str
-    local_url: NotRequired[str]
+    local_url: str
     expires_seconds: int
 
 

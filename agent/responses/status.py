@@ -55,7 +55,7 @@ class LunJson(LunIdentityJson, SinceJson):
 class AffectedLunJson(LunJson):
     """A LUN with the impact of its problems."""
 
-    affects: NotRequired[list[ImpactJson]]
+    affects: list[ImpactJson]
 
 
 class LunValueJson(TypedDict):
@@ -73,10 +73,10 @@ class LunDetailsJson(AffectedLunJson):
     """A LUN with its problems and their impact."""
 
     findings: list[FindingJson]
-    path_labels: NotRequired[dict[str, str]]
-    values: NotRequired[list[LunValueJson]]
-    no_map: NotRequired[list[NoMapJson]]
-    not_visible: NotRequired[list[AbsenceJson]]
+    path_labels: dict[str, str]
+    values: list[LunValueJson]
+    no_map: list[NoMapJson]
+    not_visible: list[AbsenceJson]
 
 
 class NvmeControllerJson(TypedDict):
@@ -111,11 +111,11 @@ class SubsystemDetailsJson(SubsystemJson):
     """An NVMe subsystem with its problems. `wwid` repeats its NQN. `namespace` is the WWID of the requested namespace, if any."""
 
     wwid: str
-    namespace: NotRequired[str | None]
+    namespace: str | None
     findings: list[FindingJson]
-    affects: NotRequired[list[ImpactJson]]
-    path_labels: NotRequired[dict[str, str]]
-    not_visible: NotRequired[list[AbsenceJson]]
+    affects: list[ImpactJson]
+    path_labels: dict[str, str]
+    not_visible: list[AbsenceJson]
 
 
 class DirectDiskJson(TypedDict):
@@ -153,7 +153,7 @@ class NodeJson(TypedDict):
     node: str
     state: str
     role: str
-    mode: NotRequired[str | None]
+    mode: str | None
     maintenance: bool
     age_seconds: float | None
     observed_at: str | None
@@ -162,7 +162,7 @@ class NodeJson(TypedDict):
     apply: ApplyJson
     cells: Mapping[str, int]
     notes: Sequence[str]
-    direct_disks: NotRequired[DirectDisksJson]
+    direct_disks: DirectDisksJson
     last: NotRequired[LastNodeStateJson]
 
 
@@ -170,8 +170,8 @@ class NodesJson(TypedDict):
     """All nodes, and the problems of disks that are used without a map."""
 
     nodes: list[NodeJson]
-    san_errors: NotRequired[list[FindingJson]]
-    direct_use: NotRequired[list[FindingJson]]
+    san_errors: list[FindingJson]
+    direct_use: list[FindingJson]
 
 
 class ConfigStatusJson(TypedDict):
@@ -206,7 +206,7 @@ class ClusterStatusJson(TypedDict):
     generated: str
     node: str
     cluster: str
-    verdict: NotRequired[str]
+    verdict: str
     cluster_state: str
     config: ConfigStatusJson
     trials: NotRequired[list[TrialJson]]
@@ -214,14 +214,14 @@ class ClusterStatusJson(TypedDict):
     acceptances: NotRequired[dict[str, int]]
     paths_not_learned: NotRequired[list[str]]
     luns_without_map: NotRequired[list[str]]
-    problems: NotRequired[list[ClusterProblemJson]]
+    problems: list[ClusterProblemJson]
     findings: list[FindingJson]
-    causes: NotRequired[list[OutageJson]]
-    path_labels: NotRequired[dict[str, str]]
-    drift: NotRequired[list[FindingJson]]
-    affects: NotRequired[list[ImpactJson]]
+    causes: list[OutageJson]
+    path_labels: dict[str, str]
+    drift: list[FindingJson]
+    affects: list[ImpactJson]
     counts: Mapping[str, int]
-    subsystems: NotRequired[list[SubsystemJson]]
+    subsystems: list[SubsystemJson]
     nodes: list[NodeJson]
 
 

@@ -1,6 +1,6 @@
 """Responses that show tasks and their plans."""
 
-from typing import NotRequired, TypedDict
+from typing import TypedDict
 
 from agent.responses.writes import RecordedJson
 
@@ -19,7 +19,7 @@ class TaskNodeJson(TypedDict):
     notes: list[str]
     commands: list[str]
     size_bytes: int | None
-    grown: NotRequired[bool | None]
+    grown: bool | None
 
 
 class FoundLunJson(TypedDict):
@@ -73,7 +73,7 @@ class PlanJson(TypedDict):
     wwid: str | None
     nodes: list[NodePlanJson]
     inactive_volumes: list[str]
-    contents: NotRequired[dict[str, str]]
+    contents: dict[str, str]
     needs_override: bool
     warnings: list[str]
 
@@ -91,4 +91,4 @@ class TaskCancellationJson(RecordedJson):
     id: str
     task: TaskJson | None
     changed: bool
-    unreached_nodes: NotRequired[list[str]]
+    unreached_nodes: list[str]

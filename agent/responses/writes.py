@@ -57,10 +57,10 @@ class WriteJson(RecordedJson):
     warnings: list[ProblemJson]
     diff: str
     luns: list[LunChangeJson]
-    added: NotRequired[list[str]]
-    removed: NotRequired[list[str]]
+    added: list[str]
+    removed: list[str]
     affects: NotRequired[list[ImpactJson]]
-    aliases: NotRequired[dict[str, str]]
+    aliases: dict[str, str]
     preview: NotRequired[PreviewJson]
     trial: NotRequired[NewTrialJson]
 

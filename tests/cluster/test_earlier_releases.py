@@ -1,4 +1,4 @@
-"""This version's client and agent against those of earlier releases, as real processes. The old code runs on today's libraries."""
+"""This version's client and agent against those of the previous release, as real processes. The old code runs on today's libraries."""
 
 import json
 import os
@@ -50,10 +50,9 @@ def stable_audit(node):
     return check["status"], {(item["id"], bool(item["accepted"])) for item in check["warnings"]}
 
 
-@pytest.mark.parametrize("release", ["d771efaf", "f55e4791", "2a28081c", "9425090d"])
-def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(release, tmp_path):
+def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(tmp_path):
     try:
-        extract_revision(release, tmp_path / "old")
+        extract_revision("7e8c65a0", tmp_path / "old")
     except OSError as error:
         pytest.skip(str(error))
     inbox, program = tmp_path / "alerts", tmp_path / "alert.sh"
@@ -81,11 +80,10 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(rele
         san.fail("CT0.FC0", "vm-02")
         san.write()
         wait_for("both faults are alerted on both nodes", lambda: alerts() and len(alerts()[-1]["luns"]) == 6, 90)
-        assert "alias" not in n1.get("/v1/matrix")["resources"][0], "this is not the old agent"
+        assert n1.get("/v1/whoami")["version"].startswith("0.1."), "this is not the old agent"
         assert "\tvm-02\n" in n1.run("matrix", "-o", "tsv").stdout
         assert_commands_work(n1, tmp_path / "new-client.html")
-        if release in ("2a28081c", "9425090d"):
-            assert_new_spellings_work(n1)
+        assert_new_spellings_work(n1)
         n1.run("audit", "accept", min(stable_audit(n1)[1])[0], "--reason", "known")
         sent, audit = alerts(), stable_audit(n1)
 

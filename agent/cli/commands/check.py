@@ -15,8 +15,7 @@ import click
 
 from agent import __version__
 from agent.cli.base import Command, exit_with
-from agent.cli.client import AgentClient
-from agent.cli.errors import ApiError, SocketDenied
+from agent.cli.errors import SocketDenied
 from agent.cli.param_types import Duration, single_value
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
@@ -118,25 +117,12 @@ def _check_by_cause(console: Console, node: str | None, *, is_valid: bool) -> "S
     if not is_valid:
         return _as_services(_unknown_result("--by-cause needs --checkmk, and cannot be combined with --lun or --storage"))
     try:
-        result = _fetch_services(console.client(CHECK_TIMEOUT_SECONDS), node)
+        result: ServicesCheckJson = console.client(CHECK_TIMEOUT_SECONDS).get("/v1/check/services", {"node": node})
         _service_lines(result["services"])  # verify the answer before anything is printed
         STATUSES.index(result["status"])
     except Exception as error:
         return _as_services(_failure(error))
     return result
-
-
-def _fetch_services(client: AgentClient, node: str | None) -> "ServicesCheckJson":
-    """Return the services. An older agent lacks the route, and gives only the overall result."""
-    try:
-        services: ServicesCheckJson = client.get("/v1/check/services", {"node": node})
-    except ApiError as error:
-        if error.code != "not-found":
-            raise
-        overall: CheckJson = client.get("/v1/check", {"node": node})  # fails in the same way if the node was not found
-        overall["summary"] = f"upgrade the agent to get a service for each cause; {overall['summary']}"
-        return _as_services(overall)
-    return services
 
 
 def _failure(error: Exception) -> "CheckJson":

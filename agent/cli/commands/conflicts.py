@@ -108,9 +108,6 @@ def resolve(console: Console, key: str, merge: bool, take: str | None, source: s
     siblings = conflict["siblings"]
     body: dict[str, Any] = {"dots": [sibling["dot"] for sibling in siblings]}
     if merge:
-        if "merge" not in conflict:
-            message = "the agent on this node is too old for --merge, so nothing was changed"
-            raise PathmeshError(message, code="not-mergeable", hint="Upgrade and restart the agent, or run the command on an upgraded node")
         body["merge"] = True
     elif take is not None:
         body["take"] = _sibling_number(siblings, take)

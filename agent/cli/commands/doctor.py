@@ -52,7 +52,7 @@ def doctor(console: Console) -> None:
 
 
 def _show(console: Console, body: "DoctorJson") -> None:
-    """Print the problems as the status does, and then the node's own checks. An older agent sends only findings."""
+    """Print the problems as the status does, and then the node's own checks."""
     problems = body.get("problems", [])
     console.lines(wrap_lines(console, listed_problem_lines(console, problems)))
     console.lines(wrap_lines(console, console.finding_lines(item for item in body["findings"] if not item.get("listed"))))

@@ -6,7 +6,6 @@ from pathlib import Path
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.client import Response
 from agent.cli.errors import ApiError
 from agent.cli.result_file import file_option, results_to
 from agent.cli.terminal.console import Console
@@ -14,9 +13,6 @@ from store.errors import UsageError
 from store.shell import shell_command
 
 DUMP_TIMEOUT_SECONDS = 120.0
-_NEWEST_SECTION = b'"host_audit":'
-"""Searching the encoded dump for this key saves parsing it. Inside a JSON string, the quotes would be escaped."""
-_OLDER_AGENT = "The running agent is older than this command, so the dump has fewer sections. Restart the agent to get all sections."
 
 
 @click.command(cls=Command)
@@ -39,7 +35,13 @@ def dump(console: Console, sections: tuple[str, ...], file: Path | None) -> None
 
 
 def _print_dump(console: Console, sections: tuple[str, ...]) -> None:
-    response = _fetch_dump(console, sections)
+    query = {"sections": ",".join(sections) if sections else "all"}
+    try:
+        response = console.client(DUMP_TIMEOUT_SECONDS).request("GET", "/v1/dump", query=query)
+    except ApiError as error:
+        if error.code == "not-found":
+            raise CliUsageError(error.message) from None
+        raise
     if not sections:
         console.json_bytes(response)
         return
@@ -48,31 +50,6 @@ def _print_dump(console: Console, sections: tuple[str, ...]) -> None:
     if unknown:
         raise CliUsageError(f"no section {unknown[0]!r} in the dump (available: {', '.join(sorted(body))})")
     console.json({section: body[section] for section in (*sections, "unavailable") if section in body})
-
-
-def _fetch_dump(console: Console, sections: tuple[str, ...]) -> Response:
-    """Request these sections, or all. An older agent lacks some, or rejects the parameter and is asked for its default dump instead."""
-    client = console.client(DUMP_TIMEOUT_SECONDS)
-    try:
-        response = client.request("GET", "/v1/dump", query={"sections": ",".join(sections) if sections else "all"})
-    except ApiError as error:
-        if error.code == "not-found":
-            if _are_sections_of_this_version(sections):
-                console.info(_OLDER_AGENT)
-            raise CliUsageError(error.message) from None
-        if error.code != "malformed":
-            raise
-        console.info(_OLDER_AGENT)
-        return client.request("GET", "/v1/dump")
-    if not sections and _NEWEST_SECTION not in response.body:
-        console.info(_OLDER_AGENT)
-    return response
-
-
-def _are_sections_of_this_version(names: tuple[str, ...]) -> bool:
-    from agent.responses.dump import DumpJson
-
-    return set(names) <= DumpJson.__annotations__.keys() - {"unavailable"}
 
 
 @click.command(cls=Command)

@@ -4,7 +4,6 @@ import json
 import re
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -100,12 +99,10 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
     if follow:
         if "until" in filters:
             raise CliUsageError("--follow cannot be combined with --until")
-        with _explaining_older_agent(filters):
-            _follow(console, cursor, filters)
+        _follow(console, cursor, filters)
         return
     query = {"since": None if cursor is None else str(cursor), "limit": str(limit), **filters}
-    with _explaining_older_agent(filters):
-        body: EventsJson = console.get(EVENTS_ROUTE, query)
+    body: EventsJson = console.get(EVENTS_ROUTE, query)
     shows_latest = "from" in filters and console.output == "table"
     omission = ""
     if shows_latest:
@@ -135,20 +132,6 @@ def _print_page(console: Console, body: "EventsJson") -> None:
             console.info(f"events of LUNs that an outage explains are not shown ({folded}): run `pathmesh events -v` to list them")
         if not body["events"]:
             console.info("no events")
-
-
-@contextmanager
-def _explaining_older_agent(filters: Mapping[str, str | None]) -> Iterator[None]:
-    """Reword the error with which an older agent rejects a time or a filter as an unknown query parameter."""
-    try:
-        yield
-    except ApiError as error:
-        if not any(map(error.rejects_parameter, filters)):
-            raise
-        options = ", ".join("--since with a time" if name == "from" else f"--{name}" for name in sorted(filters))
-        message = f"this version of the agent does not support {options}"
-        hint = "Upgrade and restart the agent, or run `pathmesh events --limit 1000` to list the latest events without a filter"
-        raise ApiError(error.status, message, code=error.code, hint=hint, problems=[]) from None
 
 
 def _fill_page(console: Console, body: "EventsJson", filters: Mapping[str, str | None], limit: int) -> None:

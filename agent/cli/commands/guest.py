@@ -1,8 +1,7 @@
 """The `pathmesh guest` commands, which show the storage of virtual machines and containers."""
 
 from collections.abc import Iterator
-from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -10,7 +9,6 @@ from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.incidents.options import selection_query
 from agent.cli.commands.incidents.text import print_incidents
-from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status_problems import brief_problem_lines
 from agent.cli.selection import lun_option, node_option, select
@@ -45,7 +43,7 @@ def list_guests(console: Console, node: str | None, lun: str | None) -> None:
 
     HEALTHY ELSEWHERE lists the other nodes on which all LUNs of the guest are known to be healthy.
     """
-    body: GuestListJson = _get(console, GUESTS_ROUTE)
+    body: GuestListJson = console.get(GUESTS_ROUTE)
     selection = select(console, node, lun)
     body["guests"] = [entry for entry in body["guests"] if selection.includes([entry["node"]], entry["luns"])]
     if console.output == "json":
@@ -78,7 +76,7 @@ def show(console: Console, guest: str, node: str | None) -> None:
     """
     if not guest.strip() or "/" in guest:
         raise CliUsageError(f"{guest!r} is not the ID or name of a guest")
-    body: GuestDetailsJson = _get(console, f"{GUESTS_ROUTE}/{percent_encode(guest)}", node)
+    body: GuestDetailsJson = console.get(f"{GUESTS_ROUTE}/{percent_encode(guest)}", {"node": node})
     name = str(body["id"] or body["name"])
     selection = {"guest": name, "since": _RECENT}
     recent: IncidentsJson = console.get("/v1/incidents", {**selection_query(selection), "limit": str(_MAX_INCIDENTS)})
@@ -95,17 +93,6 @@ def show(console: Console, guest: str, node: str | None) -> None:
         console.info(f"earlier incidents are not shown ({recent['omitted']}): run `{command}`")
     for gap in body["gaps"]:
         console.warn(f"the guest may use further LUNs: {gap['message']}")
-
-
-def _get(console: Console, route: str, node: str | None = None) -> Any:
-    try:
-        return console.get(route, {"node": node})
-    except ApiError as error:
-        is_unknown_route = error.status == 404 and error.message == HTTPStatus.NOT_FOUND.description
-        if not is_unknown_route:
-            raise
-        hint = "Upgrade and restart the agent, or run `pathmesh lun show LUN`"
-        raise ApiError(404, "this version of the agent does not list guests", code=error.code, hint=hint, problems=[]) from None
 
 
 def _guest_row(entry: "GuestSummaryJson") -> list[TableCell]:
@@ -148,7 +135,7 @@ def _guest_lines(console: Console, body: "GuestDetailsJson") -> Iterator[str]:
         yield from wrap_lines(console, ["", printable_line(f"volumes: {', '.join(body['volumes'])}")])
     if body.get("problems") and not console.verbose:
         yield from ("", *brief_problem_lines(console, body["problems"]))
-    elif body["findings"]:  # an older agent lists no problems, and neither does the status for a node in maintenance
+    elif body["findings"]:  # the status lists no problems for a node in maintenance
         yield from ("", *wrap_lines(console, console.finding_lines(body["findings"])))
     if body["targets"]:
         rows = [

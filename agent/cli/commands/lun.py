@@ -248,7 +248,7 @@ def _explain_missing_map(console: Console, name: str) -> None:
     """Show a LUN that has only paths. The command still fails, because scripts use that to find the LUNs that they must add."""
     try:
         health: LunDetailsJson = console.get(f"{LUNS_ROUTE}/{percent_encode(name)}?unmapped")
-    except ApiError:  # no node sees the LUN, or an older agent rejects the parameter
+    except ApiError:  # no node sees the LUN
         return
     if "wwid" in health:  # `/v1/luns/scan` is a different endpoint
         show_lun(console, health["wwid"], None, health)

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from agent.cli.client import LUNS_ROUTE, percent_encode
-from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
@@ -19,15 +18,7 @@ _STATES = {"in-use": "in use", "unknown": "users unknown", "no-users": "no users
 
 def show_users(console: Console, lun: str) -> None:
     """Ask all nodes for the users of a LUN, and print them."""
-    try:
-        body: LunUsersJson = console.client(_TIMEOUT_SECONDS).request("POST", f"{LUNS_ROUTE}/{percent_encode(lun)}/users").json()
-    except ApiError as error:
-        if error.status != 405:  # an older agent takes the path for the name of a LUN, which it can only show
-            raise
-        hint = "Upgrade and restart the agent, or run the command on an upgraded node"
-        raise ApiError(
-            error.status, "this version of the agent does not support --users", code=error.code, hint=hint, problems=[]
-        ) from None
+    body: LunUsersJson = console.client(_TIMEOUT_SECONDS).request("POST", f"{LUNS_ROUTE}/{percent_encode(lun)}/users").json()
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":

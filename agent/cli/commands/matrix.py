@@ -1,13 +1,13 @@
 """The `pathmesh matrix` command, which shows every resource on every node, once or continuously."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.client import WWIDS_ROUTE, percent_encode
+from agent.cli.client import percent_encode
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
 from agent.cli.screens.watch import poll_and_show, watch_options
@@ -16,7 +16,6 @@ from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
     from agent.responses.cells import MatrixJson, RowJson
-    from agent.responses.config import LunSectionJson
 
 
 class _MatrixData(NamedTuple):
@@ -82,16 +81,8 @@ def matrix(
 
 def _fetch_data(console: Console, query: Mapping[str, str | None]) -> _MatrixData:
     document = fetch_matrix(console, query)
-    aliases = {} if console.output == "json" else _aliases(console, document["resources"])
+    aliases = {row["id"]: alias for row in document["resources"] if (alias := row["alias"])}
     return _MatrixData(document, list(map(StatusFilter(node=query["node"]).filter_cells, document["resources"])), aliases)
-
-
-def _aliases(console: Console, rows: "Sequence[RowJson]") -> dict[str, str]:
-    """Return the names of the LUNs by WWID. The rows of an older agent have none, so its configured aliases are used."""
-    if all("alias" in row for row in rows):
-        return {row["id"]: alias for row in rows if (alias := row["alias"])}
-    luns: Sequence[LunSectionJson] = console.get(WWIDS_ROUTE)["wwids"]
-    return {lun["wwid"]: lun["options"]["alias"] for lun in luns if "alias" in lun["options"]}
 
 
 def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> "MatrixJson":

@@ -12,7 +12,7 @@ from agent.cli.param_types import Duration, FlagWithValue
 from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, checked_client, expires_field, expires_option, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
-from store.errors import PathmeshError, UsageError, abbreviate_list
+from store.errors import PathmeshError, abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.membership import MaintenanceChangeJson, ReadinessJson
@@ -85,7 +85,7 @@ def _wait_until_ready(console: Console, route: str, seconds: int) -> "ReadinessJ
     """Return the first yes, or the last answer before the time is up. The wait outlasts a restart of the agent."""
     started = time.monotonic()
     requested_at = started
-    answer = _first_answer(console, route)
+    answer: ReadinessJson = console.get(route)
     shown: list[str] = []
     while not answer["ready"] and (elapsed := time.monotonic() - started) < seconds:
         messages = [obstacle["message"] for obstacle in answer["waiting_for"][:_MAX_SHOWN]]
@@ -102,17 +102,6 @@ def _wait_until_ready(console: Console, route: str, seconds: int) -> "ReadinessJ
             answer = console.get(route, query)
         except (AgentUnreachable, ApiError) as error:
             answer = {**answer, "request": None, "waiting_for": [{"code": error.code, "message": error.message, "hint": error.hint}]}
-    return answer
-
-
-def _first_answer(console: Console, route: str) -> "ReadinessJson":
-    try:
-        answer: ReadinessJson = console.get(route)
-    except ApiError as error:
-        if error.code != "not-found":
-            raise
-        hint = "Run the command on a node with an upgraded agent"
-        raise UsageError("this version of the agent does not support --wait", code="level-too-low", hint=hint) from None
     return answer
 
 

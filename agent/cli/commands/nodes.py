@@ -7,7 +7,6 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NODE_STATES, StatusFilter, apply_state
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
@@ -115,7 +114,8 @@ def maps(console: Console, name: str | None) -> None:
     Columns that do not fit the terminal are left out. Use -v to show all columns.
     """
     node_name = name or str(console.get("/v1/status")["node"])
-    body = _fetch_maps(console, node_name)
+    query = {"priorities": "true" if console.output == "table" else None}
+    body: MapListJson = console.get(f"/v1/nodes/{percent_encode(node_name)}/maps", query)
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -124,19 +124,6 @@ def maps(console: Console, name: str | None) -> None:
         console.lines(maps_screen(console, body))
         if not body["maps"]:
             console.info(f"{node_name} reports no maps")
-
-
-def _fetch_maps(console: Console, node_name: str) -> "MapListJson":
-    """Request a node's maps. The table also shows priorities, unless the agent is older and rejects that parameter."""
-    route = f"/v1/nodes/{percent_encode(node_name)}/maps"
-    with_priorities = console.output == "table"
-    try:
-        body: MapListJson = console.get(route, {"priorities": "true"} if with_priorities else None)
-    except ApiError as error:
-        if not with_priorities or error.code != "malformed":
-            raise
-        body = console.get(route)
-    return body
 
 
 def _tsv_records(body: "MapListJson") -> Iterator[tuple[str, ...]]:

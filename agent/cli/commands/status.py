@@ -63,7 +63,9 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     def fetch() -> Any:
         document = fetch_status(console)
         selection.require_known_node(document["nodes"])
-        return document if selection.node is None else _with_problems_of(console, document, selection.node)
+        if selection.node is not None:  # the problems as they are on that node
+            document["problems"] = console.get("/v1/problems", {"node": selection.node})["problems"]
+        return document
 
     if watch:
         poll_and_show(
@@ -73,16 +75,6 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
         show_filtered_status(console, selection, fetch())
     else:
         show_status(console)
-
-
-def _with_problems_of(console: Console, status: Any, node: str) -> Any:
-    """Return the status with the problems as they are on one node. An older agent has only those of the whole cluster."""
-    try:
-        return {**status, "problems": console.get("/v1/problems", {"node": node})["problems"]}
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        return status
 
 
 def _show_by_name(console: Console, name: str) -> None:
@@ -98,7 +90,7 @@ def _show_by_name(console: Console, name: str) -> None:
         try:
             ctx.invoke(guest.show, guest=name)
         except (PathmeshError, CliUsageError):
-            if not _PROBLEM_ID.fullmatch(name) or "problems" not in console.get("/v1/status/headlines"):  # older agents have no IDs
+            if not _PROBLEM_ID.fullmatch(name):
                 raise unknown_name_error(lun_error, name, "node, LUN or guest") from None
             _show_problem(console, name)
 

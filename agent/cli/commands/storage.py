@@ -395,9 +395,7 @@ def create_vg(
       pathmesh storage create-vg san-lvm --dry-run
       pathmesh storage create-vg san-lvm --ignore-node n3 --reason "n3 is switched off"
     """
-    body: dict[str, Any] = {"ignore_nodes": ignored, "reason": reason}
-    if overwrite_unknown_data:  # an older agent rejects the field
-        body["overwrite_unknown_data"] = True
+    body = {"ignore_nodes": ignored, "reason": reason, "overwrite_unknown_data": overwrite_unknown_data}
     answer: CreatedGroupJson = _run_action(console, storage_id, "create-vg", body, dry_run=dry_run)
     if console.output == "json":
         console.json(answer)

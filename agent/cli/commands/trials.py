@@ -41,22 +41,14 @@ def trial_options(command: Callable[..., None]) -> Callable[..., None]:
     def with_trial(*args: Any, canaries: tuple[str, ...], soak: int | None, write: WriteOptions, **kwargs: Any) -> None:
         if soak is not None and not canaries:
             raise CliUsageError("--soak requires --canary")
-        if canaries:
-            open_trials(click.get_current_context().ensure_object(Console))  # no write may reach an agent that lacks trials
         command(*args, write=write._replace(canaries=canaries, soak=soak), **kwargs)
 
     return with_trial
 
 
 def open_trials(console: Console) -> "list[TrialJson]":
-    """Return the open trials. Raises `UsageError` if the agent does not support trials."""
-    try:
-        return list(console.get(TRIALS_ROUTE)["trials"])
-    except ApiError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        message = "the agent on this node is too old for trials, so nothing was changed"
-        raise UsageError(message, code="level-too-low", hint="Upgrade Pathmesh on all nodes, and restart their agents") from None
+    """Return the open trials."""
+    return list(console.get(TRIALS_ROUTE)["trials"])
 
 
 def finish_change(console: Console, result: "WriteJson") -> None:

@@ -32,7 +32,7 @@ def web_login(console: Console, local: bool) -> None:
     """
     body: WebLinkJson = console.client().request("POST", "/v1/web/links").json()
     if local:
-        body["url"] = body.get("local_url", body["url"])  # an older agent has only the local link
+        body["url"] = body["local_url"]
     if console.output == "json":
         console.json(body)
         return

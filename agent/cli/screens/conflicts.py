@@ -56,8 +56,8 @@ def _steps(conflict: "ConflictJson") -> Iterator[str]:
 
 
 def _side_lines(console: Console, conflict: "ConflictJson", value: Mapping[str, str] | None) -> list[str]:
-    """Return a side's changes, or its whole value if the common version is not certain, as with an agent that cannot merge."""
-    if "merge" not in conflict or not conflict["ancestor"]["known"] or not in_document(conflict["key"]):
+    """Return a side's changes, or its whole value if the common version is not certain."""
+    if not conflict["ancestor"]["known"] or not in_document(conflict["key"]):
         return _value_lines(value)
     before = conflict["ancestor"]["value"]
     in_effect = next(sibling["value"] for sibling in conflict["siblings"] if sibling["winner"])

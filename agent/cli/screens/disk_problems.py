@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def problems_of(console: Console, resource: str, findings: Sequence[FindingJson]) -> "list[ProblemDetailsJson]":
-    """Return the problems of the status that concern a WWID or an NQN. There are none if the agent is older, or if one has just ended."""
+    """Return the problems of the status that concern a WWID or an NQN. There are none if one has just ended."""
     if not findings:
         return []
     try:

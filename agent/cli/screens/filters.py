@@ -75,13 +75,13 @@ class StatusFilter(NamedTuple):
         return {
             **document,
             "luns": [self.filter_cells(lun) for lun in document["luns"] if self.matches_lun(lun)],
-            **({"subsystems": self.filter_subsystems(document)} if "subsystems" in document else {}),
-            **({"drift": self._filter_drift(document)} if "drift" in document else {}),
+            "subsystems": self.filter_subsystems(document),
+            "drift": self._filter_drift(document),
             "nodes": [node for node in document["nodes"] if self.matches_node(node)],
-            **({"affects": [item for item in document["affects"] if self.node in (None, item["node"])]} if "affects" in document else {}),
-            **({"causes": self._filter_causes(document)} if "causes" in document else {}),
-            **({"problems": self._on_node(document["problems"])} if "problems" in document else {}),
-            "findings": self._on_node(document.get("findings") or ()),
+            "affects": [item for item in document["affects"] if self.node in (None, item["node"])],
+            "causes": self._filter_causes(document),
+            "problems": self._on_node(document["problems"]),
+            "findings": self._on_node(document["findings"]),
         }
 
     def _on_node(self, problems: Iterable[Mapping[str, Any]]) -> list[Mapping[str, Any]]:

@@ -59,7 +59,7 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
     if console.output == "tsv":
         console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health)))
         return
-    if health is not None and "values" in health:  # the table of values replaces these notes
+    if health is not None:  # the table of values replaces these notes
         health = {**health, "findings": [finding for finding in health["findings"] if finding["code"] != LOCAL_VALUE]}
     name = options.get("alias") or wwid
     configured = "configured" if section is not None else "not configured"

@@ -25,7 +25,7 @@ _IO_HEADER = ("IO/S", "LATENCY", "ERRORS", "TIMEOUTS")
 
 
 def maps_screen(console: Console, body: "MapListJson") -> Iterator[str]:
-    """Yield the lines for a node's maps. A node that runs an older version does not report the active group."""
+    """Yield the lines for a node's maps."""
     if body["maps"]:
         age = "" if body.get("age_seconds") is None else f", reported {format_age(body['age_seconds'])} ago"
         yield f"Maps on {printable(str(body['node']))}{age}"

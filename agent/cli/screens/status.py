@@ -183,7 +183,7 @@ def _node_table(console: Console, nodes: "Collection[NodeJson]") -> list[str]:
 
 
 def _conflict_section(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the conflicts, unless they are among the problems. An older agent lists none, and neither does a filter by node."""
+    """Yield the conflicts, unless they are among the problems. A filter by node omits them there."""
     count = (document.get("config") or {}).get("conflicts") or 0
     if count and all(problem["code"] != CONFLICTS for problem in document.get("problems") or ()):
         yield ""
@@ -208,12 +208,7 @@ def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[
     """Yield the PROBLEMS section: the grouped problems, then the nodes' messages that need no action."""
     findings = document.get("findings") or ()
     messages = list(_node_messages(console, document, {(item.get("code"), node) for item in findings for node in item.get("nodes") or ()}))
-    if "problems" in document:
-        lines = [*problem_lines(console, document["problems"], document["generated"]), *messages]
-    else:
-        from agent.cli.screens.status_findings import finding_lines
-
-        lines = finding_lines(console, document, messages)
+    lines = [*problem_lines(console, document["problems"], document["generated"]), *messages]
     if lines:
         yield from ("", console.paint("PROBLEMS", "bold"), *lines)
 

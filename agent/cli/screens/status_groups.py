@@ -3,7 +3,6 @@
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
-from agent.cli.errors import ApiError
 from agent.cli.terminal.console import Console
 
 _Json = Mapping[str, Any]
@@ -11,14 +10,8 @@ _Result = TypeVar("_Result")
 
 
 def fetch_status(console: Console) -> Any:
-    """Return the status for the selected output format. Only JSON output and older agents need the whole document."""
-    if console.output != "json":
-        try:
-            return with_cells(console.get("/v1/status/grouped"))
-        except ApiError as error:
-            if error.status != 404:
-                raise
-    return console.get("/v1/status")
+    """Return the status for the selected output format. Only JSON output needs the whole document."""
+    return console.get("/v1/status") if console.output == "json" else with_cells(console.get("/v1/status/grouped"))
 
 
 def with_cells(grouped: _Json) -> _Json:

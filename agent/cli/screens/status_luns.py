@@ -64,15 +64,10 @@ def lun_name(lun: _Json) -> str:
 
 
 def _learning_note(luns: Collection[_Json], listed: Collection[str]) -> Iterator[str]:
-    """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present. An older agent has `listed` none."""
-    is_learning = once_per_group(_is_learning)
-    names = [printable(lun_name(lun)) for lun in luns if lun.get("wwid") in listed or is_learning(lun)]
+    """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present."""
+    names = [printable(lun_name(lun)) for lun in luns if lun.get("wwid") in listed]
     if names:
         yield f"  note: expected paths not learned yet, so a lost path may go unnoticed: {abbreviate_list(names, 3)}"
-
-
-def _is_learning(lun: _Json) -> bool:
-    return any(PATHS_NOT_LEARNED in (cell.get("reasons") or ()) for cell in (lun.get("nodes") or {}).values())
 
 
 def _short_list(console: Console, luns: Sequence[_Json], limit: int, node_count: int, states: StateLabels) -> Iterator[str]:

@@ -47,6 +47,7 @@ class Console:
         """Whether the agent has accepted a change. A command that changes this node's files sets it itself."""
         self.lost_output_status: int | None = None
         """The exit status after a failed write, for a command that gives status 1 another meaning."""
+        self.last_client: AgentClient | None = None
         self._socket: str | None = None
         self._config: str | None = None
         self._has_warned_unreplicated = False
@@ -96,7 +97,8 @@ class Console:
             from agent.cli.running_demo import DemoClient
 
             client_class = DemoClient
-        return client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated, self._note_change)
+        self.last_client = client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated, self._note_change)
+        return self.last_client
 
     def _note_change(self) -> None:
         self.has_made_change = True

@@ -45,6 +45,6 @@ def label_ports(names: Mapping[str, str], text: str) -> str:
 
 
 def labeller_of(response: Mapping[str, Any]) -> Labeller:
-    """Return the labeller for a response of the API. Older agents send no labels."""
+    """Return the labeller for a response of the API. Some responses omit the labels if there are none."""
     labels = response.get("path_labels")
     return (lambda text: label_paths(labels.get, text)) if labels else str

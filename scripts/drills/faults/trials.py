@@ -123,6 +123,6 @@ def trial_old_agent(rig: DrillHarness) -> str:
     together(new, old)
     change = ("defaults", "set", "no-path-retry=77", "--canary", new.name)
     assert_refused(new, *change, naming=f"not supported by {old.name}")
-    assert_refused(old, *change, naming="too old for trials")
+    assert_refused(old, *change, naming="too old for this command")
     assert not any(node.get("/v1/config/defaults")["options"] for node in (new, old)), "the change was written"
     return "both agents refused it, and the new one named the old one"

@@ -49,6 +49,17 @@ STATUS: dict[str, Any] = {
             }
         ],
     },
+    "problems": [
+        {
+            "id": "3f2a91c0",
+            "code": "alias-taken",
+            "severity": "warning",
+            "message": "alias vmpool-a is taken",
+            "hint": "give it another alias",
+            "since": "2026-07-03T12:45:00Z",
+            "nodes": [],
+        }
+    ],
     "counts": {"healthy": 1, "degraded": 1, "partial": 0, "failed": 0, "unknown": 0, "pending": 0, "unused": 0},
     "luns": [
         {

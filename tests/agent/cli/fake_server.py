@@ -2,16 +2,23 @@
 
 import difflib
 import json
+import operator
+import re
 import socketserver
 from copy import deepcopy
+from functools import reduce
+from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
+from agent.api.app import OPERATIONS
+from agent.api.openapi import response_types
 from agent.edits.draft import lun_changes
 from store import section_config
 from store.text_decoding import read_text
 from tests.agent.cli.fake_agent import LUN_A, LUN_B, FakeAgent
+from tests.support.responses import complete
 
 ACTOR = "9f3a21c04b6d4f0e8a2b7c1d5e6f7081"
 
@@ -37,6 +44,14 @@ def _options_check(document: dict[str, dict[str, str]]) -> None:
                 "severity": "error",
             }
             raise Refused(422, "invalid", "the edit is refused", problems=[problem])
+
+
+def _completed(method: str, path: str, answer: Any) -> Any:
+    """Add the required fields of the route's response that an answer omits."""
+    for operation in OPERATIONS:
+        if operation.method == method and path != "/v1/dump" and re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", operation.path), path):
+            return complete(reduce(operator.or_, response_types(operation)), answer)
+    return answer
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -67,7 +82,7 @@ class Handler(BaseHTTPRequestHandler):
         if isinstance(answer, str):
             self._send(200, answer, "text/plain; charset=utf-8", self._etag(parts))
         else:
-            self._send(200, json.dumps(answer), "application/json", self._etag(parts))
+            self._send(200, json.dumps(_completed(self.command, split.path, answer)), "application/json", self._etag(parts))
 
     do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = _serve
 
@@ -152,10 +167,10 @@ class Handler(BaseHTTPRequestHandler):
         if self.path in self.fake.answers:
             return self.fake.answers[self.path]
         if parts[0] != "v1":
-            raise Refused(404, "not-found", "no such address")
+            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description)
         handler = getattr(self, f"_{self.command.lower()}_{parts[1].replace('-', '_')}", None)
         if handler is None:
-            raise Refused(404, "not-found", "no such address")
+            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description)
         return handler(parts[2:], query, body)
 
     # config -------------------------------------------------------------------------------------------------
@@ -276,14 +291,31 @@ class Handler(BaseHTTPRequestHandler):
     # other routes---------------------------------------------------------------------------------------------
 
     def _get_status(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
-        if rest:  # like an older agent, which has no grouped status
-            raise Refused(404, "not-found", "no such address")
         config = {"digest": self.fake.digest, "overrides_digest": self.fake.overrides_digest}
-        return {**self.fake.status, "config": {**self.fake.status["config"], **config}}
+        status = {**self.fake.status, "config": {**self.fake.status["config"], **config}}
+        if rest != ["grouped"]:
+            return status
+        luns, groups, cells = [], [], []
+        for lun in status["luns"]:
+            luns.append({name: value for name, value in lun.items() if name != "nodes"} | {"group": len(groups)})
+            groups.append({node: len(cells) + number for number, node in enumerate(lun["nodes"])})
+            cells += lun["nodes"].values()
+        return status | {"luns": luns, "groups": groups, "cells": cells}
+
+    def _get_problems(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
+        if rest:
+            raise Refused(404, "not-found", f"no problem {rest[0]}")
+        return {
+            "problems": [
+                problem
+                for problem in self.fake.status["problems"]
+                if query.get("node") in (None, *problem["nodes"]) or not problem["nodes"]
+            ]
+        }
 
     def _get_matrix(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
         resources = [
-            {"kind": "multipath.map", "id": lun["wwid"], "state": lun["state"], "nodes": lun["nodes"]}
+            {"kind": "multipath.map", "id": lun["wwid"], "alias": lun["alias"], "state": lun["state"], "nodes": lun["nodes"]}
             for lun in self.fake.status["luns"]
             if query.get("state") in (None, lun["state"]) and query.get("resource") in (None, lun["wwid"], lun["alias"])
         ]
@@ -295,7 +327,9 @@ class Handler(BaseHTTPRequestHandler):
         if rest != ["scan"]:
             for lun in self.fake.status["luns"]:
                 if rest[0] in (lun["wwid"], lun["alias"]):
-                    return lun
+                    options = self.fake.document.get(f"wwid/{lun['wwid']}", {})
+                    values = [{"option": name, "value": value, "source": "lun", "nodes": ["n1", "n2"]} for name, value in options.items()]
+                    return lun | {"values": values}
             raise Refused(404, "not-found", f"LUN {rest[0]}: nobody sees it")
         seen = {"n1": {"paths": 2}, "n2": {"paths": 1}}
         entry = {"wwid": LUN_B, "vendor": "LIO-ORG", "product": "disk", "size_bytes": 67108864, "nodes": seen}
@@ -411,7 +445,7 @@ class Handler(BaseHTTPRequestHandler):
         return {**common, "volumes": [{"volid": f"{storage}:{LUN_A}", "wwid": LUN_A, "path": path}]}
 
     def _get_render(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
-        skipped = [{"code": "old", "key": "defaults", "option": "max-retries", "message": "needs 0.9.7"}]
+        skipped = [{"code": "old", "key": "defaults", "option": "max-retries", "message": "needs 0.9.7", "severity": "warning"}]
         return {"files": {"90-pathmesh.conf": "defaults {\n}\n"}, "diff": "-old\n+new\n", "skipped": skipped}
 
     def _get_apply(self, rest: list[str], query: dict[str, str], body: Any) -> Any:

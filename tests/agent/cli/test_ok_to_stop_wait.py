@@ -15,7 +15,11 @@ from scripts.cluster.nodes import wait_for
 def reply(answer: str = "yes", **links: str) -> dict[str, Any]:
     """Return an answer. Each letter in `up`, `down`, `unknown` and `unsettled` is a link of the part after which to wait."""
     after = {f"links_{state}": list(links.get(state, "")) for state in ("up", "down", "unknown", "unsettled")}
-    return {"answer": answer, "reasons": [] if answer == "yes" else ["a reason"], **({"after": {"name": "C0", **after}} if links else {})}
+    return {
+        "answer": answer,
+        "reasons": [] if answer == "yes" else ["a reason"],
+        **({"after": {"name": "C0", "ports_move": False, "link_names": {}, **after}} if links else {}),
+    }
 
 
 def wait(*seconds: Any, confirmed: Any = None, check: Any = None) -> tuple[dict[str, Any], int, list[str]]:

@@ -24,6 +24,7 @@ from agent.cli.terminal.problems import problem_text
 from scripts.cluster.patience import patient
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
+from tests.agent.cli.screens.statuses import sample_status
 
 Run = Callable[..., Result]
 
@@ -39,12 +40,11 @@ def test_the_status_screen_names_the_problems(run: Run, fake_agent: Any) -> None
         f"2 of 2 nodes online, seen from n1; configuration version {fake_agent.digest[:12]}",
         "",
         "PROBLEMS",
-        f"  warning: wwid/{LUN_B} alias: alias vmpool-a is taken",
-        "    step: give it another alias",
+        "  warning  3f2a91c0  alias vmpool-a is taken (60 s)",
+        "           give it another alias.",
         "  error: n2: not-installed: multipathd is not installed",
         "    step: apt install multipath-tools",
         "  note: n2: clock-skew: 31 s",
-        "  lost path on n2 (vmpool-a): iscsi:10.0.2.5>10.0.2.10:3260,1,iqn.2001-05.com.example:a",
         "",
         "CONFLICTS  1 conflict is open: run `pathmesh conflicts`",
         "",
@@ -74,30 +74,17 @@ def test_the_verbose_status_has_all_columns_and_paths(run: Run) -> None:
     ]
 
 
-def test_each_actionable_problem_is_shown_once(run: Run, fake_agent: Any) -> None:
+def test_an_apply_error_that_is_a_finding_is_not_repeated(run: Run, fake_agent: Any) -> None:
     fault = {"severity": "error", "about": "node", "ids": [], "nodes": ["n2"]}
     fake_agent.status["findings"] = [
-        {"code": "merged-luns", "message": "pool on n2: two disks", "hint": "stop using it", **fault},
         {"code": "not-installed", "message": "n2: multipathd is not installed", "hint": "", **fault},
-        {"code": "alias-taken", "message": "alias vmpool-a is taken", "hint": "", **fault},
     ]
     problems = run("status", "-v").stdout.partition("PROBLEMS\n")[2].partition("\n\n")[0].splitlines()
     assert problems == [
-        f"  warning: wwid/{LUN_B} alias: alias vmpool-a is taken",
-        "    step: give it another alias",
-        "  error: merged-luns: pool on n2: two disks",
-        "    step: stop using it",
-        "  error: not-installed: n2: multipathd is not installed",
+        "  warning  3f2a91c0  alias vmpool-a is taken (60 s)",
+        "           give it another alias.",
         "  note: n2: clock-skew: 31 s",
     ]
-
-
-def test_very_many_findings_still_fit_the_screen(run: Run, fake_agent: Any) -> None:
-    found = {"code": "sizes-differ", "severity": "warning", "hint": "", "nodes": ["n2"]}
-    fake_agent.status["findings"] = [{**found, "message": f"pool{n:02} on n2"} for n in range(60)]
-    short, whole = run("status").stdout, run("status", "-v").stdout
-    assert "pool07 on n2" in short and "pool08" not in short and "  and 52 more: run `pathmesh status -v` to list all" in short.splitlines()
-    assert "pool59 on n2" in whole and "pathmesh status -v" not in whole
 
 
 def test_the_last_report_of_a_lost_node_is_marked_as_old(run: Run, fake_agent: Any) -> None:
@@ -118,8 +105,8 @@ def test_failed_paths_are_named_like_lost_ones(run: Run, fake_agent: Any) -> Non
     name = "iscsi:10.0.3.5>10.0.3.10:3260,1,iqn.2001-05.com.example:a"
     (lun,) = (lun for lun in fake_agent.status["luns"] if lun["alias"])
     lun["nodes"]["n2"] = {**lun["nodes"]["n2"], "missing_paths": [], "failed_paths": [name]}
-    lines = run("status").stdout.splitlines()
-    assert f"  failed path on n2 (vmpool-a): {name}" in lines and not any("lost path" in line for line in lines)
+    lines = run("status", "-v").stdout.splitlines()
+    assert f"        failed path {name}" in lines and not any("lost path" in line for line in lines)
 
 
 @pytest.mark.parametrize(
@@ -159,7 +146,7 @@ def test_many_luns_still_fit_one_screen_and_verbose_shows_all(run: Run, fake_age
 
 
 def test_an_empty_cluster_has_a_status_too(run: Run, fake_agent: Any) -> None:
-    fake_agent.status.update(luns=[], nodes=[], counts={}, config={"conflicts": 0, "problems": []})
+    fake_agent.status.update(luns=[], nodes=[], problems=[], counts={}, config={"conflicts": 0, "problems": []})
     result = run("status")
     assert result.exit_code == 0
     assert "LUNS  none" in result.stdout
@@ -169,7 +156,7 @@ def test_an_empty_cluster_has_a_status_too(run: Run, fake_agent: Any) -> None:
 def test_json_is_the_body_of_the_api(run: Run, fake_agent: Any) -> None:
     body = json.loads(run("status", "--json").stdout)
     assert body["config"]["digest"] == fake_agent.digest
-    assert body["luns"] == fake_agent.status["luns"]
+    assert body["luns"] == sample_status(**fake_agent.status)["luns"]
 
 
 def test_chunked_answers_are_read(run: Run, fake_agent: Any) -> None:
@@ -517,3 +504,9 @@ def test_dump_and_its_sections(run: Run) -> None:
 def test_csv_has_the_records_of_tsv(run: Run, command: str) -> None:
     records = [line.split("\t") for line in run("-o", "csv", *command.split(), "-o", "tsv").stdout.splitlines()]
     assert len(records) > 1 and list(csv.reader(run(*command.split(), "-o", "csv").stdout.splitlines())) == records
+
+
+def test_luns_whose_paths_are_being_learned_are_named(run: Run, fake_agent: Any) -> None:
+    assert "not learned" not in run("status").stdout
+    fake_agent.status["paths_not_learned"] = [LUN_A]
+    assert "may go unnoticed: vmpool-a\n" in run("status").stdout

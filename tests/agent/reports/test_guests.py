@@ -234,9 +234,3 @@ def test_a_map_with_another_name_on_the_target_gives_no_yes_unless_lvm_finds_it(
     monkeypatch.setattr(migration, "map_differences", lambda _: ((NAMES_DIFFER, {"n1": "mpatha", "n2": "mpathb"}),))
     assert site.answer() == ("yes", "")
     assert site.answer("300") == ("unknown", "vm-03: named mpatha there, so the guest must not refer to /dev/mapper/mpathb")
-
-
-def test_an_agent_without_the_route_is_reported_as_older(site, monkeypatch):
-    monkeypatch.setattr("agent.cli.commands.guest.GUESTS_ROUTE", "/v1/unknown")
-    for command in (["ls"], ["show", "102"]):
-        assert "this version of the agent" in site.run("guest", *command, check=False).stderr

@@ -5,8 +5,6 @@ import re
 
 import pytest
 
-from agent.cli.screens.lun import show_lun
-from agent.cli.terminal.console import Console
 from agent.demo.sample import configure
 from agent.demo.san import SimulatedSan
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
@@ -146,13 +144,3 @@ def test_a_node_that_only_monitors_shows_unknown():
             cluster.wait(30)
             assert table(cluster, "-v")[1:] == [["no-path-retry", "unknown", "monitor mode"]]
             assert "configured, but not known to be in effect: alias=vm-01" in cluster.run("lun", "show", "vm-01", "-v").stdout
-
-
-def test_an_older_agent_has_no_values_so_its_options_and_notes_are_shown(cluster, capsys):
-    health = cluster.get("/v1/luns/vm-01")
-    del health["values"]
-    console = Console()
-    console.socket = cluster.nodes[0].client.path
-    show_lun(console, health["wwid"], {"options": {"no-path-retry": "5", "reservation-key": "0x5ec2e7"}}, health)
-    screen = capsys.readouterr().out
-    assert re.search(r"no-path-retry +5\nreservation-key +\(hidden\)", screen) and "local-value" in screen

@@ -12,7 +12,6 @@ _MAX_LISTED_NODES = 6
 _MAX_LISTED_REASONS = 3
 _WORST_FIRST = ("no", "cannot-tell", "yes")
 _BEYOND_THE_HOST = {"single-point-of-failure": "controllers and fabrics", "large-frames-lost": "large frames"}
-_OLDER_AGENT = "The agent is too old to answer. Upgrade and restart it, or add --local."
 
 
 class AnswerLine(NamedTuple):
@@ -26,8 +25,6 @@ class AnswerLine(NamedTuple):
 
 def answer_lines(report: AuditReportJson, *, brief: bool = False) -> list[AnswerLine]:
     """Return the line for failover and the line for a reboot."""
-    if "answers" not in report:
-        return [AnswerLine(question, "cannot-tell", "cannot tell.", _OLDER_AGENT) for question in ("Failover", "Reboot")]
     failover, reboot, count = report["answers"]["failover"], report["answers"]["reboot"], len(report["nodes"])
     of_failover = [*_caveats(failover), *(_outage(failover["outage"], brief=brief) if "outage" in failover else ())]
     of_reboot = list(_doubts(reboot))
@@ -68,9 +65,6 @@ def _caveats(failover: AuditAnswerJson) -> Iterator[str]:
 
 def _doubts(answer: AuditAnswerJson) -> Iterator[str]:
     """Yield the reasons of the nodes that cannot tell. Paths that are down have their own sentence."""
-    if "doubts" not in answer:  # an older agent has reasons only for failover, and not by node
-        yield from (f"Reason for the doubt: {reason.rstrip('.')}." for reason in answer.get("reasons", [])[:1])
-        return
     by_reason = defaultdict(list)
     for node, reason in answer["doubts"].items():
         if node not in answer.get("paths_down", ()):

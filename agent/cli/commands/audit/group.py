@@ -11,7 +11,7 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup, exit_with
 from agent.cli.commands.audit.outline import blocking_checks
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
-from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
+from agent.cli.errors import EXIT_FAILED, AgentUnreachable
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_value
@@ -111,14 +111,6 @@ def _cluster_report(console: Console, refresh: bool | None, *, strict: bool, inv
     except AgentUnreachable as error:
         error.hint = ". ".join(filter(None, (error.hint, "To check this host without an agent, run `pathmesh audit --local`")))
         raise
-    except ApiError as error:
-        if error.rejects_parameter("strict"):
-            hint = "Upgrade and restart the agent, or run `pathmesh audit --local --strict`"
-            raise UsageError("this version of the agent does not support --strict", code="level-too-low", hint=hint) from None
-        if not (inventory and error.rejects_parameter("inventory")):
-            raise
-        console.info("This version of the agent has no inventory, so the page lacks the LUNs and the diagram.")
-        return _cluster_report(console, refresh, strict=strict, inventory=False)
     for number in range(1, MAX_WAITS):
         if "refresh" not in report or not (waiting := report["refresh"]["waiting"]):
             break

@@ -32,7 +32,7 @@ class Stack(NamedTuple):
 
 
 def stacks(report: AuditReportJson, max_names: int) -> Iterator[Stack]:
-    """Yield the stacks, the worst first. An older agent reports none."""
+    """Yield the stacks, the worst first."""
     listed: set[tuple[str, ...]] = set()
     for stack in report.get("layers", ()):
         rows, repeated = list[Row](), list[str]()

@@ -1,4 +1,4 @@
-"""The content and order of the audit's report, which the terminal and the HTML page share. An older agent omits some fields."""
+"""The content and order of the audit's report, which the terminal and the HTML page share."""
 
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
@@ -60,10 +60,7 @@ def subject(report: AuditReportJson) -> str:
 
 def verdict_of(report: AuditReportJson) -> str:
     """Return the report's verdict. It is `warning` also if only --strict fails."""
-    counts = report["summary"]
-    if counts["warning"] or blocking_checks(report):
-        return "warning"
-    return report.get("verdict", "not-checked" if counts["not_checked"] else "passed")
+    return "warning" if report["summary"]["warning"] or blocking_checks(report) else report["verdict"]
 
 
 def blocking_checks(report: AuditReportJson) -> list[str]:
@@ -81,10 +78,9 @@ def verdict(report: AuditReportJson) -> str:
         return "Nothing to check. No LUN, multipath map or iSCSI session was found."
     if unchecked := sum(map(_is_incomplete, report["checks"])):
         # A doubt can be grave, such as an entry of fstab that may stop the boot, so the verdict must not begin with a reassurance.
-        doubts_reboot = "answers" in report and bool(report["answers"]["reboot"].get("doubts"))
-        opening = "The reboot is in doubt:" if doubts_reboot else "No warnings, but"
+        opening = "The reboot is in doubt:" if report["answers"]["reboot"]["doubts"] else "No warnings, but"
         return f"{opening} {amount(unchecked, 'check')} could not be completed."
-    if "examined" in report and not report["examined"]["maps"]:
+    if not report["examined"]["maps"]:
         return "No warnings. There is no multipath map, so the checks of maps do not apply."
     accepted = sum(fault.findings for fault in faults(report, accepted=True))
     if not has_passed(report):
@@ -98,14 +94,14 @@ def _is_incomplete(check: AuditCheckJson) -> bool:
 
 def has_passed(report: AuditReportJson) -> bool:
     """Return whether everything was checked and is sound. An acceptance may stand for a layer that was not checked."""
-    if verdict_of(report) != "passed" or report["summary"]["accepted"] or "answers" not in report:
+    if verdict_of(report) != "passed" or report["summary"]["accepted"]:
         return False
     return report["answers"]["failover"]["answer"] == report["answers"]["reboot"]["answer"] == "yes"
 
 
 def examined(report: AuditReportJson) -> str:
     """Return the list of what was examined, without the kinds of which there are none."""
-    counts: dict[str, object] = dict(report.get("examined", {"nodes": len(report["nodes"])}))
+    counts: dict[str, object] = dict(report["examined"])
     parts = [amount(count, noun) for name, noun in _NOUNS.items() if isinstance(count := counts.get(name), int) and count]
     if counts["nodes"] != len(report["nodes"]):
         parts[:1] = [f"{counts['nodes']} of {amount(len(report['nodes']), 'node')}"]
@@ -120,8 +116,8 @@ def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
     for check, warning in warnings:
         if warning.get("problems") and not accepted:
             continue
-        label = "accepted" if accepted else warning.get("severity", "warning")
-        grouped.setdefault((label, warning.get("title", warning["evidence"]), check["code"]), []).append(warning)
+        label = "accepted" if accepted else warning["severity"]
+        grouped.setdefault((label, warning["title"], check["code"]), []).append(warning)
     of_status = [] if accepted else [fault for fault in _problems(report) if fault.warnings]
     return sorted([*of_status, *(Fault(*key, members) for key, members in grouped.items())], key=lambda fault: fault.label != "error")
 
@@ -243,8 +239,7 @@ def passed(report: AuditReportJson) -> list[AuditCheckJson]:
 
 def extent(check: AuditCheckJson) -> str:
     """Return the number and the kind of the objects that a check has examined."""
-    count = check.get("examined")
-    return "objects not counted" if count is None else amount(count, check.get("unit", "object"))
+    return amount(check["examined"], check["unit"])
 
 
 def brief_place(place: AuditPlaceJson) -> str:

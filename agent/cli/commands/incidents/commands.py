@@ -8,7 +8,6 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.commands.incidents.options import selection_options, selection_query
 from agent.cli.commands.incidents.text import detail_lines, print_incidents, print_summary
-from agent.cli.errors import ApiError
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 
@@ -48,13 +47,7 @@ def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str
             raise CliUsageError("`incidents show` accepts no times, filters or --summary")
         return
     route, query = (f"{INCIDENTS_ROUTE}/summary", query) if summary else (INCIDENTS_ROUTE, {**query, "limit": str(limit)})
-    try:
-        body = console.get(route, query)
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        hint = "Upgrade and restart the agent, or run `pathmesh events`"
-        raise ApiError(404, "this version of the agent records no incidents", code=error.code, hint=hint, problems=[]) from None
+    body = console.get(route, query)
     if console.output == "json":
         console.json(body)
     elif summary:

@@ -51,8 +51,7 @@ def print_incidents(console: Console, body: "IncidentsJson", max_periods: int = 
 def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
     """Print the totals of each subject and guest, and the unobserved periods."""
     totals, rows = [*body["subjects"], *body["guests"]], []
-    # Scripts keep their columns, and an older agent has no others.
-    shows_open_time = console.output == "tsv" or any("down_seconds" not in total for total in totals)
+    shows_open_time = console.output == "tsv"  # scripts keep their columns
     for total in totals:
         name = f"guest {_guest(total['id'], total['name'])}" if total["kind"] == "guest" else total["name"]
         times = [_total_time(total, total.get("down_seconds")), _total_time(total, total.get("stopped_seconds"))]
@@ -213,11 +212,10 @@ def _local(timestamp: str, layout: str) -> str:
 
 
 def _bounded(figures: "IncidentJson | IncidentTotalJson", seconds: int) -> str:
-    """Format a duration with its accuracy. An older agent counts unobserved time too, so its figures are not lower bounds."""
-    is_partial = figures.get("partly_observed", False)
-    if figures.get("estimated", is_partial):
+    """Format a duration with its accuracy."""
+    if figures["estimated"]:
         return f"about {_duration(seconds)}"
-    return f"at least {_duration(seconds) if seconds else '0 s'}" if is_partial else _duration(seconds)
+    return f"at least {_duration(seconds) if seconds else '0 s'}" if figures["partly_observed"] else _duration(seconds)
 
 
 def _total_time(total: "IncidentTotalJson", seconds: int | None) -> str:

@@ -30,8 +30,7 @@ class RestartGate:
         self.is_hopeless = False
         """Whether nothing can show that the part is back, so that waiting is pointless."""
         self._has_check = has_check
-        self._ports_move: bool | None = None
-        """None for an older agent, which does not report this."""
+        self._ports_move = False
         self._down_at: float | None = None
         self._is_down = False
         self._had_maintenance = False
@@ -41,7 +40,7 @@ class RestartGate:
 
     def observe(self, after: "RestartJson", now: float) -> str:
         """Record the part's state. Return what the gate is waiting for, or an empty text if it is open."""
-        self._ports_move = self._ports_move or after.get("ports_move")
+        self._ports_move = self._ports_move or after["ports_move"]
         waiting_for = self._observe_links(after, now)
         if self._ports_move and not self._has_check:
             maintenance = after["maintenance"]
@@ -67,8 +66,6 @@ class RestartGate:
         """Return the query parameters that tell the agent what the gate has seen."""
         if not self.is_open or self._down_at is None:
             return {}
-        if self._ports_move is None:
-            return {"returned": "true"}
         since = math.ceil(now - self._down_at) + _SLACK_SECONDS
         return {"returned": "true", "since": str(since), "verified": "true" if self._ports_move else "false"}
 
@@ -93,12 +90,11 @@ class RestartGate:
 
 
 def _awaited_links(after: "RestartJson", down: set[str]) -> str:
-    """List the links that have not returned. An older agent reports only their IDs."""
-    names = after.get("link_names", {})
+    """List the links that have not returned."""
     phrases = []
     for state, links in (("down", down), ("unknown", set(after["links_unknown"]))):
         if links:
-            listed = sorted(names.get(link, link) for link in links)
+            listed = sorted(after["link_names"].get(link, link) for link in links)
             phrases.append(f"{state}: {abbreviate_list(listed, _MAX_LINKS_NAMED)}")
     return "; ".join(phrases)
 

@@ -107,8 +107,7 @@ def resize(console: Console, lun: str, pvresize: bool, ignored: tuple[str, ...],
     """
     if ignored and not pvresize:
         raise CliUsageError("--ignore-node requires --pvresize")
-    optional = {"ignore_nodes": list(ignored)} if ignored else {}  # an older agent rejects the field
-    _finish(console, "Resize", _send(console, options.write, "resize", lun=lun, pvresize=pvresize, **optional), options)
+    _finish(console, "Resize", _send(console, options.write, "resize", lun=lun, pvresize=pvresize, ignore_nodes=list(ignored)), options)
 
 
 @click.command("retire", cls=Command)

@@ -112,10 +112,7 @@ CHECK_CONDITIONS: Mapping[str, str] = {
         "it applies to all nodes whose boot activates it, unless that is only one. Groups that lvmlockd, a system ID or a list of "
         "volumes protects pass. Plain volumes get only a note."
     ),
-    "single-interface": (
-        f"{_PHYSICAL_LINKS} If a session to the same target on another interface lacks the LUN, a rescan is enough. An older agent "
-        "examines just the routes."
-    ),
+    "single-interface": (f"{_PHYSICAL_LINKS} If a session to the same target on another interface lacks the LUN, a rescan is enough."),
     "outage-tolerance": (
         "The times are those of each LUN's slowest path. They come from sysfs, because multipathd overwrites iSCSI's "
         "`replacement_timeout` with `fast_io_fail_tmo`. When one iSCSI path fails, I/O stalls for `recv_tmo` + `ping_tmo` + "

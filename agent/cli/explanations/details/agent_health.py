@@ -17,8 +17,8 @@ DETAILS: Mapping[str, str] = {
     "agent-crashing": (
         "Within ten minutes, the agent has started three times without an orderly stop before. The warning has no grace period, and lasts "
         "while the node is offline. It ends ten minutes after the last such start, or with a reboot. A node in maintenance does not raise "
-        "it. The agent counts in `/run/pathmesh`, so its unit needs `RuntimeDirectoryPreserve=yes`. Older agents neither report nor show "
-        "the warning, and send no alert for it. An agent that fails before its first report is shown as offline instead."
+        "it. The agent counts in `/run/pathmesh`, so its unit needs `RuntimeDirectoryPreserve=yes`. "
+        "An agent that fails before its first report is shown as offline instead."
     ),
     "storage-failed": (
         "The node shows this for an hour. If its records cannot be written for 30 seconds, all nodes show the cause instead, for as long "

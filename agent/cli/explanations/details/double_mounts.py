@@ -22,13 +22,12 @@ DETAILS: Mapping[str, str] = {
         "file on a LUN open. Shareable, read-only and transient disks do not count. One copy must run. "
         "The other may be paused by a user or an I/O error, or restored in a paused state, unless it is "
         "migrating. Each node reads the state file and checks the process again before it confirms. The error then lasts until a copy "
-        "stops, even if you pause both. Guests of Proxmox VE, and of nodes with older agents, are not compared."
+        "stops, even if you pause both. Guests of Proxmox VE are not compared."
     ),
     "guest-paused": (
         "libvirt's state file gives an I/O error as the reason, and the guest has a device or an image file on a LUN open. The file does "
         "not say which disk has failed. While such a LUN serves no I/O, the guest is part of that problem. The error ends when the guest "
         "runs or stops. It follows the guest's UUID through a migration, and lasts while `virsh managedsave` keeps its image. A guest that "
-        "was saved to another file counts as stopped until it is restored. "
-        "For the libvirt guests of an older agent, `pathmesh guest ls` shows the state `unknown`."
+        "was saved to another file counts as stopped until it is restored."
     ),
 }

@@ -8,8 +8,8 @@ export function incidentStyle({ severity, planned }) {
   return planned ? "pending" : "degraded";
 }
 
-/** Return the time for which the subject or the selection was down. An older agent lacks `estimated`, and counts unobserved time too. */
-export function durationText({ down_seconds: seconds, end, partly_observed: partly, estimated = partly }) {
+/** Return the time for which the subject or the selection was down. */
+export function durationText({ down_seconds: seconds, end, partly_observed: partly, estimated }) {
   const accuracy = (estimated && "incidents.about") || (partly && "incidents.at-least");
   const duration = accuracy ? t(accuracy, { duration: formatAge(seconds) }) : formatAge(seconds);
   return end === null ? t("incidents.ongoing", { duration }) : duration;

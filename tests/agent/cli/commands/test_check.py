@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from agent import __version__
-from agent.cli.client import AgentClient, ApiError
+from agent.cli.client import AgentClient
 
 
 def stub_response(monkeypatch: pytest.MonkeyPatch, body: object) -> None:
@@ -127,14 +127,3 @@ def test_a_failed_check_by_cause_is_unknown(run: Any, monkeypatch: pytest.Monkey
     assert done.exit_code == 3 and done.stdout.startswith('3 "Pathmesh cluster" - no agent')
     stub_response(monkeypatch, {"status": "FINE", "summary": "", "values": {}, "services": []})
     assert run("check", "--checkmk", "--by-cause").exit_code == 3
-
-
-def test_an_older_agent_gives_the_overall_result_by_cause(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def get(_client: AgentClient, path: str, _query: object) -> object:
-        if path != "/v1/check":
-            raise ApiError(404, "Nothing matches the given URI", code="not-found", hint="", problems=[])
-        return {"status": "CRITICAL", "summary": "all is lost", "values": {"luns": 1}}
-
-    monkeypatch.setattr(AgentClient, "get", get)
-    done = run("check", "--checkmk", "--by-cause")
-    assert done.exit_code == 2 and done.stdout.startswith('2 "Pathmesh cluster" - upgrade the agent') and "all is lost" in done.stdout

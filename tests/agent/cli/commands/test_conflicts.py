@@ -13,7 +13,9 @@ from hypothesis import strategies as st
 
 from agent.cli.base import CliUsageError
 from agent.cli.commands.conflicts import _read_value
+from agent.responses.config import ConflictsJson
 from store.section_config import format_document, to_display_text
+from tests.support.responses import complete
 
 Run = Callable[..., Result]
 
@@ -71,7 +73,7 @@ def test_the_output_explains_which_version_is_applied(run: Run, conflicting: Any
 def test_conflicts_are_status_4_as_json_and_tsv_too(run: Run, conflicting: Any) -> None:
     result = run("conflicts", "--json")
     assert result.exit_code == 4
-    assert json.loads(result.stdout) == {"conflicts": conflicting.conflicts}
+    assert json.loads(result.stdout) == complete(ConflictsJson, {"conflicts": conflicting.conflicts})
     result = run("conflicts", "-o", "tsv")
     assert result.exit_code == 4
     assert result.stdout.splitlines()[2] == f'{KEY}\t2\t{TWO}\tyes\tn2\t2026-07-03T12:00:00Z\tr 1\t{{"alias": "b"}}'
@@ -218,9 +220,7 @@ def test_a_deeply_nested_value_is_refused_with_the_line(tmp_path: Path) -> None:
         _read_value("defaults", [], str(file))
 
 
-def test_an_older_agent_is_not_asked_to_merge(run: Run, conflicting: Any) -> None:
-    result = run("resolve", KEY, "--merge")
-    assert result.exit_code == 1 and "too old for --merge" in result.stderr
+def test_merge_and_take_cannot_be_combined(run: Run, conflicting: Any) -> None:
     assert run("resolve", KEY, "--merge", "--take", "1").exit_code == 2
     assert conflicting.writes() == []
 

@@ -15,8 +15,10 @@ import pytest
 from click.testing import Result
 
 from agent.cli.root import root
+from agent.responses.service import DoctorJson
 from scripts.cluster.patience import patient
 from tests.support.command_line import runner
+from tests.support.responses import complete
 
 Run = Callable[..., Result]
 FINDING = {"code": "floor-blocked", "severity": "warning", "message": "n3 has not\nreceived them", "hint": "bring it back"}
@@ -33,7 +35,7 @@ def test_findings_are_status_1(run: Run, fake_agent: Any) -> None:
     result = run("doctor")
     assert result.exit_code == 1
     assert result.stdout.splitlines() == ["warning: floor-blocked: n3 has not received them", "  step: bring it back"]
-    assert json.loads(run("doctor", "--json").stdout) == {"node": "n1", "findings": [FINDING]}
+    assert json.loads(run("doctor", "--json").stdout) == complete(DoctorJson, {"node": "n1", "findings": [FINDING]})
     assert run("doctor", "-o", "tsv").stdout.splitlines()[0] == "severity\tcode\tmessage\thint"
 
 

@@ -1,4 +1,4 @@
-"""`pathmesh dump` with an older agent, and `pathmesh record`, which creates a new file readable only by its owner or no file."""
+"""`pathmesh dump`, and `pathmesh record`, which creates a new file readable only by its owner or no file."""
 
 import errno
 import json
@@ -10,27 +10,14 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from agent.api.operations import dump
 from tests.agent.features.incidents.night import running_night
 
 Run = Callable[..., Result]
 
 
-def test_the_sections_that_an_older_agent_lacks_are_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_section_is_a_usage_error() -> None:
     with running_night(nodes=1) as night:
-
-        def outcome(*options: str) -> tuple[int, bool]:
-            result = night.cluster.run("dump", *options, check=False)
-            return result.returncode, "agent is older" in result.stderr
-
-        night.cluster.run("lun", "set", "vm-01", 'comment="host_audit": 1')
-        assert outcome() == outcome("--section", "incidents") == (0, False)
-        for name in ("host_audit", "problems", "incidents"):
-            monkeypatch.delitem(dump._SECTIONS, name)
-        assert outcome() == (0, True)
-        assert outcome("--section", "incidents") == (2, True)
-        assert outcome("--section", "audit") == (0, False)
-        assert outcome("--section", "incident") == (2, False)
+        assert [night.cluster.run("dump", "--section", name, check=False).returncode for name in ("incidents", "incident")] == [0, 2]
 
 
 @pytest.fixture

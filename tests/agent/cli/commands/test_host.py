@@ -22,10 +22,6 @@ def test_every_planned_apply_action_has_a_line() -> None:
     ]
 
 
-def test_an_older_agent_reports_no_planned_actions() -> None:
-    assert list(_other_changes({"files": {}, "diff": ""})) == []
-
-
 def test_apply_prints_the_note_that_it_waits_for() -> None:
     note = {"code": "prune-deferred", "message": "a LUN would be removed", "hint": "run `pathmesh apply --now`", "severity": "info"}
     lines = _apply_lines(Console(), {"state": "pending", "errors": [], "notes": [note]})

@@ -2,7 +2,6 @@
 
 import json
 
-from tests.agent.cli.fake_agent import LUN_A, LUN_B
 from tests.agent.features.incidents.night import running_night
 
 
@@ -19,8 +18,3 @@ def test_all_formats_have_the_same_names():
         in_table = {line.split()[0] for line in night.cluster.run("matrix", "--kind", "multipath.map").stdout.splitlines()[1:]}
     assert "vm-01" in in_table
     assert in_table == {row["alias"] for row in rows if row["kind"] == "multipath.map"}
-
-
-def test_with_an_older_agent_the_tsv_has_the_configured_aliases(run, fake_agent):
-    fake_agent.document = {f"wwid/{LUN_A}": {"alias": "vmpool-a"}}
-    assert names_in_tsv(run("matrix", "-o", "tsv").stdout) == {LUN_A: "vmpool-a", LUN_B: ""}

@@ -7,6 +7,8 @@ import pytest
 
 from agent.cluster.san.checks.dependence import WAIT
 from agent.cluster.san.gaps import REMEDIES, Gap
+from agent.responses.san import PartMaintenanceJson
+from tests.support.responses import complete
 
 ROUTE = "/v1/san/maintenance"
 STARTED = {"part": "C0", "maintenance": {"expires": None}, "edit": "a:1", "dry_run": False}
@@ -18,7 +20,7 @@ def test_an_overridden_answer_is_shown(run: Any, fake_agent: Any) -> None:
     fake_agent.answers[ROUTE] = STARTED | {"check": NO}
     result = run("san", "maintenance", "C0", "on", "--even-if-unsafe", "--json")
     assert result.exit_code == 0 and "vm-01 on n2 (guests: VM 104)" in result.stderr
-    assert json.loads(result.stdout) == STARTED | {"check": NO}
+    assert json.loads(result.stdout) == complete(PartMaintenanceJson, STARTED | {"check": NO})
 
 
 def test_the_advice_to_wait_names_the_command_that_can_wait(run: Any, fake_agent: Any) -> None:

@@ -94,7 +94,7 @@ def test_a_volume_group_is_created_or_only_checked_in_a_dry_run(run: Run, lun: s
 def test_ignored_nodes_are_named_with_the_reason(run: Run) -> None:
     done = run("storage", "create-vg", "san-lvm", "--ignore-node", "n2", "--ignore-node", "n3", "--reason", "off", "--json")
     answer = json.loads(done.stdout)
-    assert answer["asked"] == {"ignore_nodes": ["n2", "n3"], "reason": "off"}
+    assert answer["asked"] == {"ignore_nodes": ["n2", "n3"], "reason": "off", "overwrite_unknown_data": False}
 
 
 def test_unknown_data_is_overwritten_only_with_the_option(run: Run) -> None:

@@ -1,12 +1,6 @@
 """Trials with a fake agent. See tests/agent/features/trials for the rest."""
 
 
-def test_no_write_reaches_an_agent_without_trials(run, fake_agent):
-    result = run("defaults", "set", "no-path-retry=5", "--canary", "n2")
-    assert result.exit_code == 1 and "too old for trials" in result.stderr
-    assert {method for method, _ in fake_agent.requests} == {"GET"}
-
-
 def test_the_warnings_of_an_abort_are_shown(run, fake_agent):
     fake_agent.answers["/v1/trials"] = {"trials": [{"id": "ab:1"}]}
     fake_agent.answers["/v1/trials/ab%3A1/abort"] = {"edit": "ab:2", "warnings": [{"message": "the sessions remain"}]}

@@ -37,7 +37,6 @@ def test_a_privileged_port_is_tunnelled_from_another_local_port(run: Run, linked
 
 
 def test_the_public_link_is_printed_unless_the_local_one_is_requested(run: Run, linked: Any) -> None:
-    assert run("web-login", "--local").stdout == f"{URL}\n", "an older agent sends only one link"
     linked.answers["/v1/web/links"] = {"url": "https://san.example/login#abc", "local_url": URL, "expires_seconds": 300}
     public, local = run("web-login"), run("web-login", "--local")
     assert public.stdout == "https://san.example/login#abc\n" and "ssh" not in public.stderr and "--local" in public.stderr

@@ -88,7 +88,7 @@ def test_verbose_keeps_every_symptom_with_its_step(show):
     assert text.count(STEP) == 2 and "io-hangs" in text
 
 
-def test_the_findings_stand_in_for_the_problems_of_an_older_agent_but_a_failure_is_an_error(show):
+def test_the_findings_stand_in_for_the_problems_that_have_just_ended_but_a_failure_is_an_error(show):
     text = show(console_with(status=404), [*FINDINGS, UNLISTED])
     assert STEP in text and UNLISTED["hint"] in text and "io-hangs" in text
     with pytest.raises(ApiError):

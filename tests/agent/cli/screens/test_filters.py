@@ -32,10 +32,13 @@ def test_all_three_commands_filter_alike(run: Any, fake_agent: Any, words: str, 
 
 
 def test_the_status_of_a_node_shows_its_own_and_cluster_wide_problems(run: Any, fake_agent: Any) -> None:
-    fake_agent.status["findings"] = [{"code": code, "nodes": nodes} for code, nodes in (("mine", ["n1"]), ("its", ["n2"]), ("ours", []))]
+    sample = fake_agent.status["problems"][0]
+    fake_agent.status["problems"] = [
+        sample | {"id": name, "nodes": nodes} for name, nodes in (("mine", ["n1"]), ("its", ["n2"]), ("ours", []))
+    ]
     text = run("status", "--node", "n1").stdout
-    assert "n1: healthy, 2/2 paths" in text and ": mine:" in text and ": ours:" in text
-    assert "n2" not in text and ": its:" not in text
+    assert "n1: healthy, 2/2 paths" in text and " mine " in text and " ours " in text
+    assert "n2" not in text and " its " not in text
 
 
 @pytest.mark.parametrize("command", ["status", "lun ls", "node ls"])

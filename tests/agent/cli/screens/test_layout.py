@@ -5,14 +5,12 @@ from typing import Any
 
 import pytest
 
-from agent.cli.client import AgentClient
-from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
-from tests.agent.cli.screens.statuses import PORT, failed_port
+from tests.agent.cli.screens.statuses import PORT, failed_port, sample_status
 
 
 @pytest.fixture(autouse=True)
@@ -20,27 +18,15 @@ def narrow_screen(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
 
 
-@pytest.mark.parametrize(("aliases", "shared_path"), [(True, True), (False, True), (True, False)])
-def test_a_failed_port_fits_one_screen(aliases: bool, shared_path: bool) -> None:
-    lines = list(status_screen(Console(), NO_FILTER, failed_port(aliases=aliases, shared_path=shared_path)))
+@pytest.mark.parametrize("aliases", [True, False])
+def test_a_failed_port_fits_one_screen(aliases: bool) -> None:
+    lines = list(status_screen(Console(), NO_FILTER, failed_port(aliases=aliases)))
     assert len(lines) <= 29 and max(map(len, lines)) <= 80, "\n".join(lines)
-    assert lines[3] == "PROBLEMS" and (f"  failed path on n5 (40 LUNs): {PORT}" in lines) == shared_path
+    assert lines[3] == "PROBLEMS"
     assert next(line for line in lines if re.match(r"n\d ", line)).startswith("n5 ")
     assert "and 3 more nodes: run `pathmesh node ls` to list all" in lines
     names = "vm-00, vm-01 and 38 more" if aliases else f"36{0:031} and 39 more"
     assert " ".join(" ".join(lines).split()).endswith(f"left degraded {names} n5: one path left (1/2)")
-
-
-@pytest.mark.parametrize("shared_path", [True, False])
-def test_many_affected_guests_fit_one_screen(shared_path: bool) -> None:
-    running = [{"type": "vm", "id": vmid, "name": f"database\x1b{vmid}"} for vmid in range(100, 132)]
-    guests = {"running": running, "omitted": 8, "complete": True}
-    affects = [{"node": f"n{number}", "storages": ["a", "b", "c"], "guests": guests} for number in range(1, 7)]
-    lines = list(status_screen(Console(), NO_FILTER, failed_port(shared_path=shared_path) | {"affects": affects}))
-    assert len(lines) <= 29 and max(map(len, lines)) <= 80, "\n".join(lines)
-    text = " ".join(" ".join(lines).split())
-    assert "affects VM 100 (database" in text and "and 38 more on n1" in text and "guests on n3, n4 and 2 more" in text
-    assert "\x1b" not in text
 
 
 def test_long_problems_displace_only_the_nodes_that_run_normally() -> None:
@@ -50,7 +36,7 @@ def test_long_problems_displace_only_the_nodes_that_run_normally() -> None:
     status["nodes"][1]["state"], status["nodes"][2]["daemon"] = "offline", "stopped"
 
     def nodes_beside(problems: list[dict[str, Any]]) -> set[str]:
-        lines = list(status_screen(Console(), NO_FILTER, status | {"problems": problems}))
+        lines = list(status_screen(Console(), NO_FILTER, sample_status(**status | {"problems": problems})))
         assert lines[0] == "cluster san  partly down" and len(lines) <= 25, "\n".join(lines)
         return {line.split()[0] for line in lines if re.match(r"n\d ", line)}
 
@@ -138,19 +124,6 @@ def test_node_maps_shows_priorities_and_the_active_group() -> None:
         "  2 (active)  50    sdc     active  ready    active  fc:a>c",
         "  lost path fc:a>d",
     ]
-
-
-def test_node_maps_works_with_an_agent_that_has_no_priorities(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def older_agent(client: AgentClient, route: str, query: object = None) -> object:
-        if query:
-            raise ApiError(400, "query parameter 'priorities': this operation has none", code="malformed", problems=[])
-        path = {"id": "fc:a>b", "dev": "sdb", "class": "active", "chk": "ready", "dm": "active"}
-        entry = {"wwid": "36a", "alias": "vm-01", "state": "healthy", "path_groups": [{"group": 1, "paths": [path]}], "missing_paths": []}
-        return {"node": "n2", "age_seconds": 0.4, "maps": [entry]}
-
-    monkeypatch.setattr(AgentClient, "get", older_agent)
-    result = run("node", "maps", "n2")
-    assert result.exit_code == 0 and "sdb" in result.stdout
 
 
 @pytest.mark.parametrize("prefix", ["", "write-failed: "])

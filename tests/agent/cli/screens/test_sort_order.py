@@ -1,8 +1,6 @@
 """The sort order on every screen: LUNs with the fewest usable paths come first, and a last path is always shown."""
 
 from agent.cli.screens import matrix
-from agent.cli.screens import status as status_screen
-from agent.cli.screens.filters import NO_FILTER
 from agent.cli.terminal.console import Console
 from tests.agent.cli.screens.statuses import lun, status
 
@@ -38,14 +36,6 @@ def test_matrix_order() -> None:
         "a         healthy   2/2       2/2",
         "FAIL=failed, deg=degraded, ?=unknown, *=one path left, (...)=last known state",
     ]
-
-
-def test_configuration_problems_are_grouped_by_kind() -> None:
-    problems = [{"severity": "warning", "code": "x", "key": f"wwid/{n}", "message": "odd"} for n in range(30)]
-    document, console = {"luns": [], "config": {"problems": problems}}, Console()
-    assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 1
-    console.verbose = True
-    assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 30
 
 
 def test_a_row_with_an_unknown_node_also_describes_the_nodes_that_give_it_its_state() -> None:

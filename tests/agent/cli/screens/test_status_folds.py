@@ -7,7 +7,7 @@ import pytest
 from agent.cli.screens.filters import NO_FILTER, StatusFilter
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
-from tests.agent.cli.screens.statuses import failed_port, lun, status
+from tests.agent.cli.screens.statuses import failed_port, lun, sample_status, status
 
 NOW = "2027-01-01T00:00:00Z"
 GUEST = {"type": "vm", "id": 101, "name": "", "node": "n5", "harm": "no-disk"}
@@ -19,7 +19,7 @@ MANY = [PROBLEM | {"code": str(number)} for number in range(8)]
 def screen(document, selection=NO_FILTER, *, verbose=False, max_lines=None):
     console = Console()
     console.verbose = verbose
-    return list(status_screen(console, selection, {"generated": NOW, **document}, max_lines))
+    return list(status_screen(console, selection, sample_status(**document | {"generated": NOW}), max_lines))
 
 
 def nodes_in(lines):

@@ -235,14 +235,6 @@ def test_the_line_for_failover_has_the_shortest_outage_of_the_luns_in_use(cells,
     assert screen(report_of(n1=cells)).splitlines()[0] == f"Failover: yes on n1. {sentences}"
 
 
-def test_the_report_of_an_older_agent_is_shown_without_a_yes():
-    report = report_of(giving("vg-hidden"))
-    assert "Passed." in screen(report)
-    del report["answers"], report["layers"]
-    for form in (screen(report, verbose=True), report_page(report)):
-        assert "Failover: cannot tell." in form and "Reboot: cannot tell." in form and "Passed." not in form
-
-
 def test_the_shutdown_and_a_new_kernel_are_always_blind_spots():
     assert {"shutdown", "kernel"} <= {spot["topic"] for spot in report_of()["cannot_see"]}
 

@@ -78,12 +78,6 @@ def test_a_check_without_an_object_is_not_applicable():
     assert next(records(report))[:2] == [SESSION_NOT_PERSISTENT, "passed"]
 
 
-def test_the_missing_number_of_an_older_agent_is_not_shown_as_not_applicable():
-    report = report_of(evidence_of(n1=host(boot=SESSION)), check(MAP_NOT_PERSISTENT))
-    del report["checks"][0]["examined"]
-    assert "objects not counted" in screen(report, verbose=True) and "not applicable" not in screen(report, verbose=True)
-
-
 def test_a_check_counts_only_the_objects_that_it_has_examined():
     nodes = {"n1": host(lun("a"), lun("b")), "n2": host(lun("a"))}
     assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 0)

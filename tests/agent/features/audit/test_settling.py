@@ -1,7 +1,6 @@
 """Every "not checked" says what would settle it."""
 
 import ast
-import re
 from pathlib import Path
 
 import pytest
@@ -52,12 +51,6 @@ def test_a_node_that_is_not_checked_as_a_whole_has_the_step_for_its_state():
     report = report_of(BY_CODE["slow-failover"], skipped={"n3": "it is away"}, n1=host(daemon="down"), n2=host())
     by_node = {gap["nodes"][0]: gap["cure"] for gap in report["checks"][0]["not_checked"]}
     assert by_node == {"n1": "Start multipathd, unless it was stopped on purpose", "n2": steps.UPGRADE, "n3": "Wait"}
-
-
-def test_the_gaps_of_an_older_agent_are_shown_without_a_step():
-    report = report_of(giving("vg-hidden", NotChecked("n1", "the node is in maintenance")))
-    del report["checks"][0]["not_checked"][0]["cure"]
-    assert all("in maintenance" in form and not re.search("step:|<dt>step", form) for form in (screen(report), report_page(report)))
 
 
 def test_a_layer_that_can_be_accepted_shows_its_id():
