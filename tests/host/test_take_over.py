@@ -72,7 +72,9 @@ def test_the_take_over_harms_no_bystander_and_every_refusal_has_a_way_on(booting
             host.guest.write("/etc/lvm/lvmlocal.conf", 'global { thin_check_executable = "" }\n')
             shell(host, "; ".join(f"multipath -a {wwid}" for wwid in wwids.values()))
             host.reconfigure()
-            shell(host, f"modprobe dm-thin-pool; iscsiadm -m discovery -t sendtargets -p {PORTALS[0]}; iscsiadm -m node --login")
+            for portal in PORTALS:
+                shell(host, f"iscsiadm -m discovery -t sendtargets -p {portal}")
+            shell(host, "modprobe dm-thin-pool; iscsiadm -m node --login")
             shell(host, "udevadm wait /dev/mapper/ledger /dev/mapper/thin; udevadm settle")
 
         each(hosts, set_up_by_hand)
@@ -103,7 +105,7 @@ def test_the_take_over_harms_no_bystander_and_every_refusal_has_a_way_on(booting
 
         shell(n1, "pathmesh lun set ledger alias=books")
         assert "keeps" in shell(n1, "pathmesh config rollout --wait", status=1)
-        assert [host.maps()[wwids["ledger"]] for host in hosts] == ["ledger", "books"]
+        wait_for("only n2 renames the map", lambda: [host.maps()[wwids["ledger"]] for host in hosts] == ["ledger", "books"], SECONDS, 1)
         assert_unharmed(n1, n2)
 
         refusal = shell(n1, "pathmesh lun set thin alias=pool1", status=1)
