@@ -25,7 +25,7 @@ LIMITS: dict[str, Limit] = {
         131_072, "lines", "an imported file (enough for the maximum number of LUNs with every option set)", "the import is rejected"
     ),
     "import_columns": Limit(256, "columns", "an imported table of LUNs (reports of arrays have a few dozen)", "the import is rejected"),
-    "nesting_depth": Limit(16, "levels", "nested sections, arrays or tables in a file (valid files have few)", "the file is rejected"),
+    "nesting_depth": Limit(16, "levels", "nesting in a multipath.conf or a TOML file (valid files have few)", "the file is rejected"),
     "settings_file_bytes": Limit(
         MIB, "bytes", "the settings file, which is read into memory (its path could be a device)", "the file is rejected"
     ),

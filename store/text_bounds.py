@@ -1,7 +1,7 @@
 """Checks of the length and nesting of user-supplied text, which run before a parser sees it.
 
-Parsers recurse once per level, and their own errors name no line. Each check takes linear time and raises InvalidText with the line at
-which the bound is exceeded.
+Each check takes linear time and raises InvalidText with the line at which the bound is exceeded. JSON needs no check of its nesting,
+because its parsers soon raise RecursionError. `tomllib` does not recurse for dotted keys, and needs 1 GB for 32 kB of them.
 """
 
 import re
@@ -10,7 +10,6 @@ from store.limits import limit
 from store.text_decoding import InvalidText, Issue
 
 _STRING = r'"(?:[^"\\\n]|\\.)*+"?'
-_JSON_TOKEN = re.compile(_STRING + r"|[\[\]{}]")
 _TOML_TOKEN = re.compile(
     r'"""(?:[^"\\]|\\.|"(?!""))*+"{0,5}' + r"|'''(?:[^']|'(?!''))*+'{0,5}|" + _STRING + r"|'[^'\n]*+'?|#[^\n]*+|[\[\]{}.,=\n]", re.DOTALL
 )
@@ -23,20 +22,11 @@ def check_length(data: bytes, max_bytes: int) -> None:
         raise InvalidText([issue], hint="Check that this is the right file")
 
 
-def check_json_nesting(text: str) -> None:
-    """Refuse JSON whose arrays and objects are nested too deeply."""
-    _check_nesting(text, _JSON_TOKEN)
-
-
 def check_toml_nesting(text: str) -> None:
     """Refuse TOML whose arrays, inline tables or dotted keys are nested too deeply."""
-    _check_nesting(text, _TOML_TOKEN)
-
-
-def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
     max_depth = limit("nesting_depth")
     brackets = dots = 0
-    for token in tokens.finditer(text):
+    for token in _TOML_TOKEN.finditer(text):
         match token[0]:
             case "[" | "{":
                 brackets += 1

@@ -1,7 +1,6 @@
 """Request parsing (size-limited bodies, `If-Match` configuration versions, query parameters) and JSON responses for API handlers."""
 
 import re
-from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cache
@@ -15,7 +14,6 @@ from starlette.responses import Response
 from starlette.types import Scope
 
 from agent.api.routes import ParameterKind, QueryParam
-from agent.api.validation_errors import describe_body_error
 from store.document import parse_bool
 from store.errors import UsageError
 from store.limits import limit
@@ -26,6 +24,7 @@ from store.text_decoding import (
     escape_undecoded_bytes,
     finish_decoding,
     has_undecoded_bytes,
+    replace_unprintable,
 )
 from store.threads import run_query
 
@@ -33,6 +32,8 @@ _Body = TypeVar("_Body")
 _Document = TypeVar("_Document")
 OptionValues = dict[str, str | int | bool]
 ReasonText = Annotated[str, Meta(max_length=4096)]
+_MAX_CAUSE_CHARS = 300
+"""msgspec quotes an unknown field or value, however long it is."""
 _DIGEST_OR_ETAG = re.compile(r'([0-9a-f]{64})|(?:W/)?"([0-9a-f]{64})"')
 
 
@@ -65,11 +66,16 @@ async def body_as(request: Request, kind: type[_Body], *, max_bytes: int | None 
     Raises UsageError: `malformed`, which names the offending field, or `unsupported-type` if the content type is not JSON.
     """
     _check_content_type(request, "application/json")
-    data = (await body_bytes(request, max_bytes or limit("request_bytes"))).removeprefix(BOM_UTF8)
+    data = await body_bytes(request, max_bytes or limit("request_bytes"))
     try:
         return cast(_Body, json_decoder_for(cast(type, kind)).decode(data or b"{}"))
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
-        raise UsageError(f"invalid request body: {describe_body_error(data, kind)}", code="malformed") from None
+    except msgspec.MsgspecError as error:
+        cause = replace_unprintable(str(error)[:_MAX_CAUSE_CHARS])
+    except RecursionError:
+        cause = "values are nested too deeply"
+    except UnicodeDecodeError:  # older versions of msgspec do not wrap it
+        cause = "the JSON is not UTF-8"
+    raise UsageError(f"invalid request body: {cause}", code="malformed")
 
 
 class _ReasonOnlyBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -81,7 +87,7 @@ async def check_no_body(request: Request, parameters: Collection[QueryParam]) ->
 
     A body that contains only a reason is accepted if `parameters` includes `reason`. See `request_reason`.
     """
-    data = (await body_bytes(request, limit("request_bytes"))).removeprefix(BOM_UTF8).strip()
+    data = (await body_bytes(request, limit("request_bytes"))).strip()
     if data in (b"", b"{}"):
         return
     if QueryParam("reason") in parameters:

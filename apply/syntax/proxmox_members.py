@@ -6,7 +6,7 @@ import msgspec
 
 from apply.options.values import NODE_NAME_PATTERN
 from store.limits import limit
-from store.text_bounds import check_json_nesting, check_length
+from store.text_bounds import check_length
 from store.text_decoding import InvalidText
 
 
@@ -32,9 +32,8 @@ def read_members(text: str) -> Members | None:
     """Return the members, or None if the text is malformed. Nodes that are offline count, because they can return at any time."""
     try:
         check_length(text.encode(), limit("storage_cfg_bytes"))
-        check_json_nesting(text)
         file = msgspec.json.decode(text, type=_File)
-    except (InvalidText, msgspec.MsgspecError):
+    except (InvalidText, msgspec.MsgspecError, RecursionError):
         return None
     if not all(map(NODE_NAME_PATTERN.fullmatch, (file.nodename, *file.nodelist))):
         return None

@@ -31,8 +31,8 @@ matches the page.
 
 ## Requests
 
-Bodies are JSON (`application/json`) in UTF-8. Operations marked **T** accept text (`text/plain`), or return text if you request it in the
-`Accept` header. Text can use any [encoding that is accepted for files](options.md).
+Bodies are JSON (`application/json`) in UTF-8, without a byte order mark. Operations marked **T** accept text (`text/plain`), or return text
+if you request it in the `Accept` header. Text can use any [encoding that is accepted for files](options.md).
 
 A query flag without a value, such as `?dry_run`, is true. A request is rejected if it contains:
 

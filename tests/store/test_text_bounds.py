@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.text_bounds import check_json_nesting, check_length, check_toml_nesting
+from store.text_bounds import check_length, check_toml_nesting
 from store.text_decoding import InvalidText
 
 MOST = limit("nesting_depth")
@@ -23,12 +23,11 @@ def test_the_line_in_which_the_length_is_exceeded_is_reported() -> None:
 @given(PUNCTUATION, st.integers(MOST - 1, MOST + 2))
 def test_only_brackets_outside_strings_count(content: str, depth: int) -> None:
     value = json.dumps(content) + ",\n" + "[" * (depth - 1) + "]" * (depth - 1)
-    for check, text in ((check_json_nesting, f"[{value}]"), (check_toml_nesting, f"a = [{value}]")):
-        if depth <= MOST:
-            check(text)
-        else:
-            with pytest.raises(InvalidText, match="line 2: "):
-                check(text)
+    if depth <= MOST:
+        check_toml_nesting(f"a = [{value}]")
+    else:
+        with pytest.raises(InvalidText, match="line 2: "):
+            check_toml_nesting(f"a = [{value}]")
 
 
 @pytest.mark.parametrize("form", ["# {}", "a = '{}'", "a = '''\n'{}'\n'''", 'a = """\n"{}\\"""\n"""', "a = [" + "1.5, " * 40 + "] # {}"])

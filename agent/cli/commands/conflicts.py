@@ -29,8 +29,7 @@ from agent.cli.writes import (
 )
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.text_bounds import check_json_nesting
-from store.text_decoding import InvalidText, strip_punctuation
+from store.text_decoding import strip_punctuation
 
 if TYPE_CHECKING:
     from agent.responses.config import ConflictJson, ConflictsJson, SiblingJson
@@ -190,10 +189,9 @@ def _section_header(key: str, siblings: "Sequence[SiblingJson]") -> str:
 
 def _json_value(text: str) -> dict[str, str] | None:
     try:
-        check_json_nesting(text)
         value = json.loads(text)
-    except InvalidText as error:
-        raise CliUsageError(error.message) from None
+    except RecursionError:
+        raise CliUsageError("the value is nested too deeply") from None
     except ValueError as error:
         raise CliUsageError(f"the value is not valid JSON: {error}") from None
     if value is None:

@@ -15,7 +15,6 @@ from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, ParsedConfig, Section, parse, to_document
-from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, Issue
 
 
@@ -111,11 +110,12 @@ def read_json(text: str) -> ImportedSections | str:
 
     Raise UsageError for any other input.
     """
-    check_json_nesting(text)
     try:
         value = json.loads(text, object_pairs_hook=_unique_members)
     except json.JSONDecodeError as error:
         raise _invalid_json(f"line {error.lineno}, column {error.colno}: invalid JSON") from None
+    except RecursionError:
+        raise _invalid_json("values are nested too deeply") from None
     except ValueError:
         raise _invalid_json("a number has too many digits") from None
     if isinstance(value, dict) and isinstance(value.get("text"), str):
@@ -167,10 +167,13 @@ def _key(location: str, section: Mapping[str, Any]) -> str:
     if kind == DEFAULTS or (kind is None and name is None and "digest" in section):
         return DEFAULTS
     if not isinstance(kind, str) or not isinstance(name, str) or not name or name == DEFAULTS_ID:
-        raise _invalid_json(
-            f"{location}: expected the `type` and `id` of a section, not {quote_for_message(str(kind))} and {quote_for_message(str(name))}"
-        )
+        raise _invalid_json(f"{location}: expected the `type` and `id` of a section, not {_describe(kind)} and {_describe(name)}")
     return (WWID_PREFIX if kind == "wwid" else STORAGE_PREFIX) + name
+
+
+def _describe(value: Any) -> str:
+    """Quote a value for a message. A list or an object could be nested too deeply to print."""
+    return "a nested value" if isinstance(value, list | dict) else quote_for_message(str(value))
 
 
 def _invalid_json(message: str) -> UsageError:

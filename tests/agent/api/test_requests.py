@@ -6,12 +6,15 @@ import socket
 from typing import Any
 
 import pytest
+from starlette.requests import Request
 
 from agent.api.app import OPERATIONS
 from agent.api.errors import HTTP_STATUSES
+from agent.api.requests import body_as
 from agent.api.routes import Operation
 from scripts.cluster.patience import patient
 from store.codes.table import CODE_TABLE
+from store.errors import UsageError
 from store.limits import limit
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -87,26 +90,15 @@ def test_the_digest_of_a_read_guards_a_write_without_quotes(api: Any) -> None:
     ("body", "told"),
     [
         (b'{"surprise": 1}', "surprise"),
-        (b"[]", "an array, expected an object"),
+        (b'{"a\\n\\u001b' + b"x" * 5000 + b'": 1}', "a??xxx"),
+        (b"[]", "`array`"),
         (b"{", "truncated"),
-        (b'{"reason": "\xff\xfe"}', "line 1, column 13: byte 0xff is not UTF-8"),
-        ("{}".encode("utf-16"), "UTF-16"),
-        (b'{"reason": "\\ud800"}', "unpaired Unicode surrogate"),
-        (b'{"reason": ' + b"[" * 100_000, "nested too deeply"),
-        (b'{"surprise": ' + b"[" * 100_000, "nested too deeply"),
-        (b"\x00\x01", "JSON syntax error at line 1, column 1"),
+        ("{}".encode("utf-16"), "byte 0"),
+        ("{}".encode("utf-8-sig"), "byte 0"),
+        (b'{"reason": "\\ud800"}', "invalid request body"),
+        (b"\x00\x01", "byte 0"),
     ],
-    ids=[
-        "unknown field",
-        "not an object",
-        "truncated",
-        "not UTF-8",
-        "UTF-16",
-        "lone surrogate",
-        "deep",
-        "deep in an unknown field",
-        "binary",
-    ],
+    ids=["unknown field", "long field", "not an object", "truncated", "UTF-16", "mark", "lone surrogate", "binary"],
 )
 def test_a_malformed_body_is_reported_with_its_location(api: Any, operation: Operation, body: bytes, told: str) -> None:
     before = api.digest()
@@ -114,7 +106,7 @@ def test_a_malformed_body_is_reported_with_its_location(api: Any, operation: Ope
     response = api.client.getresponse()
     found = json.loads(response.read())
     assert response.status == 400 and found["code"] == "malformed", found
-    assert told in found["detail"], found
+    assert told in found["detail"] and len(found["detail"]) < 400, found
     assert api.digest() == before
 
 
@@ -267,12 +259,14 @@ def test_invalid_utf8_in_a_url_is_refused_except_in_a_reason(api: Any) -> None:
     assert found["detail"] == "query parameter 'key': 'K\\xf6ln' is not UTF-8"
 
 
-def test_a_byte_order_mark_before_json_is_ignored(api: Any) -> None:
-    headers = {"content-type": "application/json", "if-match": api.digest()}
-    api.client.request("PATCH", "/v1/config/defaults", b'\xef\xbb\xbf{"set": {"comment": "marked"}}', headers)
-    response = api.client.getresponse()
-    assert response.read() and response.status == 200
-    assert api.get("/v1/config/defaults")["options"]["comment"] == "marked"
+@pytest.mark.anyio
+@pytest.mark.parametrize(("body", "cause"), [(b"[" * 500_000, "nested too deeply"), (b'["K\xf6ln"]', "UTF-8")], ids=["deep", "Latin-1"])
+async def test_deep_values_and_other_encodings_are_refused(body: bytes, cause: str) -> None:
+    async def receive() -> dict[str, Any]:
+        return {"type": "http.request", "body": body}
+
+    with pytest.raises(UsageError, match=cause):
+        await body_as(Request({"type": "http", "headers": []}, receive), list, max_bytes=500_000)
 
 
 def test_every_parameter_has_a_length_limit(api: Any) -> None:

@@ -18,7 +18,7 @@ from apply.host.pmxcfs import run_reader
 from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
 from store.limits import limit
-from store.text_bounds import check_json_nesting, check_length
+from store.text_bounds import check_length
 from store.text_decoding import InvalidText, replace_unprintable
 from store.threads import run_in_own_thread
 
@@ -44,9 +44,8 @@ class _GuestList(msgspec.Struct):
 
 
 def _parse_guest_list(text: str, ids: Collection[int]) -> dict[int, _ListedGuest]:
-    """Return the entries of `.vmlist` for these guests. Raises InvalidText or MsgspecError."""
+    """Return the entries of `.vmlist` for these guests. Raises InvalidText, MsgspecError or RecursionError."""
     check_length(text.encode(), limit("storage_cfg_bytes"))
-    check_json_nesting(text)
     entries = msgspec.json.decode(text, type=_GuestList).ids.items()
     return {vmid: entry for vmid, entry in entries if vmid in ids and entry.type in _TYPES and _NODE_NAME.fullmatch(entry.node)}
 
@@ -85,7 +84,7 @@ class GuestNames:
             files = [f"{self._directory}/nodes/{entry.node}/{_TYPES[entry.type][1]}/{vmid}.conf" for vmid, entry in listed.items()]
             argv = ("grep", "--with-filename", "--text", "--max-count=1", "--extended-regexp", _NAME_OR_SECTION, *files)
             output = await run_reader(self._programs, *argv, seconds=READ_TIMEOUT_SECONDS)
-        except (UnavailableError, InvalidText, msgspec.MsgspecError) as error:
+        except (UnavailableError, InvalidText, msgspec.MsgspecError, RecursionError) as error:
             log.debug("failed to read the names of guests", why=type(error).__name__)
             return
         names = {vmid: guest.name for vmid, guest in self.by_id.items()} if output.stderr else {}

@@ -187,9 +187,8 @@ UNCLOSED = "multipaths {\n" + f"\tmultipath {{\n\t\twwid {WWID}\n" * 1500
         (UNCLOSED, 32),
         ("devices {\n" + "device {\n" * 1500 + "}\n" * 1501, 17),
         (json.dumps({"text": UNCLOSED}), 32),
-        ('{\n"sections": [\n' + "[" * 1500, 3),
     ],
-    ids=["unclosed", "closed", "overrides in JSON", "JSON"],
+    ids=["unclosed", "closed", "overrides in JSON"],
 )
 def test_deep_nesting_is_refused_with_the_line(api: Any, text: str, line: int) -> None:
     answer = api.write("POST", "/v1/config/import", text)
@@ -209,3 +208,10 @@ def test_a_table_from_the_array_admin_is_imported_once(api: Any) -> None:
 def test_a_table_without_rows_is_refused_with_the_cause(api: Any) -> None:
     refused = api.write("POST", "/v1/config/import", "Name,WWN,Size\n")
     assert refused.json["code"] == "no-section" and "rows have no WWID" in refused.json["detail"]
+
+
+@pytest.mark.parametrize(("depth", "cause"), [(500, "not a nested value"), (500_000, "nested too deeply")])
+def test_deep_json_is_refused(api: Any, depth: int, cause: str) -> None:
+    answer = api.write("POST", "/v1/config/import", '{"sections": [{"type": ' + "[" * depth + "]" * depth + "}]}")
+    assert (answer.status, answer.json["code"]) == (422, "invalid-text")
+    assert cause in answer.json["detail"]

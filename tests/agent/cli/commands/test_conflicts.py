@@ -213,10 +213,10 @@ def test_a_section_as_it_is_shown_is_read_back(options: dict[str, str], header: 
         assert _read_value(KEY, [], str(file)) == options
 
 
-def test_a_deeply_nested_value_is_refused_with_the_line(tmp_path: Path) -> None:
+def test_a_deeply_nested_value_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "value.json"
-    file.write_text('{\n"alias": ' + "[" * 5000)
-    with pytest.raises(CliUsageError, match="line 2: values are nested too deeply"):
+    file.write_text('{\n"alias": ' + "[" * 500_000)
+    with pytest.raises(CliUsageError, match="nested too deeply"):
         _read_value("defaults", [], str(file))
 
 

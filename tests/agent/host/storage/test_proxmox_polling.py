@@ -177,7 +177,7 @@ MEMBERS = '{"nodename": "pve1", "cluster": {"name": "lab"}, "nodelist": {"pve9":
 
 
 @pytest.mark.parametrize(
-    "text", [None, "", "[" * 100_000, '{"nodelist": {}}', '{"nodename": "pve1", "nodelist": {"a b": {}}}'], ids=range(5)
+    "text", [None, "", '{"other": ' + "[" * 100_000, '{"nodelist": {}}', '{"nodename": "pve1", "nodelist": {"a b": {}}}'], ids=range(5)
 )
 async def test_the_members_are_retained_with_an_error_while_they_are_unreadable(rig: Rig, text: str | None) -> None:
     rig.write(TEXT)
