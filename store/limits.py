@@ -388,7 +388,7 @@ LIMITS: dict[str, Limit] = {
     "nvme_namespaces_in_cell": Limit(
         64,
         "namespaces",
-        "present namespaces in a subsystem's own cell, which older versions read, and lost namespaces listed for it",
+        "present namespaces in a subsystem's own cell, and lost namespaces listed for it",
         "further present ones are sent in other cells, and further lost ones are only counted",
     ),
     "inferred_groups": Limit(512, "LUNs", "volume groups without a `base` option that a node reports", "the rest are omitted"),

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from agent.cli.running_demo import MARKER, is_own_demo, short_path
+from agent.cli.running_demo import MARKER, short_path
 from agent.demo.san import STATE_FILE
 from store.errors import UsageError
 
@@ -94,7 +94,7 @@ def _abandoned_entries(directory: Path) -> set[str]:
     except FileNotFoundError:
         return set()
     except BlockingIOError:
-        raise _running_error(directory) from None
+        raise UsageError(f"a demo is already running in {directory}", hint="Use that demo, or end it with Ctrl-C in its terminal") from None
 
 
 def _remove(directory: Path, names: Iterable[str]) -> None:
@@ -124,13 +124,7 @@ def _linked(directory: Path) -> Iterator[Path]:
         link.unlink(missing_ok=True)
 
 
-def _running_error(directory: Path) -> UsageError:
-    return UsageError(f"a demo is already running in {directory}", hint="Use that demo, or end it with Ctrl-C in its terminal")
-
-
 def _not_empty_error(directory: Path) -> UsageError:
-    if is_own_demo(directory):  # The demo of an older version has no claim file.
-        return _running_error(directory)
     if (directory / STATE_FILE).exists():
         hint = "Save any files that you need, remove the directory, and start the demo again"
         return UsageError(f"{directory} contains the files of another demo", hint=hint)

@@ -83,6 +83,5 @@ class SlowReaders:
             self.runner.wake(self._reasons.job)
         cells = [*self._storage_loop.cells(maps), *self._storage_readers.direct_disk_cells()]
         cells += [subject.cell for subject in self._subjects]
-        cells += [cell for subject in self._subjects for cell in subject.former_cells]
         cells += self._reasons.cells()
         return self._storage_readers.with_proxmox_cells(cells)

@@ -40,7 +40,7 @@ def _gaps(answer: LunInspection) -> list[str]:
     of_disk = answer.disk_users or DiskUsers()
     gaps = list(dict.fromkeys((*answer.unknown, *of_disk.unknown)))
     if not gaps and not (answer.complete and of_disk.known):
-        gaps.append("its answer is incomplete, for example because its agent is older")
+        gaps.append("its answer is incomplete")
     if len(answer.users) >= MAX_TEXTS:
         gaps.append(f"a node lists at most {MAX_TEXTS} users")
     return gaps

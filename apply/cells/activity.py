@@ -6,7 +6,7 @@ from store.health.cells import GOSSIP_REACH, Cell, CellView
 from store.health.detail import Detail
 
 ACTIVITY_CELL = (GOSSIP_REACH, "activity")
-"""It has no kind of its own, because an unknown kind would keep older agents from answering `san ok-to-stop`."""
+"""The kind and id of the cell."""
 
 
 class Activity(StrEnum):
@@ -28,5 +28,5 @@ def activity_cell(activity: Activity) -> Cell:
 
 
 def read_activity(cell: CellView | None) -> str:
-    """Return the reported activity, or an empty string for an older agent."""
+    """Return the reported activity, or an empty string if there is none."""
     return cell.read(_ActivityDetail).activity if cell is not None else ""

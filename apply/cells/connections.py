@@ -48,7 +48,7 @@ class ReachedPort(Detail, frozen=True, omit_defaults=True):
     targets: Sequence[str] = ()
     """The lower-case iSCSI targets or NVMe subsystems. The list is empty for Fibre Channel, and if there are too many."""
     loss_seconds: int | None = None
-    """The shortest `ctrl_loss_tmo` of the port's NVMe controllers, or `UNLIMITED`. Older versions do not report it."""
+    """The shortest `ctrl_loss_tmo` of the port's NVMe controllers, or `UNLIMITED`."""
 
 
 class Protocol(StrEnum):
@@ -92,4 +92,4 @@ class ConnectionFacts(Facts, frozen=True):
     host_nqns_by_subsystem: Mapping[str, Sequence[str]] | UnsetType = UNSET
     """The host NQNs by lower-case subsystem, if the node uses several."""
     reach: Sequence[Reach] | UnsetType = UNSET
-    """The Fibre Channel ports, sessions and controllers, if the node sees no SAN LUN. Older versions do not report them."""
+    """The Fibre Channel ports, sessions and controllers, if the node sees no SAN LUN."""

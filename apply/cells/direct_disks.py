@@ -34,7 +34,7 @@ class DirectDisk(Detail, frozen=True):
     vendor: str | UnsetType = UNSET
     product: str | UnsetType = UNSET
     guests: Guests | UnsetType = UNSET
-    """The running guests that use the device. UNSET means unknown, as with an older version."""
+    """The running guests that use the device. UNSET means unknown."""
     has_map: bool | UnsetType = UNSET
     """True if the LUN has a map on this node."""
     blocked: bool | UnsetType = UNSET
@@ -75,7 +75,7 @@ def direct_disk_cells(
 ) -> list[Cell]:
     """Build the cells, which are numbered from 1. The first exists even without disks, so that "none" differs from "unknown"."""
     listed = sorted(disks, key=lambda disk: (disk.paths < 2, disk.wwid, disk.dev))[:MAX_DIRECT_DISKS]
-    state = "healthy" if current and not unread else "unknown"  # older versions read only the state
+    state = "healthy" if current and not unread else "unknown"
     cells = []
     for number, start in enumerate(range(0, max(len(listed), len(pathless), 1), DISKS_PER_CELL), 1):
         end = start + DISKS_PER_CELL

@@ -61,7 +61,7 @@ class LinkAges(Detail, frozen=True):
     requests: tuple[int, int, int] | UnsetType = UNSET
     """Set once this node has asked for `ok-to-stop`: the latest such request, the latest other one, and the latest other full one.
 
-    It then replaces `request` and `full_request`, in which older nodes find those of `ok-to-stop` as full requests.
+    It then replaces `request` and `full_request`.
     """
     earlier: Sequence[LinkAge] | UnsetType = UNSET
     """The links that last changed before a time without polls. They give the order of failures, but never show that a link has settled."""
@@ -69,6 +69,5 @@ class LinkAges(Detail, frozen=True):
     """Set with `earlier`: the age, for that order, of the links in neither list."""
 
     def answer_to(self, asker: str, purpose: Purpose) -> int:
-        """Return the latest request of a node that this report answers. A node that knows `STOP_PREFIX` lists 0 until its first answer."""
-        other = self.answered.get(asker, 0)
-        return self.answered.get(STOP_PREFIX + asker, other) if purpose is Purpose.STOP else other
+        """Return the latest request of a node that this report answers."""
+        return self.answered.get(STOP_PREFIX + asker if purpose is Purpose.STOP else asker, 0)

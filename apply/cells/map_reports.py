@@ -9,7 +9,6 @@ page keeps a plain cell of its own, so that no page or report exceeds the size l
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from functools import lru_cache
 from itertools import count
 from typing import Annotated, Any
 
@@ -21,16 +20,13 @@ from apply.cells.situations import MAX_TARGET_CHARS, MapCell, Situation, Situati
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.finding import encode_note
 from store.codes.maps import NOT_REPORTED
-from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, MULTIPATH_REPORT, NODE_FACTS, Cell, CellView, has_same_content, is_repeated
+from store.health.cells import MULTIPATH_LUNS, MULTIPATH_MAP, MULTIPATH_REPORT, Cell, CellView, has_same_content, is_repeated
 from store.limits import limit
 
 PAGE_SLOTS = 16
 MAX_SLOTS = limit("luns_per_node")
 UNREADABLE_MAPS_NOTE = encode_note(LEVEL_ABOVE, f"the node uses a format that this agent cannot read, so its{OMITTED_MAPS_NOTE}")
-"""The note that accompanies the grouped format. It is part of the wire format, and a reader hides it if it has read all maps.
-
-An older agent ignores pages and reports. The note's code makes it show an error, and the note's end prevents a yes from `ok-to-stop`.
-"""
+"""The note that a reader adds if it cannot read all maps. The previous release always sends it, so a reader hides it otherwise."""
 _MAX_LUN_BYTES = limit("cell_bytes") // PAGE_SLOTS - 64
 _MAX_SITUATION_BYTES = limit("cell_bytes") // 2
 
@@ -60,17 +56,8 @@ class Report(msgspec.Struct, frozen=True):
     situation: SituationFields
 
 
-@lru_cache(maxsize=MAX_SLOTS)  # The stream skips a cell that is the same object as in the last poll.
-def placeholder(wwid: str) -> Cell:
-    """Return the constant cell that keeps an older agent from showing a grouped LUN as healthy.
-
-    Its state is `pending`, because that agent ignores `unknown` for a LUN that is not configured.
-    """
-    return Cell(MULTIPATH_MAP, wwid, "pending", (NOT_REPORTED,))
-
-
 def is_placeholder(cell: CellView) -> bool:
-    """Return whether a cell is meant only for older agents. No poll produces its reason."""
+    """Return whether a cell is the stand-in that the previous release sends beside a grouped LUN. No poll produces its reason."""
     return cell.reasons == (NOT_REPORTED,)
 
 
@@ -99,12 +86,8 @@ class MapWriter:
             self._update(changed, self._slots.keys() - self._polled.keys())
         if not self._pages:
             return list(cells)
-        others = [_with_note(cell) for cell in cells if cell.kind != MULTIPATH_MAP or cell.id not in self._slots]
+        others = [cell for cell in cells if cell.kind != MULTIPATH_MAP or cell.id not in self._slots]
         return [*others, *self._pages.values(), *(report for report, _ in self._reports.values())]
-
-    def is_grouped(self, wwid: str) -> bool:
-        """Return whether the last `write` replaced this LUN's plain cell."""
-        return wwid in self._slots
 
     def _update(self, changed: Iterable[MapCell], removed: Iterable[str]) -> None:
         rewritten = {self._release(wwid) for wwid in removed}
@@ -160,9 +143,3 @@ def _is_same_entry(listed: MapCell, cell: MapCell) -> bool:
     if listed.inventory is not cell.inventory or listed.devices.sysfs != cell.devices.sysfs:
         return False
     return listed.devices == cell.devices or cell.devices.by_path().items() <= listed.devices.by_path().items()
-
-
-def _with_note(cell: Cell) -> Cell:
-    if cell.kind != NODE_FACTS:
-        return cell
-    return msgspec.structs.replace(cell, detail={**cell.detail, "notes": [*cell.detail.get("notes", ()), UNREADABLE_MAPS_NOTE]})

@@ -142,9 +142,9 @@ class MapDetail(Detail, frozen=True):
     priority: int | UnsetType = UNSET
     """The highest priority that multipathd is known to have given to a path of this map that serves I/O."""
     read_only: bool | UnsetType = UNSET
-    """Whether the map is write-protected; UNSET if multipathd or an older version does not report it."""
+    """Whether the map is write-protected; UNSET if multipathd does not report it."""
     active_group: int | UnsetType = UNSET
-    """The path group that carries the I/O; UNSET if there is none, or if an older version does not report it."""
+    """The path group that carries the I/O; UNSET if there is none."""
     better_group: int | UnsetType = UNSET
     """The path group that I/O should switch to, if it is using a non-optimized group."""
     left_out: Sequence[str] | UnsetType = UNSET
@@ -152,7 +152,7 @@ class MapDetail(Detail, frozen=True):
     left_out_paths: Sequence[str] | UnsetType = UNSET
     """The `missing_paths` that are known to be running devices in `left_out`, so that their loss is no fault of the SAN."""
     left_out_obstacle: str | UnsetType = UNSET
-    """A value of `LeftOutObstacle` if a path is left out. Older versions do not report it."""
+    """A value of `LeftOutObstacle` if a path is left out."""
     wrong_devices: Sequence[str] | UnsetType = UNSET
     """The device names of the map's paths that lead to another disk."""
     acked: ReportedAcceptance | None = None
@@ -166,7 +166,7 @@ class MapDetail(Detail, frozen=True):
     used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
     """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
     guests: Guests | UnsetType = UNSET
-    """The running guests on the map. UNSET means unknown, as with an older version."""
+    """The running guests on the map. UNSET means unknown."""
 
     @property
     def blocked_paths(self) -> list[str]:

@@ -1,6 +1,6 @@
 """The published form of a subsystem with more namespaces than fit into one cell. The rest of the agent sees only whole cells.
 
-The subsystem's cell keeps the form that older versions read: the worst `FIRST_NAMESPACES`, their users, and the count of all. The other
+The subsystem's cell has the worst `FIRST_NAMESPACES`, their users, and the count of all. The other
 namespaces follow in *pages*, which are cells of their own. The subsystem's cell has the hash of each page. It therefore changes whenever a
 page does, and a page that is missing, outdated or truncated is noticed. The list of namespaces is then shorter than their count.
 """

@@ -60,29 +60,28 @@ class NodeFacts(Detail, frozen=True):
     initiators: Sequence[str] | UnsetType = UNSET
     """The initiator names of the node's iSCSI sessions, and the host NQNs and host IDs of its NVMe controllers, or UNSET."""
     keeps_find_multipaths: bool | UnsetType = UNSET
-    """Whether the node leaves `find_multipaths` to the host's own files. Older versions always pin it, and do not report this."""
+    """Whether the node leaves `find_multipaths` to the host's own files."""
     mode: str | UnsetType = UNSET
-    """The setting `multipath.mode`, or UNSET for `manage`. Versions without the setting always manage their host."""
+    """The setting `multipath.mode`, or UNSET for `manage`."""
     distribution: str | UnsetType = UNSET
-    """The family of the host's distribution (see `store.codes.distributions`). Older versions do not report it."""
+    """The family of the host's distribution (see `store.codes.distributions`)."""
     backports: Sequence[str] | UnsetType = UNSET
-    """The keywords that multipathd supports although its release is older. UNSET until it has answered, and in older versions."""
+    """The keywords that multipathd supports although its release is older. UNSET until it has answered."""
     guarded_tasks: bool | UnsetType = UNSET
-    """Whether the agent deletes a dead LUN's stale devices and limits `pvresize`. Versions that do neither do not report this."""
     guarded_writes: bool | UnsetType = UNSET
-    """Whether the agent asks all nodes for a LUN's guests before `pvresize`. Older versions do not report this."""
+    """Both are markers for the previous release (see docs/internals/protocol.md)."""
     omitted_maps: int | UnsetType = UNSET
     """The least number of maps and NVMe subsystems that have no cell, because they exceed a limit or are unreadable."""
     check_interval: int | UnsetType = UNSET
-    """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown, and in older versions."""
+    """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown."""
     clock_corrected_by: int | UnsetType = UNSET
-    """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0, and in older versions."""
+    """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0."""
     crashes: int | UnsetType = UNSET
-    """How often the agent has crashed in its current crash loop. UNSET outside such a loop, and in older versions."""
+    """How often the agent has crashed in its current crash loop. UNSET outside such a loop."""
     duplicate_peers: Sequence[str] | UnsetType = UNSET
-    """The peers from which the node currently hears two agents. UNSET if there is none, and in older versions."""
+    """The peers from which the node currently hears two agents. UNSET if there is none."""
     booting: bool | UnsetType = UNSET
-    """True in the first two minutes after the host's boot. Older versions do not report it."""
+    """True in the first two minutes after the host's boot."""
     awaits_disks: bool | UnsetType = UNSET
     """True while a logged-in iSCSI session has no disk, and that is no problem yet."""
     offline_sessions: Sequence[OfflineSession] | UnsetType = UNSET

@@ -85,7 +85,7 @@ class SubsystemDetail(Detail, frozen=True):
     lost_namespaces: Sequence[LostNamespace] | UnsetType = UNSET
     lost_namespace_count: int | UnsetType = UNSET
     namespace_users: Mapping[str, NamespaceUsers] | UnsetType = UNSET
-    """By WWID, with or without `FORMER_SUFFIX`. The users of any other device are unknown, as with an older version."""
+    """By WWID, with or without `FORMER_SUFFIX`. The users of any other device are unknown."""
     has_standby_paths: bool | UnsetType = UNSET
     """True if the node treats `STANDBY_STATE` as a standby path (see `apply.health.nvme.standby`)."""
 

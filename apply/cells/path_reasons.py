@@ -14,7 +14,7 @@ from store.health.detail import Detail
 from store.limits import limit
 
 PATH_REASONS_CELL = (SAN_LINKS, "reasons")
-"""The kind and id of the cell. The kind is an old one, because a new kind would keep older nodes from answering `ok-to-stop`."""
+"""The kind and id of the cell."""
 MAX_ENTRIES = limit("path_reasons")
 MAX_LISTED_LUNS = 8
 """How many LUNs an entry lists. With the longest WWIDs, the entries then still fit into a cell."""

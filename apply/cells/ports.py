@@ -81,7 +81,7 @@ class PortFacts(Detail, frozen=True):
     array_ports: Sequence[ArrayPort] = ()
     local_luns: Sequence[LocalLun] | UnsetType = UNSET
     cabling: Sequence[Cabling] | UnsetType = UNSET
-    """An entry for each IP host port whose hardware the kernel shows. Older versions report none."""
+    """An entry for each IP host port whose hardware the kernel shows."""
 
     def bounded(self) -> "PortFacts":
         """Return these facts without the ports that exceed the limits."""

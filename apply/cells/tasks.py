@@ -72,11 +72,11 @@ class TaskProgress(Detail, frozen=True):
     finished: Sequence[str] = ()
     """The nodes that this node has seen finish. A node that was restored from a backup learns from it that it must not start again."""
     done: Sequence[str] = ()
-    """The nodes in `finished` that succeeded. Older versions do not report this."""
+    """The nodes in `finished` that succeeded."""
     lun_added_again: bool = False
     """Whether this node has ever seen that the LUN of a retirement was added again."""
     grown: bool | None = None
-    """Whether a resize has grown the map or the physical volume on this node. None in older versions."""
+    """Whether a resize has grown the map or the physical volume on this node. None in the records of older versions."""
 
 
 MAX_TEXTS = 32
@@ -138,7 +138,7 @@ class LunInspection(Detail, frozen=True):
     other_disks: Sequence[str] = ()
     """The other physical volumes of the volume group, including missing ones."""
     inactive_volumes: Sequence[str] = ()
-    """The inactive logical volumes on the LUN, as `group/volume`, and the IDs in `contents`. Older versions confirm both alike."""
+    """The inactive logical volumes on the LUN, as `group/volume`, and the IDs in `contents`."""
     autoactivated_groups: Sequence[str] | None = None
     """The groups in which a resize can activate volumes. None means that this is not ruled out for any of `logical_volumes`."""
     needs_storage_lock: bool = False
@@ -166,7 +166,7 @@ class LunInspection(Detail, frozen=True):
     lacks_lvm_entry: bool = False
     """Whether the node has a devices file of LVM that does not list the LUN's map."""
     activation: Activation | None = None
-    """None if the inspection has failed, and in older versions."""
+    """None if the inspection has failed."""
 
     @property
     def guest_nodes(self) -> Mapping[str, str]:

@@ -121,7 +121,7 @@ def find_agentless(readings: Mapping[str, Reading[ProxmoxFacts]], current: Colle
     spare = tuple(agent for agent in unnamed if agent.lower() not in namesakes)
     nodes: list[AgentlessNode] = []
     for cluster, names in sorted(unmatched.items()):
-        # An agent is usually named like its host, so an older one accounts only for that node if there is one.
+        # An agent is usually named like its host, so one without a name accounts only for that node if there is one.
         possible = {name: tuple(agent for agent in unnamed if agent.lower() == name.lower()) or spare for name in sorted(names)}
         nodes += _with_storages(possible, sources[cluster], clusters[cluster].values())
     placed = {agent for node in nodes for agent in node.possible_agents}

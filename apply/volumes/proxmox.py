@@ -222,7 +222,7 @@ def _with_lun_health(cell: Cell, luns: frozenset[str], model: Model, local: Loca
             reasons = (PROXMOX_LUN_LOST, *(code for code in reasons if code not in (PROXMOX_MISSING, LVM_IGNORES_MAP)))
         case CellState.DEGRADED:
             reasons = (PROXMOX_LUN_DEGRADED, *reasons)
-            # The subsystem has the findings that explain this one, also in older versions.
+            # The subsystem has the findings that explain this one.
             affected = list(dict.fromkeys(local.subsystems.get(wwid, wwid) for wwid in affected))
         case CellState.UNKNOWN | CellState.PENDING:
             lun_cell = local.maps.get(affected[0])

@@ -125,7 +125,7 @@ def group_cell(
     backing = sorted({device.wwid or device.name for device in genuine})[:_MAX_LISTED]
     flags = [SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else []
     if lvm_state.is_blocked_by_other_than(device.wwid for device in members if device.wwid):
-        flags.append(LVM_BLOCKED)  # the reason stays `io-hangs`, because older nodes would alert about a code that they do not know
+        flags.append(LVM_BLOCKED)  # the reason stays `io-hangs`, as in the stored fingerprints of alerts
     detail = VolumeGroupDetail(
         type=storage.type,
         vg=name,

@@ -9,7 +9,7 @@ been cloned.
 from collections.abc import Callable, Iterator
 
 from gossip.events import Connect, Disconnect, Reconnect
-from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS, PULL_ONLY_MAX_MEMBERS_LEGACY, Overlay, OverlayView, choose_push_targets
+from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS, Overlay, OverlayView, choose_push_targets
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer, PeerSessions, SessionVerdict
 from gossip.state import EngineState
 from gossip.wire import codec
@@ -20,10 +20,8 @@ from store.replica.auth.members import Member, MemberState
 from store.replica.feature_level import TRUST_LEVEL
 from store.series import SERIES
 
-EARLY_PROBES = "early-probes"
-"""Feature flag: the node probes a member before suspecting it, and replies even to a probe that failed."""
-EARLY_EDITS = "early-edits"
-"""Feature flag: the node supports the messages EARLY and DECLINED."""
+FEATURES = ("early-probes", "early-edits")
+"""Markers for the previous release (see docs/internals/protocol.md)."""
 HELLO_TIMEOUT_MS = 5_000
 HELLO_RESEND_MS = 1_000
 CLONE_CONFIRM_MS = SESSION_ACTIVE_MS + 1_000
@@ -156,15 +154,9 @@ class Mesh:
         return (peer for peer in self.peers.values() if peer.open)
 
     @property
-    def has_legacy_detector(self) -> bool:
-        """Whether any peer runs a version without early probes, which relies on fresh relayed heartbeats to avoid false suspicions."""
-        return any(peer.hello is not None and EARLY_PROBES not in peer.hello.features for peer in self.peers.values())
-
-    @property
     def pull_suffices(self) -> bool:
         """Whether the cluster is small enough for anti-entropy alone to spread heartbeats."""
-        others = len(self.other_members)
-        return others < PULL_ONLY_MAX_MEMBERS_LEGACY or (others < PULL_ONLY_MAX_MEMBERS and not self.has_legacy_detector)
+        return len(self.other_members) < PULL_ONLY_MAX_MEMBERS
 
     @property
     def all_met(self) -> bool:
@@ -188,7 +180,7 @@ class Mesh:
             version_min=codec.VERSION_MIN,
             version_max=codec.VERSION_MAX,
             boot_nonce=identity.boot_nonce,
-            features=(EARLY_PROBES, EARLY_EDITS),
+            features=FEATURES,
             ask=ask or peer.hello is None,
             hears=peer.sessions.active_session(now_ms),
             series=SERIES,

@@ -92,8 +92,6 @@ class FailureDetector:
     def __init__(self, now_ms: int) -> None:
         self.slack_ms = 0
         """How much longer the heartbeat interval is than in a small cluster."""
-        self.early_verdicts_disabled = False
-        """Disables early verdicts, because some peers do not report a member's last contact after a failed probe."""
         self.refuted = 0
         """The number of suspicions that turned out to be false."""
         self._watched: dict[str, _MemberRecord] = {}
@@ -223,7 +221,7 @@ class FailureDetector:
         """Return whether an escalated member has exhausted its time and pings while this node could receive from others."""
         is_receiving = self._direct_ms >= watch.first_ping_ms + ESCALATE_AFTER_MS
         is_overdue = watch.unanswered >= ESCALATED_PINGS and now_ms - watch.alive_ms >= ESCALATED_OFFLINE_AFTER_MS
-        return is_receiving and is_overdue and not self.early_verdicts_disabled
+        return is_receiving and is_overdue
 
     def _discount_pause(self, gap: int, now_ms: int) -> None:
         """Discount a pause of this process, so that it does not count as the members' silence."""

@@ -258,7 +258,6 @@ class Heartbeats:
     def _evaluate(self, now_ms: int) -> None:
         """Run the failure detector, and send the pings and probes that it requests."""
         state = self._state
-        self.failure_detector.early_verdicts_disabled = self.failure_detector.verdict_pending and self._mesh.has_legacy_detector
         actions = self.failure_detector.tick(now_ms)
         if actions.ping:
             state.send([peer.key for peer in map(self._mesh.by_name.get, actions.ping) if peer is not None and peer.up], Ping(ANY_ANSWER))

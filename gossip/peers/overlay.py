@@ -22,8 +22,6 @@ EXTRA_DEGREE = 5
 """Average connections per node beyond log2 N. With this many, the graph stays connected while a quarter of the nodes are down."""
 PULL_ONLY_MAX_MEMBERS = 12
 """Up to this cluster size, heartbeats spread through push-pull anti-entropy alone. Larger clusters also forward them."""
-PULL_ONLY_MAX_MEMBERS_LEGACY = 9
-"""The same limit if any peer does not support early probes."""
 
 
 class OverlayView(NamedTuple):

@@ -330,7 +330,7 @@ class AntiEntropy:
             return False
         clocks = self._state.clocks
         in_sync = all(peer.open and clocks.clock_of(peer.actor) == clocks.own for peer in self._mesh.peers.values())
-        can_wait = in_sync and not self._mesh.has_legacy_detector and self._all_newer_than(RECENT_HEARTBEAT_MS, now_ms)
+        can_wait = in_sync and self._all_newer_than(RECENT_HEARTBEAT_MS, now_ms)
         return not can_wait
 
     def _send_edits(self, peer: Peer, digest: Digest) -> None:

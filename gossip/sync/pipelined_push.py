@@ -8,7 +8,7 @@ gets the edit through the normal push after the commit. See "Early edits" in doc
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from gossip.peers.connections import EARLY_EDITS, Mesh
+from gossip.peers.connections import Mesh
 from gossip.peers.peer import MessageHandlers, Peer
 from gossip.state import EngineState
 from gossip.sync.anti_entropy import AntiEntropy
@@ -55,7 +55,7 @@ class EarlyEdits:
         qualifies = len(signed.raw) <= limit("message_bytes") // 2 and may_be_early(signed.edit.changes)
         if not qualifies or now_ms < self._cooldown_until or self._anti_entropy.suspended or not self._mesh.view.full_mesh:
             return
-        peers = {peer.key: peer.sessions.current for peer in self._mesh.open_peers if peer.hello and EARLY_EDITS in peer.hello.features}
+        peers = {peer.key: peer.sessions.current for peer in self._mesh.open_peers}
         if peers:
             self.sent, self._recipients = signed, set(peers)
             self._state.counters["edits_early"] += 1

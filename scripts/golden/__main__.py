@@ -59,7 +59,7 @@ from scripts.golden.backups import backup_files, restore_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
-from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
+from scripts.golden.grouped_maps import grouped_map_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.activity import activity_files
 from scripts.golden.host.after_boot import after_boot_files, outage_mount_files
@@ -222,7 +222,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"kept_names-1": kept_name_files, "activity-1": activity_files, "side_effects-1": side_effect_files})
             create_files(directory, {"name_filters-1": name_filter_files, "generated_names-1": generated_name_files})
         case ["health"] | ["health", _]:
-            create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
+            create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files, "namespace_users-1": namespace_user_files})
             create_files(directory, {"withdrawn-1": withdrawn_files})

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 from msgspec.structs import replace
 
-from apply.cells.map_reports import MapWriter, placeholder
+from apply.cells.map_reports import MapWriter
 from scripts.golden.cells import map_samples
 from store.health.cells import NODE_FACTS, Cell
 from store.health.storage_format import encode_stream
@@ -21,8 +21,3 @@ def grouped_map_files() -> Iterator[tuple[str, bytes]]:
         own.report(writer.write([*polled, Cell(NODE_FACTS, "node", "healthy")]), 0)
     yield "stream.row", encode_stream(own.stream)
     yield "plain.json", msgspec.json.encode(cells)
-
-
-def placeholder_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the cell that stands in for a grouped LUN on older agents."""
-    yield "cell.json", msgspec.json.encode(placeholder("360000"))

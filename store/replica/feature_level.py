@@ -36,10 +36,6 @@ BACKPORTS_LEVEL = 6
 """From this level on, options are also rendered for a multipathd that has them as a back-port. See `apply.config.backports`."""
 ARRAYS_LEVEL = 7
 """From this level on, admins can name arrays, confirm labels and state that parts are independent."""
-GROUPED_MAPS_LEVEL = 8
-"""From this level on, nodes report their maps grouped by situation. See `apply.cells.map_reports`."""
-MAP_PLACEHOLDERS_LEVEL = 9
-"""From this level on, nodes also group the maps that they are not expected to have. See `agent.host.health.map_format`."""
 TRIALS_LEVEL = 9
 """From this level on, a change can be tried on some nodes while the others are held. See `store.replica.trials`."""
 STANDBY_PATHS_LEVEL = 10

@@ -1,6 +1,5 @@
 """Pipelined push, which sends an edit before its commit. Each safety rule has a scenario that fails without it."""
 
-import msgspec
 import pytest
 
 from gossip.sync.actor_choice import Continuity, EditAuthor
@@ -85,16 +84,14 @@ def test_nothing_is_sent_before_the_watermark_has_reserved_the_counter():
 
 
 @pytest.mark.parametrize("ms", [1, 60])
-def test_a_busy_or_older_peer_receives_the_edit_after_the_commit(ms):
+def test_a_busy_peer_receives_the_edit_after_the_commit(ms):
     story = settled_cluster(4)
-    older = story["n1"].running.mesh.by_name["n3"]
-    older.hello = msgspec.structs.replace(older.hello, features=())
     set_commit_time(story, 30)
     story.world.edit(story["n2"], {"overrides": {"text": ""}})
     begin_edit(story, ms)
     signature = story["n1"].writing.batch[0].signature
     story.wait(0.1)
-    assert (story.world.sent["Early"], story.world.sent["Declined"]) == (2, 1)
+    assert (story.world.sent["Early"], story.world.sent["Declined"]) == (3, 1)
     assert [story.value(name, LUN_KEY) for name in ("n2", "n3", "n4")] == [EARLY] * 3
     deltas = story.world.sent["Delta"]
     deliver(story, "n2", "n1", Declined(signature))

@@ -21,7 +21,7 @@ APPLIED_RECORD_KIND = "applied"
 RESTORE_KIND = "restore"
 """The kind and id of the record that `pathmesh restore` writes, as does a new node that finds another cluster's files."""
 TASKS_RESUMED = b"tasks"
-"""The value of that record once the node has caught up and runs new tasks. It is empty before. Older versions ignore the value."""
+"""The value of that record once the node has caught up and runs new tasks. It is empty before."""
 _RECORD_ID = "clock"
 
 

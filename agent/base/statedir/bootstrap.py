@@ -206,7 +206,7 @@ def found_cluster(endpoint: str, keys: NodeKeys, name: str, cluster: str, level:
 async def _write_first_node(settings: Settings, database: Database, name: str, cluster: str) -> None:
     keys = await _new_keys(settings, database)
     endpoint = OwnAddress(settings.gossip).endpoint
-    identity, member, signed = found_cluster(endpoint, keys, name, cluster, MAX_LEVEL)  # older versions are refused when they try to join
+    identity, member, signed = found_cluster(endpoint, keys, name, cluster, MAX_LEVEL)
     await database.reset_for_new_cluster(_first_meta(settings, identity), [signed], ())
     write_watermark(settings.node.state_dir, Watermark(identity, least=1, ceiling=1, members=(member,)))
 

@@ -275,7 +275,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "metrics-failed": "Another process listens on the port, or the configured address does not exist on this host.",
     "web-failed": "Another process, such as a second agent, listens on the port, or the configured address does not exist on this host.",
     "leave-unheard": "The other nodes were offline or unreachable when `pathmesh leave` ran.",
-    "hold-unknown": "The node was restored from a backup, or ran an older version of Pathmesh during the trial.",
+    "hold-unknown": "The node was restored from a backup during the trial.",
     "edits-fell": "A node was evicted or its leaked keys were replaced, and it had made changes that the admin node had not seen.",
     "ended-writes": "A removed node is still running and making changes, or its keys are being used elsewhere.",
     "slowed": "The node's agent restarts in a loop, or the node makes an unusually large number of changes.",

@@ -59,7 +59,7 @@ def explain_no_map(lun: UnmappedLun) -> NoMap:
         retire = shell_command("pathmesh", "lun", "retire", lun.name)
         return NoMap(("retired",), "the LUN was retired", f"Do not create a map. Run `{retire}` again, and follow its advice on unmapping")
     if group is None:
-        step = "Run `pathmesh audit --refresh` and ask again. An older version of Pathmesh reports no reason"
+        step = "Run `pathmesh audit --refresh` and ask again"
         return NoMap(("unknown",), "the node has not reported why", step)
     causes = [obstacle.cause for obstacle in group.obstacles]
     reasons = list(map(_describe, group.obstacles))

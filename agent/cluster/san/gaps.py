@@ -21,7 +21,7 @@ REMEDIES = {
     Gap.NO_REPORT: "Add `--wait`, or run `pathmesh doctor` on that node",
     Gap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
     Gap.OMITTED_MAPS: "Remove the maps that it does not need",
-    Gap.OMITTED_NAMESPACES: "Upgrade Pathmesh on that node if it is older. Otherwise, disconnect the namespaces that it does not need",
+    Gap.OMITTED_NAMESPACES: "Disconnect the namespaces that the node does not need",
     Gap.OMITTED_LOSSES: "Follow `pathmesh explain namespace-lost`",
     Gap.UNKNOWN_USERS: "Check that its agent runs as root and that `multipath.storage_tools` is not off, and add `--wait`",
     Gap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",

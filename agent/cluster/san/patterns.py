@@ -13,7 +13,7 @@ from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
 from apply.health.nvme.cells import ANA_LOST
 from apply.host.kernel.nvme_records import controller_works
-from store.codes.maps import DETACHING, FLAPPING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
+from store.codes.maps import DETACHING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
 from store.limits import limit
 
@@ -37,9 +37,7 @@ NO_LIMIT = 64
 
 def may_have_down_paths(cell: CellView) -> bool:
     """Return whether a map's or subsystem's cell can contain a down or unreliable path, without decoding it."""
-    if cell.state == "healthy":
-        return FLAPPING in cell.reasons  # older versions report a flapping map as healthy while its paths are up
-    if cell.state in ("absent", "unknown"):
+    if cell.state in ("healthy", "absent", "unknown"):
         return False
     return cell.state != "unexpected" or (cell.reasons not in ((), (PATHS_NOT_LEARNED,)) and DETACHING not in cell.reasons)
 

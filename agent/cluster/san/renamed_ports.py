@@ -1,6 +1,6 @@
 """The former IDs of host ports (`HostPort.former_ids`), which stored labels and maintenance may still use.
 
-The stored keys are never rewritten, so they remain valid for older nodes and after a downgrade.
+The stored keys are never rewritten, so they remain valid after a downgrade.
 """
 
 from collections.abc import Iterable, Mapping

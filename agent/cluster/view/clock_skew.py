@@ -34,7 +34,7 @@ from store.health.streams import HealthStream
 MAX_TOLERATED_SKEW_SECONDS = 60.0
 """The largest offset that is not reported."""
 MAX_SKEW_SAMPLES = 3
-"""The number of samples that are kept. An older agent does not report corrections, so only this many updates replace its estimate."""
+"""The number of samples that are kept. After an unreported correction, this many updates replace the estimate."""
 MIN_SKEW_SAMPLES = 2
 """The number of samples that an estimate requires, unless a sample shows that the peer is too far ahead."""
 MAX_PREDICTION_ERROR_SECONDS = 2 * REPORTED_STEP_SECONDS

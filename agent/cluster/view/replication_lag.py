@@ -22,8 +22,6 @@ from store.health.streams import TAG_BYTES, Head
 from store.replica.clocks import dominates
 
 STALLED_SECONDS = 60
-UNREPORTED_SNAPSHOT_SECONDS = 600
-"""The wait for an older agent that needs a snapshot. It does not report the transfer, which times out within seven minutes."""
 _MIN_INTERVAL_MS = 1_000
 _PAUSE_MS = 20_000
 """A longer time between two updates means that this process was paused."""
@@ -68,7 +66,7 @@ class ReplicationLag:
             stall = self._ongoing_stall(name) or _Stall(head, now_ms)
             if elapsed_ms > _PAUSE_MS:
                 stall.since_ms = now_ms
-            if head != stall.head and now_ms - stall.since_ms >= 1000 * self._allowed_seconds(name):
+            if head != stall.head and now_ms - stall.since_ms >= 1000 * STALLED_SECONDS:
                 stall.is_behind = True
             stall.head = head
             stalls[name] = stall
@@ -92,8 +90,3 @@ class ReplicationLag:
         if clock is None or dominates(clock, own):
             return False
         return clock_hash(clock)[:TAG_BYTES] == engine.health.streams[name].head.clock_tag
-
-    def _allowed_seconds(self, name: str) -> int:
-        is_older = not self._reports.activity(name)
-        needs_snapshot = self._engine.replica.needs_snapshot(self._engine.clock_of(name) or {})
-        return UNREPORTED_SNAPSHOT_SECONDS if is_older and needs_snapshot else STALLED_SECONDS

@@ -89,7 +89,7 @@ class ReportedCells(Protocol):
         return replace(facts, notes=notes if self.maps(node).complete else [*notes, UNREADABLE_MAPS_NOTE])
 
     def activity(self, node: str) -> str:
-        """Return the `Activity` that the node's agent last reported. An older version reports nothing."""
+        """Return the `Activity` that the node's agent last reported."""
         return read_activity(self.cell(node, *ACTIVITY_CELL))
 
     def remembered(self, node: str) -> Remembered:
@@ -99,7 +99,7 @@ class ReportedCells(Protocol):
         return Remembered(remembered.stranded[:MAX_STRANDED], remembered.absent_luns[:MAX_ABSENT])
 
     def port_facts(self, node: str) -> PortFacts:
-        """Return what the node last reported about the ports of its paths. An older version reports nothing."""
+        """Return what the node last reported about the ports of its paths."""
         cell = self.cell(node, SAN_PORTS, "node")
         return cell.read(PortFacts).bounded() if cell is not None else PortFacts()
 
@@ -112,7 +112,7 @@ class ReportedCells(Protocol):
             number += 1
 
     def direct_disks(self, node: str) -> DirectDiskReport:
-        """Return the SAN disks that the node last reported as in use without a map. The report of an older version is incomplete."""
+        """Return the SAN disks that the node last reported as in use without a map."""
         return read_direct_disks(lambda number: self.cell(node, DIRECT_DISKS, number))
 
 

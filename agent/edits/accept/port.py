@@ -1,6 +1,6 @@
 """Retirement of array ports: all nodes permanently stop expecting the paths to them, for all LUNs.
 
-The result is one ordinary acceptance per node and LUN, so nodes of older versions follow it too. It is computed from the nodes' cells,
+The result is one ordinary acceptance per node and LUN. It is computed from the nodes' cells,
 because each node's baselines are local.
 """
 

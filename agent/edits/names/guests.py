@@ -27,7 +27,7 @@ class NodeGuests:
             for name in used.map_names:
                 self._used.setdefault(name, []).append(used)
         self.keeps_names = all(used.guests is not None for used in facts.names)
-        """Whether the node's agent keeps these names. An older one keeps only those that its files have."""
+        """Whether the node's agent keeps these names. The previous release keeps only those that its files have."""
         self._kept_anyway = {} if self.keeps_names else name_facts(cells, node).obstacles
 
     def disks(self, wwid: str, name: str) -> list[GuestDisk]:
@@ -35,7 +35,7 @@ class NodeGuests:
         disks = []
         for used in self._used.get(name, ()):
             guests = used.guests
-            if guests is None:  # an older agent does not say which users are guests, but any user that it would ignore counts
+            if guests is None:  # the previous release does not say which users are guests, so any that it would ignore counts
                 guests = () if wwid in self._kept_anyway else [user.removeprefix("the configuration of ") for user in used.users]
             disks += [GuestDisk(guest, f"/dev/mapper/{used.name}") for guest in guests]
         return disks

@@ -1,7 +1,7 @@
 """The ports of the down paths that an alert has reported. This module does no I/O.
 
 A fingerprint counts the usable paths, so it stays the same if one port returns and another fails. A running agent notices that from its
-memory. After a restart of all agents, only these hashes do. They are not part of the fingerprints, which older versions compare too.
+memory. After a restart of all agents, only these hashes do. They are not part of the fingerprints, which are stored.
 """
 
 import hashlib

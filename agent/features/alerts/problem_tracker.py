@@ -101,7 +101,7 @@ class AlertProblem(NamedTuple):
 
     @property
     def marked_finding(self) -> Finding:
-        """The finding as it is fingerprinted. Older versions show `lvm-blocked` as `io-hangs`, and all versions must agree."""
+        """The finding as it is fingerprinted. Stored fingerprints have `io-hangs` for `lvm-blocked`."""
         return self.finding._replace(code=IO_HANGS, severity=Severity.ERROR) if self.finding.code == LVM_BLOCKED else self.finding
 
     @property

@@ -4,7 +4,7 @@ Every node that has the destination in its settings runs a `Schedule`. The nodes
 same sender from them, so the election needs no messages of its own. A failed delivery passes the role to the next node.
 
 A sender cannot alert about a report that it does not receive. A node that knows this bypasses the sender, but only for its own new
-errors. Mere silence of the sender is no reason: it may be rate-limited, or be an older version that would then resolve the error.
+errors. Mere silence of the sender is no reason: it may be rate-limited.
 
 This module does no I/O. `now` is in seconds of a monotonic clock.
 """

@@ -8,9 +8,10 @@ import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
-from agent.host.health.map_format import MapFormat
 from agent.host.health.publisher import HealthPublisher
 from apply.cells.apply_outcome import ApplyOutcome, apply_cell
+from apply.cells.map_reports import MapWriter
+from apply.cells.namespace_pages import with_pages
 from apply.cells.path_reasons import PATH_REASONS_CELL
 from apply.health.maps.inputs import same_for_health
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
@@ -26,9 +27,9 @@ class _Report(NamedTuple):
 class LastReport:
     """The last report. It can be amended from the end of one poll to the start of the next."""
 
-    def __init__(self, view: ClusterView, map_format: MapFormat, publisher: HealthPublisher) -> None:
+    def __init__(self, view: ClusterView, publisher: HealthPublisher) -> None:
         self._view = view
-        self._format = map_format
+        self._writer = MapWriter()
         self._publisher = publisher
         self._polled: Sequence[Cell] = ()
         self._amendable: _Report | None = None
@@ -40,7 +41,7 @@ class LastReport:
 
     def publish(self, config: ConfigView, cells: list[Cell], wall: float) -> None:
         """Publish the cells of the poll that began at `wall` with `config`."""
-        self._publisher.publish(self._format.encode(self._stamp_changed(cells, wall)))
+        self._send(self._stamp_changed(cells, wall))
         self._amendable = _Report(config, cells) if config is self._view.host_config else None
 
     def amend_outcome(self, config: ConfigView, outcome: ApplyOutcome) -> bool:
@@ -68,7 +69,10 @@ class LastReport:
 
     def _amend(self, config: ConfigView, cells: list[Cell]) -> None:
         self._amendable = _Report(config, cells)
-        self._publisher.publish(self._format.encode(cells))
+        self._send(cells)
+
+    def _send(self, cells: list[Cell]) -> None:
+        self._publisher.publish(self._writer.write(with_pages(cells)))
 
     def _stamp_changed(self, cells: list[Cell], wall: float) -> list[Cell]:
         """Set `observed_at` to this poll's time on map cells that differ from the last poll. Unchanged maps keep their time."""

@@ -167,8 +167,7 @@ def _working_links(cells: Iterable[Cell]) -> set[Ends]:
 def _usable_paths(cell: Cell) -> dict[str, set[str]]:
     """Return the identities of the usable paths: those of the map or subsystem under the empty key, and those of each namespace.
 
-    A block and an ALUA state without access count as changes of their link. That also keeps an older agent, which does not know them,
-    from saying yes.
+    A block and an ALUA state without access count as changes of their link.
     """
     listed = cell.read(_PathList).path_list
     paths = {"": {path.id for path in listed if path.cls in USABLE and path.dev_state != BLOCKED and not path.access_state and path.id}}

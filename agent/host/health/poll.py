@@ -27,7 +27,6 @@ from agent.host.health.grace_periods import GracePeriods
 from agent.host.health.last_report import LastReport
 from agent.host.health.link_ages import LinkAgeTracker
 from agent.host.health.link_order import LinkOrder, saved_link_order
-from agent.host.health.map_format import MapFormat
 from agent.host.health.path_questions import PathQuestions
 from agent.host.health.poll_context import PollContextBuilder, UsageSource
 from agent.host.health.poll_pacing import PollPacing
@@ -102,8 +101,7 @@ class PollLoop:
         self.publisher = HealthPublisher(runner)
         self._cells: list[Cell] = []
         self._clock_corrections = ClockCorrections()
-        self._format = MapFormat(self._engine, view)
-        self._last_report = LastReport(view, self._format, self.publisher)
+        self._last_report = LastReport(view, self.publisher)
         self._baselines = BaselineExchange(state.name, self._engine, view, self.collector, records)
         self._grace = GracePeriods(view, storages, uptime)
         self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS, boot_id())
@@ -136,9 +134,7 @@ class PollLoop:
         self._usage.on_device(kernel)
 
     def on_change(self, change: Publish) -> None:
-        """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
-        if change.health and self._format.is_outdated(change.health):
-            self._state.poll.set()
+        """Track new incarnations of peers, and poll immediately if a peer needs its baselines or a new poll."""
         if change.health and self._baselines.is_asked_by(change.health):
             self._state.poll.set()
         if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):

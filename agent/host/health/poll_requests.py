@@ -5,8 +5,7 @@
     open            a full scan of the disks' users, and the slow readers of its purpose, have finished, and began after it was received
     answered        a health poll is published that began after the request became open
 
-Requests wait in two queues. Those of `ok-to-stop` have their own, so that they never wait for the audit's other readers. An older node
-knows only one queue, and must take them for full requests.
+Requests wait in two queues. Those of `ok-to-stop` have their own, so that they never wait for the audit's other readers.
 
 An answer also answers all earlier requests of its node in that queue, and a peer may never see their numbers. A node therefore also
 reports its latest *full* request, and a scan is full while one of those is unserved.
@@ -95,9 +94,8 @@ class PollRequests:
     def added_to(self, ages: LinkAges) -> LinkAges:
         """Return a report with this node's requests."""
         (stop_request, _), (request, full_request) = (queue.latest.get(_OWN, (0, 0)) for queue in (self._stops, self._others))
-        full_for_older = max(stop_request, full_request)
         requests = (stop_request, request, full_request) if stop_request else UNSET
-        return replace(ages, request=self.last, full_request=UNSET if full_for_older == self.last else full_for_older, requests=requests)
+        return replace(ages, request=self.last, full_request=UNSET if full_request == self.last else full_request, requests=requests)
 
     async def serve(self, scans: Sequence[Scan], poll_now: Callable[[], None]) -> None:
         """Run the scans after each request, until cancelled. If one fails, the request gets no answer."""

@@ -93,5 +93,3 @@ class Source(NamedTuple):
     """Returns whether a reading is needed. It is called after each new report and change of `unannounced_use`, so it must be cheap."""
     busy_interval: Callable[[Reader], float] = lambda _: math.inf
     """Returns a shorter interval while the reader has something to watch."""
-    former: Callable[[Reader], Facts] | None = None
-    """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""

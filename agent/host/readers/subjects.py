@@ -15,7 +15,6 @@ from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.usable import UsableFacts
 from apply.cells.connections import ConnectionFacts
 from store.errors import PathmeshError
-from store.health.cells import Cell
 
 PAUSE_FACTOR = 20
 RETRY_SECONDS = 30.0
@@ -44,9 +43,6 @@ class SubjectReader:
         self._applies = 0
         self._reading: Reading[Facts] = Reading(None, JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
-        self._former = source.former
-        self.former_cells = self._former_cells()
-        """The same reading for older agents, if they know another subject."""
         self.job = Job(
             f"audit-{self._name}",
             self._read,
@@ -102,14 +98,7 @@ class SubjectReader:
         if reading != self._reading:
             self._reading = reading
             self.cell = facts_cell(self._name, *reading, time.time())
-            self.former_cells = self._former_cells()
             self._on_change()
-
-    def _former_cells(self) -> list[Cell]:
-        if self._former is None:
-            return []
-        facts = self._former(self._reader)
-        return [facts_cell(facts.SUBJECT, None if self._reading.facts is None else facts, self._reading.error, time.time())]
 
 
 def subject_readers(sources: Iterable[Source], host: AuditHost, on_change: Callable[[], None]) -> list[SubjectReader]:

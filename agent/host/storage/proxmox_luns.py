@@ -1,7 +1,7 @@
 """This host's part of Proxmox VE's own multipath configuration: the LUNs that it should have, and the cells that announce them.
 
 Each node reports only the LUNs that Proxmox VE requests on that node. A LUN is therefore never expected on a node that does not read
-the file, such as one with an older version, and no peer can change what this host checks.
+the file, and no peer can change what this host checks.
 """
 
 import time

@@ -48,7 +48,7 @@ def read_peer_progress(cell: CellView, own_name: str) -> PeerProgress:
 
 
 def reports_lun_added(progress: TaskProgress) -> bool:
-    """Return whether a node reports that the LUN was added again. Older versions do so only as their reason to skip the task."""
+    """Return whether a node reports that the LUN was added again. A stored report may say so only as its reason to skip the task."""
     return progress.lun_added_again or progress.code == TASK_LUN_ADDED
 
 

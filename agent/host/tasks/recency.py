@@ -6,7 +6,7 @@ The age that all nodes report is a lower bound, and a report can be old when it 
 2. The author reports the number back, together with the task's present age.
 3. The author measured after the reading, so the task was at most that old at the reading. The node stores this bound.
 
-A delay at any step only raises the bound. Authors of older versions never answer.
+A delay at any step only raises the bound.
 """
 
 import math

@@ -219,6 +219,6 @@ class GuestReport:
 
 
 def _reports_guest_states(cells: ReportedCells, node: str) -> bool:
-    """Return whether a node has the current states of all its libvirt guests. An older agent has none."""
+    """Return whether a node has the current states of all its libvirt guests."""
     facts, error = read_facts(cells.cell(node, AUDIT_FACTS, CurrentMountFacts.SUBJECT), CurrentMountFacts)
     return facts is not None and facts.has_all_guests and not error

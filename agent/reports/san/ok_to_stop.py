@@ -32,7 +32,6 @@ from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
-from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.connections import ConnectionFacts
 from apply.cells.link_ages import Purpose
 from store.document import SAN_PREFIX
@@ -128,8 +127,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
     ignored_luns = _ignored_luns(view, san, request.ignore_luns)
     doubts = {name: [*report_doubts(view, name), *gone_lun_doubts(view, name, ignored_luns)] for name in san.nodes}
     for name in san.nodes:
-        has_failed = name in agentless.unread and view.cell(name, AUDIT_FACTS, ProxmoxFacts.SUBJECT) is not None  # not an older agent
-        if has_failed and not doubts[name]:
+        if name in agentless.unread and not doubts[name]:
             doubts[name].append(Doubt(f"does not know the nodes of Proxmox VE: {agentless.unread[name]}", "Check /etc/pve on that node"))
         if confirmed_by is not None and name not in confirmed_by and not doubts[name]:
             doubts[name].append(Doubt(f"did not poll its paths again within {CONFIRM_SECONDS:g} s", WAIT))

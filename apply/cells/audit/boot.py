@@ -123,20 +123,7 @@ class BootFacts(Facts, frozen=True):
     """Why a session without an automatic record may be logged in again nevertheless."""
     fstab_unknown: str = ""
     guests_unknown: str | None = None
-    """None if the node's version reports neither the owners nor the users of its sessions."""
-
-
-class Uplink(Detail, frozen=True):
-    """The only working physical interface of a LUN's sessions, and the members of its bond that have no link.
-
-    Only older versions determine it. This version sends just a reason in `unknown`, so that they do not pass its LUNs.
-    """
-
-    nic: str = ""
-    down: Sequence[str] = ()
-    unknown: str = ""
-    unused: Sequence[str] = ()
-    """The other interfaces with a session to the LUN's target, which provides no path to the LUN."""
+    """None only without `logins`."""
 
 
 class LunGroup(Detail, frozen=True):
@@ -146,10 +133,9 @@ class LunGroup(Detail, frozen=True):
     """How long I/O is queued without a path: 0, a number of seconds, `UNLIMITED`, or None if that is unknown."""
     obstacle: str = ""
     """Why a map in use would not return as it is: `NOT_ALLOWED`, `RENAMED`, `NO_PARTITIONS`, or the file and line of a blacklist rule."""
-    uplink: Uplink | None = None
     luns: Sequence[str] = ()
     only_iscsi: bool | None = None
-    """Whether all paths are iSCSI paths. An older version does not report that."""
+    """Whether all paths are iSCSI paths."""
     spare_sources: tuple[str, ...] = ()
     """The source addresses of the sessions to the LUN's target that provide no path to the LUN."""
 
@@ -178,7 +164,7 @@ class BootLunFacts(Facts, frozen=True):
     platform: str = ""
     """The platform, such as Kubernetes, that attaches volumes to the node."""
     defers_to_ports: bool = False
-    """Whether the facts about the node's ports take the place of each `uplink`."""
+    """A marker for the previous release (see docs/internals/protocol.md)."""
 
 
 class SharedGroup(Detail, frozen=True):
@@ -201,7 +187,7 @@ class SharedGroupFacts(Facts, frozen=True):
     has_flag: bool = True
     """Whether the node's LVM can turn off autoactivation in a group's metadata."""
     examined: int | None = None
-    """The number of shared groups that LVM has found. An older version lists only the `groups`."""
+    """The number of shared groups that LVM has found."""
 
 
 class Family(Detail, frozen=True):

@@ -57,15 +57,15 @@ class CurrentMountFacts(Facts, frozen=True):
     ended: Sequence[CurrentMount] = ()
     """The tokens of ended mounts, with the proven writing rivals that have outlasted them."""
     pools: Sequence[CurrentMount] | UnsetType = UNSET
-    """The active thin pools. Older agents report none, and would take them for file systems if they were among the `mounts`."""
+    """The active thin pools."""
     omitted_pools: int = 0
     guests: Sequence[CurrentMount] | UnsetType = UNSET
-    """The libvirt guests, with the disks that only they may write to. Older agents report none."""
+    """The libvirt guests, with the disks that only they may write to."""
     omitted_guests: int = 0
     guests_unknown: str = ""
     """The reason why `guests` may be incomplete or out of date."""
     snapshots: Sequence[CurrentMount] | UnsetType = UNSET
-    """The active copy-on-write snapshots of LVM, with only `volumes`, `target` and `token`. Older agents report none."""
+    """The active copy-on-write snapshots of LVM, with only `volumes`, `target` and `token`."""
     omitted_snapshots: int | UnsetType = UNSET
     departed_guests: Sequence[CurrentMount] = ()
     """The guests whose process has ended while an I/O error had paused them, until a node reports them again."""

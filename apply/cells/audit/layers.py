@@ -58,7 +58,7 @@ class Verdict(Detail, frozen=True, omit_defaults=True):
     is_unreadable: bool = False
     """Whether the layer is not checked because a fact could not be read. An admin cannot accept that."""
     faults: str = ""
-    """The tokens for the kinds of fault or doubt, separated by spaces. Acceptances store them. Older versions do not report them."""
+    """The tokens for the kinds of fault or doubt, separated by spaces. Acceptances store them."""
 
 
 class LayerGroup(Detail, frozen=True, omit_defaults=True):

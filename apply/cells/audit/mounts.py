@@ -15,8 +15,6 @@ NO_NETDEV, OPTIONAL_NO_NETDEV, EARLY_SWAP = "no-netdev", "optional-no-netdev", "
 PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE, OTHER_TYPE = "path-device", "kernel-name", "missing", "elsewhere", "other-type"
 NOT_OPENED = "not-opened"
 """The faults of an entry's source."""
-NATIVE_NVME = "this check does not cover native NVMe multipath"
-"""Only older versions report this doubt."""
 ABSENT_SOURCE = "the source does not exist"
 ON_ACCESS = "the source does not exist, but may be set up on the first access"
 INITRAMFS = "the initramfs may log in to the target"
@@ -24,7 +22,7 @@ OWN_ORDER = "the entry sets its own place in the order of the boot"
 UNKNOWN_SYSTEMD = "it is unknown whether this version of systemd supports _netdev for swap"
 """The doubts about an entry that an admin can settle, unlike a fact that could not be read."""
 OMITS_EXCLUSIVE = "the node has more file systems than it can report for the comparison between nodes"
-"""The reason in `MountFacts.unknown` that concerns only `exclusive`. Older agents let none of their checks of mounts pass with it."""
+"""The reason in `MountFacts.unknown` that concerns only `exclusive`."""
 STARTING = "the host is still starting"
 """The doubt about a LUN or a mount that may only be late."""
 HAS_COPY, NO_SOURCE, OTHER_SOURCE = "has-copy", "no-source", "other-source"
@@ -80,7 +78,6 @@ class MountFacts(Facts, frozen=True):
     """The disks on LUNs of the guests that start at boot. The `target` of each is its guest."""
     guests_unknown: str = ""
     exclusive: Sequence[ExclusiveMount] | None = None
-    """Older versions do not report them."""
 
     @property
     def entries_unknown(self) -> str:
@@ -202,4 +199,3 @@ class NeededLunFacts(Facts, frozen=True):
     """The LUN and the mount point of each mount that no entry starts at boot. They show a peer that its mount has moved here."""
     unknown: str = ""
     returned: ReturnFacts | None = None
-    """Older versions do not report it."""

@@ -42,4 +42,4 @@ class NameFacts(Facts, frozen=True):
     unknown: str = ""
     """The reason why further names may be in use."""
     absent_links: Sequence[UsedName] | UnsetType = UNSET
-    """The paths in /dev/disk that may stand for an NVMe namespace, and that no device has. Older versions do not report them."""
+    """The paths in /dev/disk that may stand for an NVMe namespace, and that no device has."""

@@ -23,7 +23,7 @@ class MapSettings(Detail, frozen=True):
     luns: Sequence[str] = []
     """The WWIDs. The model's most common settings list none, and apply to all its other maps."""
     unset: Sequence[str] | UnsetType = UNSET
-    """The keywords that have neither a value nor a default. Older versions report 600 for a `dev_loss_tmo` that is not set."""
+    """The keywords that have neither a value nor a default."""
 
 
 class PeerFacts(Facts, frozen=True):
@@ -33,4 +33,4 @@ class PeerFacts(Facts, frozen=True):
 
     settings: Sequence[MapSettings] = []
     alias_prefixes: Sequence[str] | UnsetType = UNSET
-    """The values of `alias_prefix`, with which generated names begin. Older versions do not report them."""
+    """The values of `alias_prefix`, with which generated names begin."""

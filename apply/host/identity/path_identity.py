@@ -24,7 +24,7 @@ from apply.host.path_facts import IscsiPortal, NvmeAddress
 UNKNOWN_ENDPOINT = "-"
 """An endpoint that this host cannot determine."""
 UNREADABLE_PORT = "[unknown]"
-"""multipathd's text for a Fibre Channel port that is no longer in sysfs. Older nodes report it as an endpoint."""
+"""multipathd's text for a Fibre Channel port that is no longer in sysfs. Stored baselines may have it as an endpoint."""
 ANY_ENDPOINT = "*"
 """A wildcard endpoint, used because the initiator of a missing path is unknown."""
 SAS_DEVICE = "/end_device-"

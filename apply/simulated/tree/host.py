@@ -4,7 +4,6 @@ The ports, remote ports, sessions and mounts are always there. The disks and map
 once the LUN file needs them (`_needs_devices`), and then stay. The users of the maps are known only if `run/open-counts` exists.
 """
 
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -21,17 +20,12 @@ from apply.simulated.tree.ports import port_entries
 from apply.simulated.tree.writer import Entries, TreeWriter
 from apply.simulated.users import Users
 
-_FORMER_MARKER = "simulated-host"
-"""The file by which earlier versions recognized their tree. They kept no list of its entries."""
-
 
 class HostTree:
     """The tree on disk. Each of its parts is built again only if its inputs have changed."""
 
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
-        if (root / _FORMER_MARKER).exists():
-            shutil.rmtree(root, ignore_errors=True)
         self._ports, self._disks, self._maps = (TreeWriter(root, part) for part in ("ports", "disks", "maps"))
         self._counters = IoCounters(root)
         self._shows_users = OPEN_COUNTS in self._maps.entries

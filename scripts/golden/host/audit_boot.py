@@ -18,10 +18,8 @@ from apply.cells.audit.boot import (
     Service,
     SharedGroupFacts,
     Start,
-    Uplink,
 )
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
-from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import Facts, facts_cell
 from apply.cells.audit.iscsid import IscsidFacts
 
@@ -38,7 +36,7 @@ BOOT_FACTS = (
         other_initiators=["iqn.2001-05.com.example:old"],
     ),
     BootLunFacts(
-        groups=[LunGroup(60, NOT_ALLOWED, Uplink("eth1", ["eth2"]), ["3600a"]), LunGroup(UNLIMITED, luns=["3600b"])],
+        groups=[LunGroup(60, NOT_ALLOWED, ["3600a"]), LunGroup(UNLIMITED, luns=["3600b"])],
         guest_groups=[GuestGroup("vg", ["vg-root"], ["data"], ["3600a"])],
     ),
 )
@@ -48,17 +46,13 @@ BOOT_SAMPLES: dict[str, Facts] = {
     "more-boot": BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.LEADING, targets=["iqn.2001-05.com.example:a"])]),
     "more-boot-luns": BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
     "no-device": BootFacts(logins=[Logins("10.0.1.10:3260", "if1", Login.NO_DEVICE, targets=["iqn.2001-05.com.example:a"])]),
-    "unused-interface": BootLunFacts(groups=[LunGroup(60, uplink=Uplink("eth1", unused=["eth2"]), luns=["3600a"])]),
+    "unused-interface": BootLunFacts(groups=[LunGroup(60, luns=["3600a"])]),
     "session-users": BootFacts(
         logins=[
             Logins("10.0.1.10:3260", "default", Login.MANUAL, targets=["iqn.2001-05.com.example:a"], owner=PROXMOX, in_fstab=True),
             Logins("10.0.1.10:3260", "default", Login.MANUAL, targets=["iqn.2001-05.com.example:b"], guests=["VM 100"]),
         ],
         guests_unknown="",
-    ),
-    "boot-network": BootNetworkFacts(
-        [SourceAddress("10.0.1.11", 2, "eth1", "/etc/network/interfaces"), SourceAddress("10.0.2.11", 1, unknown="no file")],
-        Service("networking.service", Start.ENABLED),
     ),
     "boot-claims": DiskClaimFacts(["3600a", "3600b", "3600c"], ["3600a"], ["3600b"], ["3600c"], strict=False),
     "initramfs": InitramfsFacts(True, ["initramfs-stale: /boot/initrd.img-6.1 contains an outdated allow-list (wwids)"]),

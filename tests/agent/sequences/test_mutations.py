@@ -47,7 +47,6 @@ def flapping_reads_healthy(patch: Patch) -> None:
         return msgspec.structs.replace(with_history(cell, history), state=cell.state)
 
     patch.setattr(apply.health.holddown, "with_history", mutant)
-    patch.setattr(agent.cluster.diagnosis.rows.maps, "_is_up_but_flapping", lambda _: False)
 
 
 def errors_wait_for_the_gathering_time(patch: Patch) -> None:

@@ -110,7 +110,7 @@ def test_an_unreadable_page_or_a_missing_report_is_a_gap() -> None:
     assert not maps.complete and maps.cells[lun(0).id].state == "unknown"
 
 
-def test_the_released_format_is_read_and_warns_older_agents() -> None:
+def test_the_released_format_is_read() -> None:
     entries = decode_stream((GOLDEN / "stream.row").read_bytes(), 0).entries
     maps, plain = MapReader().read(entries), msgspec.json.decode((GOLDEN / "plain.json").read_bytes(), type=list[Cell])
     assert maps.complete and len(maps.cells) == len(plain)

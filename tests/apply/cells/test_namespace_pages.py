@@ -1,9 +1,6 @@
 """A subsystem with many namespaces is published in several cells, and read as one."""
 
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
@@ -16,7 +13,6 @@ from agent.host.storage.namespace_users import with_namespace_users
 from apply.cells.guests import Guest, Guests
 from apply.cells.namespace_pages import SubsystemReader, with_pages
 from apply.cells.nvme_subsystem import NamespaceUsers
-from scripts.revisions import extract_revision
 from store.health.cells import NVME_SUBSYSTEM, Cell, pack
 from store.health.streams import Truncation, truncate_cell
 from store.limits import limit
@@ -46,7 +42,7 @@ def joined(cells):
 def test_a_peer_reads_what_the_node_has_found(count):
     whole = whole_cell(count, HALF)
     cells = with_pages([whole])
-    assert (len(cells) == 1) == (count <= 64), "a further kind of cell would take the yes from older versions"
+    assert (len(cells) == 1) == (count <= 64)
     assert all(len(msgspec.msgpack.encode(cell)) <= limit("cell_bytes") for cell in cells)
     assert joined(cells).detail == json.loads(json.dumps(whole.detail))
     patterns, is_complete = subsystem_patterns(joined(cells))
@@ -90,28 +86,3 @@ def test_the_golden_cells_are_readable():
     file = Path(__file__).parents[2] / "data/golden/namespace_pages-1/subsystem.cells"
     namespaces = received(msgspec.msgpack.decode(file.read_bytes(), type=list[Cell])).namespaces("n1")
     assert len(namespaces) == 66 and namespaces["eui.66"].detail["used_by"] == ["pv:vg"]
-
-
-OLD_READER = """
-import json, sys, msgspec
-from agent.cluster.san.patterns import subsystem_patterns
-from agent.cluster.view.reported_cells import GivenCells
-from store.health.cells import Cell, pack
-view = GivenCells({"n1": [pack(cell) for cell in msgspec.json.decode(sys.stdin.read(), type=list[Cell])]})
-[cell] = view.cells_of("n1", "nvme.subsystem").values()
-patterns, is_complete = subsystem_patterns(cell)
-worst = view.namespaces("n1")["eui.200"]
-states = sorted(path.state.name for path in patterns["eui.200"].paths)
-print(json.dumps([len(patterns), is_complete, cell.detail["namespace_count"], worst.state, states, bool(worst.detail["used_by"])]))
-"""
-
-
-@pytest.mark.slow
-def test_a_released_version_reads_the_worst_namespaces_and_knows_that_there_are_more(tmp_path):
-    try:
-        extract_revision("70db8ba6", tmp_path / "old", compiled=False)
-    except OSError as error:
-        pytest.skip(str(error))
-    cells, environment = msgspec.json.encode(with_pages([whole_cell(200, HALF)])), {**os.environ, "PYTHONPATH": str(tmp_path / "old")}
-    done = subprocess.run([sys.executable, "-c", OLD_READER], input=cells, cwd=tmp_path, env=environment, capture_output=True, check=True)
-    assert json.loads(done.stdout) == [64, False, 200, "degraded", ["FAILED", "WORKING"], True]

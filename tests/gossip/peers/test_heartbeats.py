@@ -326,20 +326,18 @@ def test_frequent_health_changes_replace_heartbeats(parts: Make) -> None:
     assert p.state.health.own.stream.head.beat == 6
 
 
-@pytest.mark.parametrize("older", [False, True])
-def test_with_an_older_node_heartbeats_are_relayed_and_timeouts_are_not_shortened(parts: Make, older: bool) -> None:
+def test_a_small_cluster_relays_no_heartbeats_and_has_a_short_timeout(parts: Make) -> None:
     names = [f"n{number}" for number in range(2, 12)]
     p = parts(*names)
-    peers = [p.open(name) for name in names]
-    if older:
-        peers[-1].hello = msgspec.structs.replace(peers[-1].hello, features=())
+    for name in names:
+        p.open(name)
     p.heartbeats.queue_forward("n1", "")
-    assert p.heartbeats.forwarding is older
+    assert not p.heartbeats.forwarding
     for _ in range(50):
         for name in names[1:]:
             p.heartbeats.record_alive(name, p.now, direct=True)
         pass_time(p, 100, step=100)
-    assert p.heartbeats.failure_detector.status("n2") is (PeerStatus.SUSPECT if older else PeerStatus.OFFLINE)
+    assert p.heartbeats.failure_detector.status("n2") is PeerStatus.OFFLINE
 
 
 @pytest.mark.parametrize("ticks_first", [False, True])

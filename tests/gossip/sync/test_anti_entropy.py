@@ -461,12 +461,3 @@ def test_newer_heartbeats_are_requested_only_when_they_matter(parts: Make, age: 
     newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)
     answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
     assert bool(p.sent(Digest)) is asked
-
-
-def test_recent_heartbeats_are_requested_when_an_older_node_is_present(parts: Make) -> None:
-    p, peer = with_health(parts)
-    p.state.clocks.record_clock(peer.actor, p.state.clocks.own)
-    peer.hello = msgspec.structs.replace(peer.hello, features=())
-    newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)
-    answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
-    assert p.sent(Digest)

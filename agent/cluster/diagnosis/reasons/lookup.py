@@ -14,7 +14,7 @@ from apply.cells.path_reasons import MAX_CONNECTIONS, MAX_ENTRIES, MAX_LISTED_LU
 from apply.host.identity.transports import is_nvme, may_be_given_up
 
 UNKNOWN = DownPaths()
-"""The entry of paths whose node is older, has not read the evidence yet, or has found none."""
+"""The entry of paths whose node has not read the evidence yet, or has found none."""
 
 
 class ExplainedPaths(NamedTuple):

@@ -26,10 +26,7 @@ _GROWN_WITHOUT_PATHS = (
 
 
 def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
-    """Yield a LUN's findings, split by node where the step depends on what keeps a path out of the map.
-
-    An older node does not report that, and keeps the general hint.
-    """
+    """Yield a LUN's findings, split by node where the step depends on what keeps a path out of the map."""
     left_out = next((problem for problem in findings if problem.code == PATH_LEFT_OUT), None)
     if left_out is None:
         yield from findings

@@ -142,8 +142,6 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
         _degrade(cells, sizes.behind, SIZES_DIFFER)
     _degrade(cells, fewer_paths_than_peers(reported, expectation, excluded), FEWER_THAN_PEERS)
     _degrade(cells, _read_only_nodes(counted, cells), MAP_READ_ONLY)
-    # Older versions report a flapping map as healthy while its paths are up.
-    _degrade(cells, [node for node, cell in cells.items() if _is_up_but_flapping(cell)], FLAPPING)
 
     # Derive the findings from the cells, and fit their texts to this LUN.
     findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
@@ -300,10 +298,6 @@ def _is_undecided(detail: MapDetail | None) -> bool:
 
 def _has_failure(cell: EffectiveCell) -> bool:
     return cell.state not in (CellState.DEGRADED, CellState.HEALTHY) or not _FAILED_PATH_CODES.isdisjoint(cell.reasons)
-
-
-def _is_up_but_flapping(cell: EffectiveCell) -> bool:
-    return cell.state is CellState.HEALTHY and FLAPPING in cell.reasons
 
 
 def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:

@@ -57,7 +57,7 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
     nodes_by_text: dict[tuple[str, Hint], list[str]] = {}
     for node in problem.nodes:
         group, code = groups.get(node, VolumeGroupDetail()), problem.code
-        if code in (VG_MISSING, VG_ELSEWHERE) and present_on:  # older versions cannot report VG_ELSEWHERE themselves
+        if code in (VG_MISSING, VG_ELSEWHERE) and present_on:  # the node may not have the others' reports yet
             group, code = msgspec.structs.replace(group, elsewhere=present_on), VG_ELSEWHERE
         text, hint = describe_vg_problem(code, name, group)
         title = f"volume group {group.vg}: " if group.vg else ""

@@ -26,7 +26,7 @@ def reports_san_lun(cells: ReportedCells, node: str) -> bool:
 
 
 def gaps_without_luns(cells: ReportedCells, node: str, *, has_agent: bool = True) -> list[PortGap]:
-    """Return the first gap of each port of a node that sees no SAN LUN. Any other node has none, and neither has an older version."""
+    """Return the first gap of each port of a node that sees no SAN LUN. Any other node has none."""
     facts, error = read_facts(cells.cell(node, AUDIT_FACTS, ConnectionFacts.SUBJECT), ConnectionFacts)
     if facts is None or error or facts.reach is UNSET or reports_san_lun(cells, node):
         return []

@@ -3,7 +3,7 @@
 Four reports of a node describe such LUNs. They are read in this order, and a later one replaces what an earlier one says of a LUN:
 
 1. The health poll lists the visible LUNs with their devices, and the configured LUNs whose map is missing with their number of paths.
-2. The audit's facts on failover list the unmapped LUNs that have several paths. Older versions report nothing more.
+2. The audit's facts on failover list the unmapped LUNs that have several paths.
 3. The examination, which runs less often than the poll, says what prevents each map and who uses the paths.
 4. The scan for users runs more often than the examination, and adds the users that the examination has not seen yet.
 

@@ -4,8 +4,8 @@ An acceptance covers the nodes and LUNs that the warning had, so the same fault 
 another object, such as an interface, also covers later LUNs. An accepted weakness warns again if something breaks.
 `agent.features.audit.repairs` ends the acceptance of something broken when it is repaired.
 
-An acceptance also covers only the kinds of fault that the admin saw. They are no part of the ID, because older versions must find the
-same IDs. Several kinds on one object therefore share one stored value, and older versions apply it to every kind.
+An acceptance also covers only the kinds of fault that the admin saw. They are no part of the ID, because stored acceptances keep
+their IDs. Several kinds on one object therefore share one stored value.
 """
 
 from collections import defaultdict

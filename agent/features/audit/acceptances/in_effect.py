@@ -39,7 +39,7 @@ def reported_repairs(view: ClusterView) -> set[Repair]:
 
 
 def repair_facts(view: ClusterView, node: str) -> RepairFacts | None:
-    """Return a node's report, or None if it has just started or runs an older version."""
+    """Return a node's report, or None if it has just started."""
     return read_facts(view.cell(node, AUDIT_FACTS, RepairFacts.SUBJECT), RepairFacts).facts
 
 

@@ -17,7 +17,7 @@ _MAX_TARGET_CHARS = 300
 
 
 def acceptance_key(node: str, mount: CurrentMount) -> str:
-    """Return the key that stores the acceptance for a mount. Older agents report no `instance`."""
+    """Return the key that stores the acceptance for a mount."""
     return ACCEPTED_PREFIX + identify(MOUNT_OUTDATED, [node, mount.instance or mount.token])
 
 

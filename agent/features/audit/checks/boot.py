@@ -87,10 +87,6 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
 def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
     first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
     for node, facts in evidence.facts(SharedGroupFacts).items():
-        if facts.examined is None and not facts.groups:
-            yield NotChecked(
-                node, "the node runs an older version of Pathmesh, which does not report whether it has shared groups", settle=steps.UPGRADE
-            )
         yield from examined(node, max(facts.examined or 0, sum(not group.unknown for group in facts.groups)))
         for group in facts.groups:
             if group.unknown:

@@ -21,7 +21,6 @@ from store.codes.advice import text_of
 from store.shell import shell_command
 
 _NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
-_OLDER_VERSION = "the node runs an older version of Pathmesh, which does not report who needs each session at boot"
 _SHOW_ISCSI = f"{steps.AS_ROOT}. If open-iscsi runs in a container, check that its platform logs in at boot"
 _OWNERS = {PROXMOX: "Proxmox VE", LIBVIRT: "libvirt"}
 
@@ -94,9 +93,7 @@ class _NodeLogins:
         if logins.state is Login.AUTOMATIC and facts.login_service.start is Start.ENABLED:
             return
         if logins.state is Login.MANAGED:
-            if facts.guests_unknown is None:
-                yield NotChecked(node, _OLDER_VERSION, settle=steps.UPGRADE)
-            elif facts.fstab_unknown and logins.owner != FIRMWARE:
+            if facts.fstab_unknown and logins.owner != FIRMWARE:
                 yield NotChecked(node, facts.fstab_unknown)
             elif logins.guests:
                 yield _late_for_guests(node, logins, target, facts)
@@ -137,10 +134,8 @@ class _NodeLogins:
             return Warn(
                 node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start", faults="agent-is-late"
             )
-        if facts.guests_unknown != "":
-            return (
-                NotChecked(node, facts.guests_unknown) if facts.guests_unknown else NotChecked(node, _OLDER_VERSION, settle=steps.UPGRADE)
-            )
+        if facts.guests_unknown:
+            return NotChecked(node, facts.guests_unknown)
         return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}")
 
     def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:

@@ -53,7 +53,7 @@ def _check_guest(node: str, guest: AutostartGuest, namesakes: Sequence[_Copy], u
         text = f"the boot starts VM {guest.name}, which {doubtful[0]} has too, and one of its disks cannot be compared because it is absent"
         yield Warn(node, text, _CHECK_DISKS, luns, guest.name, reboot=Effect.DOUBTS, faults="absent-disk")
     elif peers := [peer for peer, of_peer in unknown_peers.items() if peer != node and not of_peer.isdisjoint(luns)]:
-        step = f"If {peers[0]} runs an older version of Pathmesh, upgrade it. Otherwise check that it neither runs nor starts these guests"
+        step = f"Check that {peers[0]} neither runs nor starts these guests"
         yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report all of its guests", luns, settle=step)
 
 

@@ -24,10 +24,7 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
     incomplete = [node for node, report in reports.items() if report is not None and report.unknown]
     luns_of = {node: evidence.cells.lun_ids(node) for node in (*silent, *incomplete)}
     for node, facts in evidence.facts(MountFacts).items():
-        if facts.exclusive is None:
-            yield NotChecked(node, "the node runs an older version of Pathmesh", settle=steps.UPGRADE)
-            continue
-        entries = [mount for mount in facts.exclusive if mount.at_boot]
+        entries = [mount for mount in facts.exclusive or () if mount.at_boot]
         for entry in entries:
             if peers := sorted({peer for peer, mount in by_uuid[entry.uuid] if peer != node and _conflict(entry, mount)}):
                 problem = (

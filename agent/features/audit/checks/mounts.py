@@ -18,7 +18,6 @@ from apply.cells.audit.mounts import (
     INITRAMFS,
     KERNEL_NAME,
     MISSING,
-    NATIVE_NVME,
     NO_NETDEV,
     NOT_OPENED,
     ON_ACCESS,
@@ -59,7 +58,6 @@ _SOURCE_FAULTS = {
     NOT_OPENED: "needs an encrypted volume that has no line in /etc/crypttab",
 }
 _SETTLED_BY_ADMIN = {
-    NATIVE_NVME: ("native-nvme", "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network"),
     ABSENT_SOURCE: ("absent-source", "Restore the source or correct the entry, unless the source is no LUN"),
     ON_ACCESS: ("on-access", "Check that the first access sets the source up"),
     INITRAMFS: ("early-login", "Add `_netdev` to the entry, unless the initramfs logs in to its target"),

@@ -7,12 +7,12 @@ from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.copy_warning import copy_warning
 from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.facts import NOT_REPORTED
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, OUTAGE_MARK, STARTING, MissingMount, NeededLunFacts, ReturnFacts
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code, Effect
 from store.shell import shell_command
 
-OLDER_VERSION = "the node runs an older version of Pathmesh"
 _EMPTY_DIRECTORY = "Programs may have written into the empty directory, and a mount hides those files, so stop them and move the files"
 _OBSTACLES = {
     HAS_COPY: "Do not mount it yet, because another LUN has a copy of its data",
@@ -24,12 +24,11 @@ _OTHER_OBSTACLE = "Do not mount it yet, because its source may now be another de
 def _reports(evidence: AuditEvidence, count: Callable[[ReturnFacts], int]) -> Iterator[Result]:
     """Yield the number of objects that each node has examined, and the reason if it may have further ones."""
     for node, facts in evidence.facts(NeededLunFacts).items():
-        if facts.returned is None:
-            yield NotChecked(node, OLDER_VERSION, settle=steps.UPGRADE)
-        elif facts.returned.unknown:
-            yield NotChecked(node, facts.returned.unknown)
-        if facts.returned is not None and count(facts.returned):
-            yield Examined(node, count(facts.returned))
+        returned = facts.returned or ReturnFacts(unknown=NOT_REPORTED)
+        if returned.unknown:
+            yield NotChecked(node, returned.unknown)
+        if count(returned):
+            yield Examined(node, count(returned))
 
 
 def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:

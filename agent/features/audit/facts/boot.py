@@ -23,7 +23,6 @@ from apply.cells.audit.boot import (
     Service,
     SharedGroupFacts,
     Start,
-    Uplink,
 )
 from apply.files.allow_list_file import WwidsError
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
@@ -52,7 +51,6 @@ from store.threads import run_in_thread
 
 GUEST_SCAN_SECONDS = 3600
 """How often all processes and guest configurations are scanned while the active volumes stay the same."""
-_UPLINK_FOR_OLDER_VERSIONS = Uplink(unknown="the node runs a newer version of Pathmesh, so run the audit there")
 
 
 class _HypervisorUsers(NamedTuple):
@@ -212,8 +210,7 @@ class BootLunReader:
         for wwid, mpath in sorted(snapshot.maps.items()):
             disks = [path.dev for _, path in mpath.paths()]
             is_iscsi = sessions.are_iscsi(disks)
-            uplink = _UPLINK_FOR_OLDER_VERSIONS if is_iscsi else None
-            group = LunGroup(seconds[wwid], obstacles.get(wwid, ""), uplink, only_iscsi=is_iscsi, spare_sources=sessions.sources(disks))
+            group = LunGroup(seconds[wwid], obstacles.get(wwid, ""), only_iscsi=is_iscsi, spare_sources=sessions.sources(disks))
             luns[group].append(sanitize(wwid))
         groups = [replace(group, luns=wwids) for group, wwids in luns.items()]
         return BootLunFacts(groups, obstacles_unknown=sanitize(unknown), platform=volume_platform(self._root), defers_to_ports=True)

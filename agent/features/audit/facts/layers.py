@@ -24,7 +24,6 @@ from agent.features.audit.layers.mounts import Mounts
 from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
-from agent.features.audit.layers.older_network import boot_network_facts
 from agent.features.audit.layers.swap import SwapAreas
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
@@ -32,7 +31,6 @@ from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import AuditHost, Source, root_of
 from agent.host.storage.lvm_cache import may_block_io
 from apply.cells.audit.boot import BootFacts
-from apply.cells.audit.boot_network import BootNetworkFacts
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Kind, LayerFacts, Verdict
 from apply.cells.audit.mounts import MountFacts, NeededGroupFacts
@@ -109,14 +107,11 @@ class LayerReader:
         self._facts_of = host.facts_of
         self._sessions: list[tuple[int, str]] | None = None
         """The number and the target of each session at the last reading."""
-        self.for_older_agents = BootNetworkFacts()
-        """The part of the last facts that agents without layers read."""
 
     async def read(self, requested: bool) -> LayerFacts:
         """Return the current facts."""
         self._tools.begin(requested=requested)
         if not shows_mounts(self._host):
-            self.for_older_agents = BootNetworkFacts()
             return LayerFacts()
         logins = await self._facts_of(BootFacts, fresh=requested)  # before the scan, while a request is still reading them
         scan = await run_in_thread(self._scan)
@@ -124,10 +119,8 @@ class LayerReader:
         if not requested and earlier not in (None, self._sessions):
             logins = await self._facts_of(BootFacts, fresh=True)
         if not scan.has_storage:
-            self.for_older_agents = BootNetworkFacts()
             return LayerFacts()
         answers = await self._ask(scan, BootFacts() if scan.is_simulated else logins)
-        self.for_older_agents = boot_network_facts(answers.network.get(session.number, ()) for session in scan.sessions)
         lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
         return await run_in_thread(partial(_walk, scan, answers, lvm, is_local=self._host.is_local))
 
@@ -286,4 +279,4 @@ def _judge_simulated(layer: Layer) -> Verdict | None:
     return layer.verdict if layer.kind is Kind.MAP else _SIMULATED
 
 
-SOURCES: tuple[Source, ...] = (Source(LayerFacts, LayerReader, former=attrgetter("for_older_agents")),)
+SOURCES: tuple[Source, ...] = (Source(LayerFacts, LayerReader),)

@@ -125,7 +125,7 @@ def is_name_of_content(device: str) -> bool:
 def _with_rivals(entries: Iterable[MountEntry], lines: Iterable[BootEntry]) -> list[MountEntry]:
     """Return the entries, with the sources of all lines for each faulty one whose mount point has several lines in fstab.
 
-    Such an entry gets no `stable_source`, because the mounted device may be that of the outdated line. Older agents then offer no command.
+    Such an entry gets no `stable_source`, because the mounted device may be that of the outdated line.
     """
     sources = defaultdict(list)
     for line in lines:

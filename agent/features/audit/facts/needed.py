@@ -203,10 +203,6 @@ class NeededLunReader:
         for node in set(cells.node_names()) - {self._host.node}:
             if (cell := cells.cell(node, AUDIT_FACTS, NeededLunFacts.SUBJECT)) is not None:
                 mounts.update((read_facts(cell, NeededLunFacts).facts or NeededLunFacts()).mounted)
-                continue
-            # An older version does not report the mounts on logical volumes, so any use may be the moved mount.
-            for situation, wwids in cells.maps(node).groups.items():
-                mounts.update((wwid, "") for wwid in wwids if situation.fields.in_use)
         return mounts
 
     def _scan(self, boot: str, retired: Collection[str], mounted_elsewhere: Collection[tuple[str, str]]) -> _HostState:

@@ -21,7 +21,6 @@ from typing import NamedTuple
 from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable, with_objection
 from agent.features.audit.layers.network_verdicts import OTHER_PREFIX, NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
-from agent.features.audit.layers.older_network import InterfaceLayer
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.host.kernel.iscsi import Connection
@@ -173,9 +172,7 @@ class _Reading:
                 below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service, may_fail_in_part=True))
             if link.kind == OPEN_VSWITCH:
                 below += [self._boot.service(unit) for unit in _OPEN_VSWITCH_UNITS if self._boot.units.exists(unit)]
-            self._layers[Kind.INTERFACE, name] = InterfaceLayer(
-                Kind.INTERFACE, name, verdict, below, service=service, unmarked_in=managers.unmarked_in(name)
-            )
+            self._layers[Kind.INTERFACE, name] = Layer(Kind.INTERFACE, name, verdict, below)
         return self._layers[Kind.INTERFACE, name]
 
 

@@ -63,11 +63,6 @@ class NetworkManagers:
             return claim.service
         return next((plan.service for plan in self.incomplete if files_about(name, plan)), None)
 
-    def unmarked_in(self, name: str) -> str:
-        """Return the file that defines a link without starting it, if there is one."""
-        claim = self.claim(name)
-        return claim.link.unmarked_in if claim else ""
-
     def is_attached(self, lower: str, upper: str) -> bool:
         """Return whether a link needs a verdict of its own. That on `upper` already reports a port which its manager omits."""
         claim = self.claim(upper)

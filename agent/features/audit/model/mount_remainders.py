@@ -5,8 +5,8 @@
     overwritten         the rival ends, a remount, or a restart of the agent      overwritten
     overwritten         the kernel releases the file system, or the host boots    (none)
 
-Either node's proof is enough. The node that unmounts first keeps its proof in `ended`, because the other may not have seen it yet, or
-may run an older version. A node copies each proof to its mount's `co_writers`, which outlast the tokens.
+Either node's proof is enough. The node that unmounts first keeps its proof in `ended`, because the other may not have seen it yet.
+A node copies each proof to its mount's `co_writers`, which outlast the tokens.
 """
 
 from collections import defaultdict

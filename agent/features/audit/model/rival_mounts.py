@@ -10,7 +10,7 @@ of these states for each pair of an own mount and another node's mount of the sa
                  a reading that begins after that finds the own mount unchanged
     any          a reading finds the own mount unmounted or remounted               (none)
     any          the other's report lacks its mount, or the other is no member      (none)
-    any          the other is offline, has just started, or runs an older version   the same
+    any          the other is offline, or has just started                          the same
 
 A confirmation shows that the own mount ended after the other began. Two of them show that the mounts overlapped, so `proven` is a
 problem. A mount is named by a token that the next mount of the volume does not get, so no confirmation outlives its mount.

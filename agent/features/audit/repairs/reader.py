@@ -2,7 +2,7 @@
 
 1. The node that has seen a repair stores it, and then reports it. That needs neither a role nor a feature level.
 2. A few peers store and report a copy, so that the repair survives a restore of the node from an older backup.
-3. When an acceptance has ended on all of its nodes, one node deletes it. That also ends it for older versions, which read no repairs.
+3. When an acceptance has ended on all of its nodes, one node deletes it.
 """
 
 import math

@@ -128,7 +128,7 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
     answer["paths_down"] = sorted(paths_down)
     undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
     undecided.difference_update(evidence.skipped)  # their one reason covers all checks, and the report shows it once
-    # An older command line shows only the first reason, and a local audit does not wait for the checks that need a cluster.
+    # A local audit does not wait for the checks that need a cluster, so their reason comes last.
     reasons = sorted(dict.fromkeys(_failover_doubts(outcomes, undecided)), key=lambda reason: reason == NEEDS_CLUSTER)
     answer["reasons"] = [evidence.label_ports(reason) for reason in reasons[:MAX_REASONS]]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]

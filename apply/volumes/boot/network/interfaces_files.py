@@ -141,7 +141,7 @@ def add_unstarted(host: NetworkHost, plan: Plan) -> None:
         problem = f"{source} defines {name}, but nothing brings it up at boot"
         has_auto_line = _is_listed(plan.files, "auto", name)
         cure = _ignored_auto_cure(host.root) if has_auto_line else auto_cure(name, source)
-        plan.links[name] = PlannedLink(obstacle=Obstacle("not-started", problem, cure), unmarked_in=source)
+        plan.links[name] = PlannedLink(obstacle=Obstacle("not-started", problem, cure))
 
 
 def _is_listed(files: Iterable[Path], keyword: str, interface: str) -> bool:

@@ -102,8 +102,6 @@ class PlannedLink:
     """The unit that starts this link, if it is not the manager's."""
     obstacle: Obstacle | None = None
     """Why the link is defined, but would not start."""
-    unmarked_in: str = ""
-    """The file of the link's stanza, if the obstacle is that no `auto` line starts it."""
     doubt: str = ""
     """Something that the tool does not evaluate, and that may keep the link from working."""
     may_add: str = ""

@@ -113,13 +113,6 @@ def test_receiving_a_snapshot_is_progress(observer):
     assert not observer.run(60) and observer.run(10)
 
 
-@pytest.mark.parametrize(("needs_snapshot", "further_seconds"), [(False, 0), (True, 540)])
-def test_an_older_agent_gets_the_time_for_a_snapshot(observer, needs_snapshot, further_seconds):
-    observer.peer_activity = ""
-    observer.replica.needs_snapshot = lambda _: needs_snapshot
-    assert not observer.run(further_seconds) and observer.run(10)
-
-
 def test_a_former_member_blames_no_peer(observer):
     observer.member.active = False
     assert not observer.run(100)

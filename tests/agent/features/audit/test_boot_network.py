@@ -1,36 +1,20 @@
-"""The check of the sessions' interfaces reports the layers of a node, or else the facts of an older agent."""
+"""The check of the sessions' interfaces reports the layers of a node."""
 
-import pytest
+from pathlib import Path
+
+import msgspec
 
 from agent.features.audit.checks.boot_network import CHECKS
 from agent.features.audit.checks.core.results import own_results
 from agent.features.audit.model.check import Examined, NotChecked, Warn
-from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, LayerFacts, LayerGroup, Verdict
+from store.health.cells import Cell
 from tests.agent.features.audit.evidence import evidence_of
-
-FILE = "/etc/network/interfaces"
 
 
 def results(*facts):
     return own_results(CHECKS[0], evidence_of(n1=list(facts)))
-
-
-@pytest.mark.parametrize(
-    ("source", "start", "kinds", "keys"),
-    [
-        (SourceAddress("10.0.1.11", 2, "eth1", FILE, starts=True), Start.ENABLED, [Examined], []),
-        (SourceAddress("10.0.1.11", 2, "eth1", FILE), Start.ENABLED, [Examined, Warn], ["eth1"]),
-        (SourceAddress("10.0.1.11", 2, "eth1", FILE, starts=True), Start.DISABLED, [Examined, Warn], ["networking.service"]),
-        (SourceAddress("10.0.1.11", 2, unknown="no file"), Start.UNKNOWN, [NotChecked], []),
-    ],
-)
-def test_the_facts_of_an_older_agent(source, start, kinds, keys):
-    found = results(BootNetworkFacts([source], Service("networking.service", start)))
-    assert list(map(type, found)) == kinds
-    assert [result.key for result in found if isinstance(result, Warn)] == keys
 
 
 def test_a_layer_has_the_key_under_which_its_warning_was_accepted_before():
@@ -43,3 +27,8 @@ def test_a_layer_has_the_key_under_which_its_warning_was_accepted_before():
 def test_a_node_without_facts_is_not_checked():
     assert list(map(type, results())) == [NotChecked]
     assert results(facts_cell(LayerFacts.SUBJECT, None, "the reader hangs")) == [NotChecked("n1", "the reader hangs")]
+
+
+def test_the_stored_facts_from_before_layers_open_and_give_no_pass():
+    file = Path(__file__).parents[3] / "data/golden/audit_boot-1/boot-network.cell"
+    assert list(map(type, results(msgspec.msgpack.decode(file.read_bytes(), type=Cell)))) == [NotChecked]

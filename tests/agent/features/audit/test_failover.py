@@ -191,11 +191,10 @@ def test_a_dead_or_unread_lun_does_not_pass(tmp_path, cell):
     assert [host.verdict(code) for code in (SLOW, TIMES, SIZES, SETTINGS)] == [{NotChecked}] * 4
 
 
-def test_an_older_node_is_not_checked_but_keeps_its_queueing_time(tmp_path):
+def test_a_node_without_these_facts_is_not_checked(tmp_path):
     evidence = evidence_of(n1=Host(tmp_path).reports()[:-1])
     outcomes = {code: run_check(BY_CODE[code], evidence, Acceptances({})) for code in (SLOW, TIMES, SIZES, SETTINGS)}
     assert all(outcome.not_checked and not outcome.warnings for outcome in outcomes.values())
-    assert list(outcomes[TIMES].notes) == ["I/O is queued for 60 s after the last path has failed"]
 
 
 @pytest.mark.parametrize(("size", "verdict"), [(1280, {Examined}), (4096, {Examined}), (512, {Warn, Examined}), ("", {NotChecked})])

@@ -1,4 +1,4 @@
-"""An acceptance covers the kinds of fault that the admin saw, also if an older version has stored or reported them."""
+"""An acceptance covers the kinds of fault that the admin saw, also if an older version has stored it."""
 
 import json
 from pathlib import Path
@@ -86,23 +86,15 @@ def test_a_second_kind_has_the_same_id_and_keeps_the_first(is_released):
     assert value["reason"] == "planned; a script" and all(item.evidence in value["message"] for item in (OTHER_PREFIX, NO_ADDRESS))
 
 
-@pytest.mark.parametrize("older_node", ["never", "before", "after", "always"])
-@pytest.mark.parametrize("older_author", [False, True])
-def test_mixed_versions_agree_on_the_kind(older_author, older_node):
-    """The node reports no token before or after the acceptance, and the agent that stores the acceptance may know none."""
-
-    def reported(verdict, when):
-        return replace(verdict, faults="") if older_node in (when, "always") else verdict
-
-    stored = accepting(verdict=reported(OTHER_PREFIX, "before"))
-    stored = as_released(stored) if older_author else stored
-    assert [status(verdict=reported(item, "after"), stored=stored) for item in (OTHER_PREFIX, NO_ADDRESS)] == ["accepted", "warning"]
-
-
 @pytest.mark.parametrize("evidence", ["a wording that no table has", f"{OTHER_PREFIX.evidence}, and {'x' * 400}"], ids=["unknown", "cut"])
 def test_a_released_acceptance_whose_kind_is_unknown_stays_valid(evidence):
     stored = as_released(accepting(verdict=replace(OTHER_PREFIX, evidence=evidence)))
     assert status(verdict=NO_ADDRESS, stored=stored) == "accepted"
+
+
+def test_an_acceptance_without_tokens_covers_only_the_kind_of_its_message():
+    stored = as_released(accepting(verdict=OTHER_PREFIX))
+    assert [status(verdict=item, stored=stored) for item in (OTHER_PREFIX, NO_ADDRESS)] == ["accepted", "warning"]
 
 
 def test_a_fault_of_an_unknown_kind_stays_accepted_through_an_upgrade_and_a_downgrade():

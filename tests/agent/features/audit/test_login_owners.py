@@ -8,7 +8,6 @@ import pytest
 from agent.features.audit.checks.boot_logins import sessions
 from agent.features.audit.facts.boot import SOURCES
 from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
-from apply.cells.audit.boot import BootFacts, Login, Logins, Service, Start
 from apply.config.model import Storage
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.features.audit.boot_host import WANTS, BootHost, pool
@@ -132,9 +131,3 @@ async def test_an_agent_in_monitor_mode_is_no_reason(host):
 
 async def test_an_unreadable_fstab_leaves_the_hypervisors_sessions_unchecked(host):
     assert list(map(type, await results(host, "manual manual", PROXMOX | {"etc/fstab": Path("etc/fstab")}))) == [NotChecked]
-
-
-@pytest.mark.parametrize("state", [Login.MANAGED, Login.MANUAL])
-def test_an_older_node_does_not_report_who_needs_a_session(state):
-    facts = BootFacts(login_service=Service("", Start.ENABLED), logins=[Logins("10.0.1.10:3260", "default", state, targets=[TARGET])])
-    assert list(map(type, sessions(evidence_of(logging_in(), n1=[facts])))) == [NotChecked]

@@ -355,4 +355,4 @@ async def test_two_lines_for_one_place_are_both_named_and_get_no_command(host, c
     facts = await MountReader(host.audit_host()).read(True)
     [warning] = [result for result in host.run_check(code, facts) if isinstance(result, Warn)]
     assert " and ".join(line.split()[0] for line in lines) in warning.evidence and "`" not in warning.cure
-    assert not any(entry.stable_source for entry in facts.entries), "an older agent would offer to pin the mounted volume"
+    assert not any(entry.stable_source for entry in facts.entries)

@@ -183,8 +183,6 @@ def peer(where):
         ("ext4", peer("/srv"), ""),
         ("ext4", peer("/own-volume"), "error"),
         ("ocfs2", peer("/srv"), "error"),
-        ("ext4", Cell(MULTIPATH_MAP, WWID, "healthy", (), {"used_by": ["pv:vg"]}), ""),
-        ("ext4", Cell(MULTIPATH_MAP, WWID, "healthy", (), {"used_by": []}), "error"),
     ],
 )
 async def test_a_mount_that_has_moved_to_another_node_is_silent(host, kind, cell, expected):

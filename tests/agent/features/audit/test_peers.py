@@ -15,7 +15,7 @@ from agent.host.readers.subjects import REREADING
 from apply.cells.apply_outcome import BEHIND_SECONDS, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts, UsedName
-from apply.cells.audit.peers import MapSettings, PeerFacts
+from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.config.expected_nodes import ExpectedNodes
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
@@ -216,9 +216,6 @@ def test_a_lun_without_a_map_on_any_node_is_a_note(more, named):
 def test_a_dev_loss_tmo_that_is_not_set_is_not_600():
     unset, explicit = [SOUND, settings()], [SOUND, settings("defaults {\n dev_loss_tmo 600\n}\n")]
     assert results(n1=unset, n2=unset, n3=explicit) == {("map-settings-differ", "n3")}
-    for value, found in (("600", set()), ("30", {("map-settings-differ", "n3")})):
-        older = [SOUND, PeerFacts([MapSettings("ACME", "X", {"dev_loss_tmo": value})])]
-        assert results(n1=unset, n2=unset, n3=older) == found
 
 
 def named(first, second, *facts):

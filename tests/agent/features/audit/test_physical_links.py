@@ -13,7 +13,6 @@ from agent.features.audit.acceptances.covers import Acceptances, Place, acceptan
 from agent.features.audit.checks.failover.physical_links import single_interfaces, single_physical_ports
 from agent.features.audit.model.check import Examined, NotChecked, Warn
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from apply.cells.audit.boot import BootLunFacts, LunGroup, Uplink
 from apply.cells.ports import AMBIGUOUS, Cabling, HostPort, PortFacts
 from apply.health.ports import PortCollector, ports_cell
 from apply.host.port_sysfs import PortSysfs
@@ -115,33 +114,18 @@ async def test_one_address_on_a_bond_needs_two_working_links(host, paths, expect
     assert verdict(await results(host, "bond", cell=cell)) == expected
 
 
-async def test_the_warnings_are_those_of_an_older_agent_so_that_acceptances_still_apply(host):
-    def of_older_agent(uplink):
-        return warning_in(single_interfaces(evidence_of(n1=[BootLunFacts([LunGroup(uplink=uplink, luns=[WWID])])])))
-
+async def test_the_warnings_keep_their_form_so_that_stored_acceptances_still_apply(host):
     share_subnet(host, "eth1 eth2")
-    old = of_older_agent(Uplink("eth1"))
+    old = Warn("n1", "all sessions leave through eth1", luns=[WWID], key="eth1")
     assert warning_in(await results(host, routes="eth1 eth1")) == old
     accepted = Acceptances({ACCEPTED_PREFIX + "1": acceptance_value(SINGLE_INTERFACE, old, [Place(("n1",), (WWID,))], "lab")})
     assert [acceptance for _, acceptance in accepted.split(SINGLE_INTERFACE, warning_in(await results(host)))] == [None]
 
     share_subnet(host, "")
     host.change({f"sys/class/net/{name}": text for name, text in (BOND | {"eth2/operstate": "down"}).items()})
-    assert warning_in(await results(host, "bond bond")) == of_older_agent(Uplink("eth1", ["eth2"]))
-
-
-@pytest.mark.parametrize(
-    ("uplink", "expected"), [(None, "passed"), (Uplink("eth1"), "warning"), (Uplink(unknown="no route"), "not checked")]
-)
-def test_an_older_agent_decides_for_itself(uplink, expected):
-    facts = BootLunFacts([LunGroup(uplink=uplink, luns=[WWID], only_iscsi=True)])
-    assert verdict(single_interfaces(evidence_of(n1=[DAEMON, facts, lun(*PATHS, wwid=WWID)]))) == expected
-
-
-async def test_an_older_agent_does_not_pass_the_luns_of_this_version(host):
-    [facts] = [facts for facts in await host.facts() if isinstance(facts, BootLunFacts)]
-    as_read_there = msgspec.structs.replace(facts, defers_to_ports=False)
-    assert verdict(single_interfaces(evidence_of(n1=[as_read_there]))) == "not checked"
+    assert warning_in(await results(host, "bond bond")) == Warn(
+        "n1", "all sessions leave through eth1, because there is no link on eth2", "Restore the link of eth2", [WWID], "eth1"
+    )
 
 
 async def test_maps_that_the_node_does_not_report_are_not_checked(host):

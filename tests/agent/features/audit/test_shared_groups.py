@@ -97,10 +97,9 @@ async def test_the_list_in_lvm_conf_counts(host, volume_list, warnings):
     assert len(await host.results()) == warnings
 
 
-async def test_only_a_node_that_counts_its_groups_can_have_none(host):
+async def test_a_node_without_shared_groups_has_no_result(host):
     host.storage_cfg.write_text("")
     assert list(CHECK.run(evidence_of(n1=[await host.facts()]))) == []
-    assert [type(result) for result in CHECK.run(evidence_of(older=[SharedGroupFacts()]))] == [NotChecked]
 
 
 async def test_all_nodes_share_one_locked_command_that_only_the_audit_shows(host):

@@ -7,8 +7,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from msgspec import UNSET
-from msgspec.structs import replace
 
 from agent.host.health.poll_requests import PollRequests
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges, Purpose
@@ -31,12 +29,12 @@ class Peer:
         self.scans[purpose] = asyncio.Future()
         await self.scans[purpose]
 
-    async def ask(self, *purposes: Purpose, is_older: bool = False) -> int:
+    async def ask(self, *purposes: Purpose) -> int:
         for purpose in purposes:
             self.asker.new(purpose)
         report = Cell(*LINK_AGES_CELL, "healthy", (), self.asker.added_to(LinkAges()).to_plain())
         ages = msgspec.msgpack.decode(msgspec.msgpack.encode(report), type=Cell).read(LinkAges)
-        self.requests.receive("n1", replace(ages, requests=UNSET) if is_older else ages, ["n1"])
+        self.requests.receive("n1", ages, ["n1"])
         await run_tasks()
         return self.asker.last
 
@@ -93,14 +91,6 @@ async def test_a_stop_and_a_second_client_neither_delay_nor_answer_each_other(ot
         assert (peer.answer(first), peer.answer(second)) == (later, 0)
         await peer.end(second)
         assert peer.answer(second) == later - 1 and not peer.scans
-
-
-@pytest.mark.parametrize("purposes", [[STOP], [STOP, TRIAL], [TRIAL, STOP]])
-async def test_an_older_node_takes_a_stop_for_a_full_request(purposes: list[Purpose]) -> None:
-    async with serving() as peer:
-        last = await peer.ask(*purposes, is_older=True)
-        await peer.end(FULL)
-        assert peer.answer(STOP) == last and peer.requests.open("n2") == {"n1": last}
 
 
 def test_the_golden_request_of_a_stop_is_read() -> None:

@@ -8,7 +8,6 @@ import pytest
 from agent.host.readers.runner import ReaderRunner
 from agent.host.readers.source import AuditHost, Source
 from agent.host.readers.subjects import REREADING, STILL_READING, SubjectReader, subject_readers
-from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
 from apply.cells.audit.layers import LayerFacts
@@ -48,20 +47,6 @@ async def test_a_reading_that_began_before_an_apply_stays_out_of_date():
     assert read_facts(subject.cell, FileFacts) == (FILE_FACTS, REREADING)
     await subject.job.read(False)
     assert read_facts(subject.cell, FileFacts) == (FILE_FACTS, "")
-
-
-async def test_older_agents_get_the_same_reading_under_their_subject():
-    answers, former = asyncio.Queue(), BootNetworkFacts([SourceAddress(sessions=2)])
-    reader = SimpleNamespace(read=lambda _: answers.get())
-    subject = SubjectReader(Source(FileFacts, lambda _: reader, former=lambda _: former), None, lambda: None)
-    readers, sent = ReaderRunner([subject.job]), [*subject.former_cells]
-    answers.put_nowait(FILE_FACTS)
-    for seconds in (10, 0):
-        await readers.refresh(seconds)
-        sent += subject.former_cells
-    assert {cell.id for cell in sent} == {"boot-network"}
-    assert [read_facts(cell, BootNetworkFacts) for cell in sent] == [(None, STILL_READING[0]), (former, ""), (former, STILL_READING[1])]
-    answers.put_nowait(FILE_FACTS)
 
 
 async def test_a_reading_that_began_before_a_request_does_not_end_its_timeout():

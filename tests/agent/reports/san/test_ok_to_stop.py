@@ -167,9 +167,8 @@ async def test_a_proxmox_node_without_an_agent_prevents_a_yes_until_it_is_excuse
     assert not agentless_users(site.view, LUNS[1]).nodes
 
 
-async def test_an_unreadable_list_of_proxmox_nodes_prevents_a_yes_but_an_older_agent_does_not(site):
+async def test_an_unreadable_list_of_proxmox_nodes_prevents_a_yes(site):
     await site.report(facts_cell(ProxmoxFacts.SUBJECT, None, "cannot read .members (malformed)"))
     assert "cannot read .members" in site.ask("C0")["reasons"][0]
     await site.report(Cell(PROXMOX_STORAGES, "storages", "healthy"))
-    answer = site.ask("C0")
-    assert answer["answer"] == "yes" and "proxmox-nodes" in [omission["topic"] for omission in answer["not_checked"]]
+    assert site.ask("C0")["answer"] == "unknown"

@@ -168,11 +168,3 @@ def test_a_restarted_simulator_removes_the_devices_that_have_gone(tmp_path: Path
     host.san.write()
     host.start()
     assert not os.path.lexists(host.sysfs / "block/sda") and not any(host.sysfs.glob("devices/*/host0/rport-0:0-0/target*"))
-
-
-def test_the_tree_of_an_earlier_version_is_replaced(tmp_path: Path) -> None:
-    (tmp_path / "host/run").mkdir(parents=True)
-    for name in ("simulated-host", "run/open-counts"):
-        (tmp_path / "host" / name).write_text("253 0 7\n")
-    FileHost(tmp_path).describe('dev = "sda"', lun="open = true")
-    assert (tmp_path / "host/run/open-counts").read_text() == "253 0 1\n"

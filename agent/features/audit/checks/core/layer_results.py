@@ -1,13 +1,12 @@
 """The results that the layers of the nodes add to the checks.
 
-A layer's verdict names the check that reports it. Most of those checks also have rules for known mistakes, which give a better cure,
-and which judge the facts of older agents. If such a rule already reports the layer, the verdict adds nothing.
+A layer's verdict names the check that reports it. Most of those checks also have rules for known mistakes, which give a better cure.
+If such a rule already reports the layer, the verdict adds nothing.
 """
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from agent.features.audit.acceptances.released_faults import released_faults
 from agent.features.audit.layers.nouns import words_before_name
 from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -100,7 +99,7 @@ def _key(code: Code, group: LayerGroup) -> str:
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
     noun = words_before_name(group.kind)
     text = f"{' '.join([noun, *group.names[:1]]).strip()}: {verdict.evidence}"
-    faults = verdict.faults or released_faults(verdict.evidence) or None
+    faults = verdict.faults or None
     if verdict.result == DOES_NOT_RETURN:
         return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict, faults=faults)
     return NotChecked(

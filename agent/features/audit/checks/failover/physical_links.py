@@ -18,7 +18,7 @@ from agent.features.audit.checks.failover.one_path import Exemptions, is_own_tar
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
-from apply.cells.audit.boot import BootLunFacts, Uplink
+from apply.cells.audit.boot import BootLunFacts
 from apply.host.identity.transports import is_in_session
 
 _ARP_CURE = (
@@ -31,9 +31,6 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the iSCSI LUNs whose sessions may all use one physical interface."""
     exposures, exemptions = Exposures(evidence.san), Exemptions(evidence)
     for node, facts in evidence.facts(BootLunFacts).items():
-        if not facts.defers_to_ports:
-            yield from _verdicts_of_older_agent(evidence, node, facts)
-            continue
         if node not in evidence.san.nodes:
             continue
         san_node, examined = evidence.san.nodes[node], set[str]()
@@ -116,7 +113,7 @@ def _by_sources(luns: Collection[str], spare_sources: Mapping[str, tuple[str, ..
 
 
 def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Sequence[str], spare_sources: Sequence[str]) -> Warn:
-    """Return the warning, without LUNs, for sessions that may all use each of the interfaces in `names`."""
+    """Return the warning, without LUNs, for sessions that may all use each of the interfaces in `names`. Acceptances store its key."""
     node = links[0].node
     cabling = [facts for link in links if (facts := exposures.cabling(link)) is not None]
     outgoing = {facts.outgoing for facts in cabling}
@@ -130,31 +127,10 @@ def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Seque
         spare = Link(node, normalize_port(source), "")
         if (facts := exposures.cabling(spare)) is not None and nic not in (facts.sole or ()):
             unused |= exposures.physical_ports(spare)
-    down = {name for facts in cabling for name in facts.down}
-    return _uplink_warning(node, Uplink(nic, sorted(down), unused=sorted(unused)))
-
-
-def _uplink_warning(node: str, uplink: Uplink) -> Warn:
-    """Return the warning, without LUNs, for sessions that leave through one interface. Acceptances are stored under its key."""
-    problem = f"all sessions leave through {uplink.nic}"
-    if uplink.unused:
-        problem = f"all paths use {uplink.nic}, because the sessions through {', '.join(uplink.unused)} provide no path to the LUN"
+    if unused:
+        problem = f"all paths use {nic}, because the sessions through {', '.join(sorted(unused))} provide no path to the LUN"
         return Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array")
-    if uplink.down:
-        down = ", ".join(uplink.down)
-        return Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", key=uplink.nic)
-    return Warn(node, problem, key=uplink.nic)
-
-
-def _verdicts_of_older_agent(evidence: AuditEvidence, node: str, facts: BootLunFacts) -> Iterator[Result]:
-    """Yield the results that an older agent has worked out itself, from the routes alone."""
-    examined: list[str] = []
-    for group in facts.groups:
-        if group.uplink is not None and group.uplink.unknown:
-            yield NotChecked(node, group.uplink.unknown, group.luns, settle=steps.UPGRADE)
-            continue
-        if group.only_iscsi is not False:
-            examined += group.luns
-        if group.uplink is not None:
-            yield _uplink_warning(node, group.uplink)._replace(luns=group.luns)
-    yield from examined_luns(evidence, node, examined)
+    problem = f"all sessions leave through {nic}"
+    if down := ", ".join(sorted({name for facts in cabling for name in facts.down})):
+        return Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", key=nic)
+    return Warn(node, problem, key=nic)

@@ -74,16 +74,12 @@ def _ping_cure(targets: Sequence[str]) -> str:
 
 
 def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
-    """State both times for each LUN. A node of an older version reports only how long its maps queue."""
+    """State both times for each LUN."""
     checked, gaps = checkable_groups(evidence, with_native=True)
     yield from gaps
-    boot_facts, queueing = evidence.facts(BootLunFacts), _queueing(evidence)
+    queueing = _queueing(evidence)
     for item in checked:
         yield from _times(item, queueing.get(item.node, {}))
-    for node in sorted(boot_facts.keys() - evidence.facts(FailoverFacts).keys()):
-        for group in boot_facts[node].groups:
-            if group.queue_seconds is not None:
-                yield DetailNote(node, _describe_queueing(group.queue_seconds), group.luns)
 
 
 def outage_times(evidence: AuditEvidence) -> Iterator[OutageTime]:

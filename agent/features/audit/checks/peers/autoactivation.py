@@ -45,7 +45,7 @@ class _Report:
         self._evidence = evidence
         facts, self.error = evidence.reading(node, AutoactivationFacts)
         self.facts = facts or AutoactivationFacts()
-        # An older agent has no such cell. Only known families make it doubtful, so that a rolling upgrade can still reboot it.
+        # A node without such a cell is doubtful only for the families that other nodes know.
         self.has_failed = bool(self.error) and evidence.cells.cell(node, AUDIT_FACTS, AutoactivationFacts.SUBJECT) is not None
         now, now_error = evidence.reading(node, CurrentMountFacts)
         now = now or CurrentMountFacts()

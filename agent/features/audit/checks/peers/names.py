@@ -36,7 +36,7 @@ class _Node:
             return True
         if FRIENDLY_NAME.fullmatch(name) or any(re.fullmatch(f"{re.escape(prefix)}[a-z]+", name) for prefix in self._prefixes or ()):
             return False if self._knows_all_uses else None
-        # An older version does not report `alias_prefix`, but a generated name always ends in a letter.
+        # Even if `alias_prefix` is unknown, a generated name always ends in a letter.
         return None if self._prefixes is UNSET and name[-1].islower() else True
 
 

@@ -3,8 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from msgspec import UNSET
-
 from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Result, Warn
@@ -62,12 +60,7 @@ def _is_applying(evidence: AuditEvidence, node: str) -> bool:
 
 def _comparable(entries: Mapping[str, MapSettings]) -> dict[str, dict[str, str]]:
     """Return the values of each node, including those that are not set."""
-    settings = {node: {**entry.values, **dict.fromkeys(entry.unset or (), _NOT_SET)} for node, entry in entries.items()}
-    if any(values.get("dev_loss_tmo") == _NOT_SET for values in settings.values()):
-        for node, entry in entries.items():
-            if entry.unset is UNSET and entry.values.get("dev_loss_tmo") == "600":
-                del settings[node]["dev_loss_tmo"]  # an older version reports this value if none is set
-    return settings
+    return {node: {**entry.values, **dict.fromkeys(entry.unset or (), _NOT_SET)} for node, entry in entries.items()}
 
 
 def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> Iterator[Warn]:

@@ -32,7 +32,7 @@ CHECKS: tuple[Check, ...] = (
         objects=MAPPED_LUNS,
         failover=Effect.NONE,
         reboot=Effect.DOUBTS,
-        needs=(PeerFacts,),  # older versions do not notice an unconfigured LUN that they never had
+        needs=(PeerFacts,),  # only these facts list an unconfigured LUN that the node never had
         needs_maps=True,
         compares_nodes=True,
     ),

@@ -184,9 +184,3 @@ def test_slow_and_erring_paths_are_named(diagnose_row: Any) -> None:
         ("path-slow", ("n1",), "path fc:a>x is much slower than the rest of the path group"),
         ("path-errors", ("n2",), "path fc:b>x is causing I/O errors or timeouts"),
     }
-
-
-def test_flapping_that_an_older_version_reports_as_healthy_is_a_warning(diagnose_row: Any) -> None:
-    row = diagnose_row({"n1": seen("healthy", "flapping"), "n2": seen()}, expected=("n1", "n2"))
-    assert row.state is RollUp.DEGRADED
-    assert [(each.code, each.severity, each.nodes) for each in row.findings] == [("flapping", Severity.WARNING, ("n1",))]

@@ -175,7 +175,7 @@ class VirtualCluster:
         async with open_agent(settings) as agent:
             node = self._nodes[settings.node.name] = agent.node
             if settings.node.name == self.plain_node:
-                node.host._poll_loop._format.encode = list
+                node.host._poll_loop._last_report._writer.write = list
             serving = asyncio.create_task(agent.server.serve(sockets=[agent.local_socket]))
             try:
                 async with asyncio.TaskGroup() as group:

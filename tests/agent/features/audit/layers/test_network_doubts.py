@@ -8,16 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from agent.features.audit.checks.boot_network import CHECKS
 from agent.features.audit.layers.network import _Questions
-from agent.features.audit.layers.older_network import boot_network_facts
-from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.host.network.interfaces import InterfaceDetails, LocalAddress
 from apply.host.network.routes import Route
 from apply.volumes.boot.network.plan import PlannedLink
 from apply.volumes.boot.network.routing import planned_routes
 from apply.volumes.boot.network.running import Flow
-from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, UNITS, WANTS, NetworkHost
 from tests.agent.features.audit.layers.network_samples import ALL_ABSENT, ALL_DOUBTED, NETWORK, PROFILE
 
@@ -327,23 +323,6 @@ async def test_network_manager_may_manage_a_device_only_until_the_next_boot(tmp_
     host = NetworkHost(tmp_path, MANAGER)
     host.change({"run/udev/data/n1": "I:2000000\nE:NM_UNMANAGED=1"})
     assert await host.verdict() == "eth1?"
-
-
-@pytest.mark.parametrize(
-    ("variant", "files", "results"),
-    [
-        ("sound", {}, [(Examined, 3)]),
-        ("no-auto", {}, [(Examined, 3), (Warn, "eth1")]),
-        ("sound", {f"{WANTS}/networking.service": None}, [(Examined, 3), (Warn, "networking.service")]),
-        ("comment-after-mtu", {}, [(NotChecked, ""), (Examined, 2)]),
-    ],
-)
-async def test_an_agent_without_layers_judges_the_node_by_its_former_facts(tmp_path, variant, files, results):
-    host = NetworkHost(tmp_path, "ifupdown", variant)
-    host.change(files)
-    await host.layers()
-    found = CHECKS[0].run(evidence_of(n1=[boot_network_facts([*host.below.values(), ()])]))
-    assert [(type(result), getattr(result, "objects", getattr(result, "key", ""))) for result in found] == results
 
 
 async def test_renamed_hardware_may_have_had_any_name(tmp_path):
