@@ -212,7 +212,7 @@ def test_a_closed_stream_behaves_like_dev_null(fake_agent: Any, tmp_path: Path, 
     assert "standard input: there is no entry in it" in result.stderr
 
 
-HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")
+HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "pathlib")
 HEAVY += ("dataclasses", "inspect")  # Together they would add a fifth to the run time.
 HEAVY += ("agent.responses",)
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cli.client import AgentClient, Response, percent_encode
+from agent.cli.client import AgentClient, Response
 from agent.cli.errors import AgentUnreachable, ApiError, default_hint, exit_status
 from scripts.cluster.patience import patient
 
@@ -57,20 +57,6 @@ def test_a_body_with_a_length(tmp_path: Path) -> None:
     assert response.digest() == "ab"
 
 
-def test_a_chunked_body_in_awkward_pieces(tmp_path: Path) -> None:
-    message = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x=1\r\nabc\r\nA\r\n0123456789\r\n0\r\nT: 1\r\n\r\n"
-    assert exchange(tmp_path, *(message[i : i + 1] for i in range(len(message)))).body == b"abc0123456789"
-
-
-def test_a_body_that_ends_with_the_connection(tmp_path: Path) -> None:
-    assert exchange(tmp_path, b"HTTP/1.1 200 OK\r\n\r\nall of it").body == b"all of it"
-
-
-def test_interim_responses_are_skipped(tmp_path: Path) -> None:
-    response = exchange(tmp_path, b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 204 No Content\r\n\r\n")
-    assert (response.status, response.body) == (204, b"")
-
-
 @pytest.mark.parametrize(
     "message",
     [
@@ -80,7 +66,7 @@ def test_interim_responses_are_skipped(tmp_path: Path) -> None:
         b"HTTP/1.1 abc OK\r\n\r\n",
         b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nshort",
         b"HTTP/1.1 200 OK\r\nContent-Length: -5\r\n\r\nshort",
-        b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999999\r\n\r\nshort",
+        b"HTTP/1.1 200 OK\r\n\r\na body that may be cut off",
         b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
         b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabcdef\r\n",
         b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n",
@@ -116,6 +102,14 @@ def test_a_late_response_times_out(tmp_path: Path) -> None:
             AgentClient(str(tmp_path / "s"), 0.2).request("GET", "/")
         done.set()
     assert "--timeout" in caught.value.hint
+
+
+def test_a_stream_omits_its_incomplete_last_line(tmp_path: Path) -> None:
+    message = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\na\nb\r\n3\r\nc\nd\r\n0\r\n\r\n"
+    lines = []
+    with one_shot_server(tmp_path / "s", lambda connection: connection.sendall(message)), pytest.raises(AgentUnreachable, match="closed"):
+        lines.extend(AgentClient(str(tmp_path / "s"), 10).stream("/", accept="*/*", last_event_id=None, idle_timeout=10))
+    assert lines == [b"", b"a", b"bc"]
 
 
 def test_an_early_refusal_of_a_large_body_is_read(tmp_path: Path) -> None:
@@ -218,16 +212,3 @@ def test_an_internal_agent_error_points_to_its_log() -> None:
 
 def test_a_stale_digest_without_a_problem_document_is_a_conflict() -> None:
     assert exit_status(ApiError.from_response(412, "text/plain", b"no")) == 4
-
-
-@given(st.text(max_size=30))
-def test_the_standard_library_can_reverse_the_quoting(text: str) -> None:
-    from urllib.parse import unquote
-
-    try:
-        text.encode()
-    except UnicodeEncodeError:
-        return
-    word = percent_encode(text)
-    assert unquote(word) == text
-    assert set(word) <= set("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~%")

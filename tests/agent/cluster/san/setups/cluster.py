@@ -20,7 +20,7 @@ from agent.base.settings.schema import Settings
 from agent.base.statedir.bootstrap import init_cluster
 from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity
 from agent.base.statedir.watermark import Watermark, write_watermark
-from agent.cli.client import AgentClient, _ResponseReader
+from agent.cli.client import AgentClient, _DeadlineSocket
 from agent.cli.root import root
 from agent.main import open_agent
 from apply.simulated.server import serve_simulated_host
@@ -68,7 +68,7 @@ class VirtualCluster:
     def running(self) -> Iterator[None]:
         """Run the hosts and the agents. The LUN files must exist."""
         with self._randomness.installed(), virtual_loop() as self._loop, capture_logs() as logs:
-            network, receive = MemoryNetwork(later=self._loop.call_later), _ResponseReader._receive
+            network, receive = MemoryNetwork(later=self._loop.call_later), _DeadlineSocket.recv_into
             self._network = network
 
             def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, on_failure: Any, **_: Any) -> MemoryTransport:
@@ -78,17 +78,17 @@ class VirtualCluster:
                 transport.counters = TransportCounters()  # for the dump
                 return transport
 
-            def serve_and_receive(reader: _ResponseReader) -> bool:
-                self._loop.add_reader(reader.connection, self._loop.stop)
-                timeout = self._loop.call_at(reader.deadline, self._loop.stop)
+            def serve_and_receive(connection: _DeadlineSocket, *arguments: Any) -> int:
+                self._loop.add_reader(connection, self._loop.stop)
+                timeout = self._loop.call_at(connection.deadline, self._loop.stop)
                 self._loop.run_forever()
                 timeout.cancel()
-                self._loop.remove_reader(reader.connection)
-                return receive(reader)
+                self._loop.remove_reader(connection)
+                return receive(connection, *arguments)
 
             with (
                 patch("agent.wiring.builder.ZeroMQTransport", open_transport),
-                patch.object(_ResponseReader, "_receive", serve_and_receive),
+                patch.object(_DeadlineSocket, "recv_into", serve_and_receive),
             ):
                 try:
                     for name in self._settings:
