@@ -89,6 +89,7 @@ def _harm(site: Site, plan: Plan) -> None:
         case "direct-path-down":
             lun.user = "guest"
             lun.fields["direct"] = "sdaa"
+            site.show(70)  # only a later scan confirms the use of a path device
             lun.down = ("CT0",)
         case "shrunk":
             site.cluster.run("lun", "add", LUN)  # otherwise a restart of multipathd resizes the map, which ends the harm

@@ -14,7 +14,7 @@ EXAMPLES = {
     "a program on its last path": Plan("one-side-down", (Step("stop"),), user="program"),
     "a guest without a disk, and no agent": Plan("all-paths-down", (Step("kill"), Step("restart", "n1"))),
     "a guest without a disk, and no multipathd": Plan("all-paths-down", (Step("stop-multipathd"), Step("restart"))),
-    "a guest on a dead path device": Plan("direct-path-down", (Step("stop-multipathd"), Step("restart"), Step("stop"))),
+    "a guest on a dead path device": Plan("direct-path-down", (Step("stop-multipathd"), Step("restart"), Step("stop")), mode="manage"),
     "an error beside a warning": Plan("all-paths-down", (Step("stop"),), user="program", maintenance=False, has_warning=True),
     "one path, and no peer to compare with": Plan("one-path-after-boot", (Step("stop-multipathd", "n1"),), "none", False, mode="manage"),
     "an absent LUN": Plan("absent-after-boot", (Step("restart"), Step("restart-multipathd"))),

@@ -39,14 +39,12 @@ def test_a_restarted_agent_still_weighs_the_last_report_of_an_offline_node(site)
     before = (causes(site, "n1"), incidents(site, "n1"))
     assert len(before[0]) == 2
     site.take_away("stop", "n3")
-    site.take_away("cut-off", "n2")
     for disturbance in (site.cluster.kill, site.cluster.restart):
         site.cluster.wait(20)
-        usual = causes(site, "n1")
-        with disturbance("n1"):
+        with disturbance("n1"), disturbance("n2"):  # a running peer would know the age of that report
             pass
         site.cluster.wait(20)
-        assert (causes(site, "n1"), incidents(site, "n1")) == (usual, before[1]) and usual <= before[0]
+        assert (causes(site, "n1"), incidents(site, "n1")) == before
 
 
 def test_an_agent_blames_no_shared_part_before_its_own_first_report(site):
