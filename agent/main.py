@@ -12,12 +12,15 @@ file. The sockets and the database are closed last.
 
 import asyncio
 import contextlib
+import encodings.cp1252
+import encodings.utf_16  # noqa: F401  (these codecs and the library decode files, and an import after the start could hang)
 import gc
 import signal
 import socket
 from collections.abc import AsyncIterator
 from typing import NamedTuple
 
+import charset_normalizer  # noqa: F401
 import structlog
 import uvloop
 

@@ -22,7 +22,7 @@ from urllib.parse import unquote_to_bytes
 from store.document import DEFAULTS, FALSE_WORDS, STORAGE_PREFIX, TRUE_WORDS, WWID_PREFIX, Document, Options, config_keys, parse_bool
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import InvalidText, Issue, hash_comment_start, is_visible_char
+from store.text_decoding import InvalidText, Issue, is_visible_char
 
 DEFAULTS_ID = "global"
 MAX_CONFIG_BYTES = limit("config_bytes")
@@ -52,7 +52,6 @@ _INDENTED_HEADER = re.compile(r"[ \t]+(?:wwid|defaults):")
 _TYPE = re.compile(r"[a-z][a-z0-9-]*")
 _WORD = re.compile(r"[!-~]+")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-_COMMENT = re.compile(r"[ \t]*comment(?:[ \t]+|[:=])", re.IGNORECASE)
 _COMMENT_ASSIGNMENT = re.compile(r"\A([ \t]+comment)=(?=[^ \t])", re.IGNORECASE)
 """Matches `comment=` directly followed by text. This needs its own pattern because only comments can contain spaces."""
 _DISABLES = re.compile(r"\s*disabled?(?![\w-])", re.IGNORECASE)
@@ -93,12 +92,6 @@ class ParsedConfig:
     sections: tuple[Section, ...]
     issues: tuple[Issue, ...]
     notes: tuple[Issue, ...] = ()
-
-
-def free_text_start(line: str) -> int:
-    """Return the offset where a line's free text begins: a `#` comment or the value of `comment`. See `store.text_decoding`."""
-    match = _COMMENT.match(line)
-    return match.end() if match else hash_comment_start(line)
 
 
 def parse(text: str, *, lenient: bool = False) -> ParsedConfig:

@@ -1,37 +1,30 @@
-"""Decoding of all user-supplied text: files, arguments and requests. This module does no I/O.
+"""Decoding of the files that users bring, such as settings, secrets and imports. This module does no I/O.
 
-Input may have a byte order mark, be UTF-16, or use Windows or classic Mac line ends. All of these are normalised.
-
-Bytes that are not valid UTF-8 are read as Windows-1252 in *free text*, such as comments and reasons. This is done line by line, so
-that one such byte affects nothing else. Outside free text their meaning cannot be guessed, so they are rejected with their
-position.
-
-Until that decision is made, such bytes stay in the string as surrogates, as they do in Python's arguments and file names
-(`surrogateescape`, PEP 383).
+Such a file is UTF-8, UTF-16 with a byte order mark, or Windows-1252, with the line ends of any system. Arguments, URLs and JSON bodies
+are UTF-8. The files that the agent finds on a host are not decoded here: their readers judge the bytes as the owning programs do.
 """
 
 import re
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from itertools import islice
 from typing import NamedTuple
 from unicodedata import category
 
 from store.errors import UsageError
 
-FreeTextLocator = Callable[[str], int]
-"""A function that returns the offset where a line's free text begins, or the line's length if it has none."""
+NOT_TEXT = "the file is not text, or is UTF-16 without a byte order mark"
+"""The cause of any InvalidText from this module, in words that reveal nothing of a secret."""
 
+_ENCODINGS = ["utf_8", "utf_16", "cp1252"]
+"""Never add `utf_16_le` or `utf_16_be`. They need no byte order mark, so an ASCII password can be read as Chinese."""
 _MAX_ISSUES = 100
-"""Checking stops after this many issues. Such input is binary, or is entirely in another encoding."""
-
 _BYTE_ORDER_MARKS = re.compile(r"^\ufeff+", re.MULTILINE)
 """Byte order marks. They also occur in the middle of a text if files were concatenated."""
 _ESCAPED_BYTE = re.compile(r"[\udc80-\udcff]")
-_CONTROLS = bytes((*range(9), *range(13, 32), 127))
+_CONTROL = re.compile(r"[\x00-\x08\x0d-\x1f\x7f]")
 """Control characters that are never valid. Each format has its own rules for tabs, vertical tabs and form feeds."""
-_SUSPECT = re.compile(f"[{re.escape(_CONTROLS.decode())}\udc80-\udcff]")
-_WINDOWS_1252 = {byte: char for byte in range(0x80, 0xA0) if (char := bytes([byte]).decode("cp1252", "ignore"))}
-"""The Windows-1252 characters that replace Latin-1 control characters. Five are unassigned and stay, as in browsers."""
+_NON_ASCII_COMMENT = re.compile(rb"(?<![^\r\n])(?:\xef\xbb\xbf)*+[ \t]*+#[^\r\n\0\x80-\xff]*+[^\r\n\0]++(?![\r\n]?\0)")
+"""A comment line with a byte that is not ASCII. Bytes next to a NUL belong to UTF-16, and do not match."""
 
 
 def position_prefix(line: int, column: int = 0) -> str:
@@ -59,66 +52,49 @@ class InvalidText(UsageError):
         super().__init__(f"{self.issues[0]}{more}", code=code, hint=hint)
 
 
-def hash_comment_start(line: str) -> int:
-    """Locate free text for most formats: the whole line is free text if it begins with `#`."""
-    return 0 if line.lstrip().startswith("#") else len(line)
+def decode_text(data: bytes) -> str:
+    """Decode bytes to text with LF line ends, and without byte order marks or NULs. Raises InvalidText."""
+    from charset_normalizer import from_bytes  # most commands read no file
+
+    # With an empty sample, the library does not rate how much the text resembles prose, and prefers UTF-8 if it is valid. That rating
+    # rejects short files, and reads some passwords in UTF-8 as Windows-1252. So does a comment such as `# coding: cp1252`.
+    match = from_bytes(data, cp_isolation=_ENCODINGS, steps=1, chunk_size=0, preemptive_behaviour=False).best()
+    if match is None:
+        raise _malformed_error([Issue(1, "the file is neither UTF-8, Windows-1252 nor UTF-16 with a byte order mark")])
+    text = _BYTE_ORDER_MARKS.sub("", _normalise_line_ends(str(match)))
+    if "\0" in text:
+        line = text.count("\n", 0, text.index("\0")) + 1
+        raise _malformed_error([Issue(line, f"a NUL byte: {NOT_TEXT}")])
+    return text
 
 
-def read_text(data: bytes, find_free_text: FreeTextLocator = hash_comment_start) -> str:
-    """Decode bytes to text with LF line ends and no byte order marks. Raises InvalidText."""
-    return finish_decoding(decode_partially(data), find_free_text)
+def read_text(data: bytes) -> str:
+    """Decode bytes as `decode_text` does, and refuse control characters. Raises InvalidText."""
+    text = decode_text(data)
+    check_controls(text)
+    return text
 
 
-def decode_partially(data: bytes) -> str:
-    """Decode text whose format is not known yet. Pass the result to `finish_decoding` later.
+def read_settings_text(data: bytes) -> str:
+    """Read a file whose lines that begin with `#` are discarded, such as the settings. Raises InvalidText.
 
-    Bytes that are not UTF-8 are kept as surrogates. Raises InvalidText for damaged UTF-16.
+    Editors with different encodings may have added comments over the years. These must not change how a path or a password is read.
     """
-    encoding = detect_utf16(data)
-    if encoding:
-        try:
-            text = data.decode(encoding)
-        except UnicodeDecodeError as error:
-            before = _normalise_line_ends(data[: error.start].decode(encoding).removeprefix("\ufeff"))
-            line, column = before.count("\n") + 1, len(before) - before.rfind("\n")
-            raise _malformed_error([Issue(line, "the UTF-16 text is damaged or truncated here", column)]) from None
-    else:
-        text = data.decode("utf-8", "surrogateescape")
-    return _BYTE_ORDER_MARKS.sub("", _normalise_line_ends(text)) if "\ufeff" in text else _normalise_line_ends(text)
+    return read_text(_NON_ASCII_COMMENT.sub(b"#", data))
 
 
-def finish_decoding(text: str, find_free_text: FreeTextLocator = hash_comment_start) -> str:
-    """Decode the remaining bytes in free text. Raises InvalidText, with an issue per line, for other invalid characters."""
-    if _is_plain(text):
-        return text
-    lines, issues = text.split("\n"), []
-    for number, line in enumerate(lines, start=1):
-        if _SUSPECT.search(line) is None:
-            continue
-        free_start = find_free_text(line)
-        invalid = _SUSPECT.search(line, 0, free_start)
-        if invalid is None and "\r" in line:
-            invalid = re.search("\r", line)  # a CR may hide the end of a comment
-        if invalid is not None:
-            issues.append(Issue(number, _describe_char(invalid[0]), invalid.start() + 1))
-            if len(issues) == _MAX_ISSUES:
-                break
-        lines[number - 1] = line[:free_start] + _decode_windows_1252(line[free_start:])
-    if issues:
+def check_controls(text: str) -> None:
+    """Raise InvalidText, with an issue per line, for control characters outside the lines that begin with `#`."""
+    if _CONTROL.search(text) and (issues := list(islice(_control_issues(text), _MAX_ISSUES))):
         raise _malformed_error(issues)
-    return "\n".join(lines)
 
 
-def decode_comment(text: str) -> str:
-    """Decode a comment or reason from an argument or a URL. Lines that are not UTF-8 are read as Windows-1252."""
-    return "\n".join(map(_decode_windows_1252, text.split("\n"))) if has_undecoded_bytes(text) else text
-
-
-def clean_argument(text: str) -> str:
-    """Remove a leading byte order mark and CR line ends from a command-line argument. `$(cat FILE)` leaves them in."""
-    if has_undecoded_bytes(text):  # the shell drops the NUL bytes of a UTF-16 file, and the locale may not be UTF-8
-        text = _raw(text).removeprefix(BOM_UTF16_LE).removeprefix(BOM_UTF16_BE).decode("utf-8", "surrogateescape")
-    return _normalise_line_ends(text.removeprefix("\ufeff").removesuffix("\r"))
+def _control_issues(text: str) -> Iterable[Issue]:
+    for number, line in enumerate(text.split("\n"), start=1):
+        is_comment = line.lstrip().startswith("#") and "\r" not in line  # a CR may hide the end of a comment
+        if not is_comment and (control := _CONTROL.search(line)):
+            name = "a CR within the line" if control[0] == "\r" else f"the control character 0x{ord(control[0]):02x}"
+            yield Issue(number, name, control.start() + 1)
 
 
 def is_visible_char(char: str) -> bool:
@@ -126,41 +102,9 @@ def is_visible_char(char: str) -> bool:
     return char.isprintable() or category(char) == "Zs"
 
 
-def has_undecoded_bytes(text: str) -> bool:
-    """Return whether the text still contains bytes that are not UTF-8."""
-    return _ESCAPED_BYTE.search(text) is not None
-
-
 def escape_undecoded_bytes(text: str) -> str:
     """Return the text for use in a message, with bytes that are not UTF-8 escaped as `\\xf6`."""
     return _ESCAPED_BYTE.sub(lambda byte: f"\\x{ord(byte[0]) - 0xDC00:02x}", text)
-
-
-def detect_utf16(data: bytes) -> str:
-    """Return the name of the encoding if the data is UTF-16, or an empty string otherwise.
-
-    Without a byte order mark, UTF-16 is recognised if the first character and most others are ASCII. Each of those has one zero byte.
-    """
-    if data.startswith(BOM_UTF16_LE):
-        return "utf-16-le"
-    if data.startswith(BOM_UTF16_BE):
-        return "utf-16-be"
-    if b"\0" not in data[:2] or len(data) % 2:
-        return ""
-    first, second = data[::2], data[1::2]
-    for chars, zeros, encoding in ((first, second, "utf-16-le"), (second, first, "utf-16-be")):
-        if chars[:1] >= b"\t" and zeros[:1] == b"\0" and 2 * zeros.count(0) > len(zeros):
-            return encoding
-    return ""
-
-
-def _is_plain(text: str) -> bool:
-    """Return whether the text has no suspect characters. For large texts, this is much faster than a regex search."""
-    try:
-        raw = text.encode()
-    except UnicodeEncodeError:
-        return False
-    return len(raw.translate(None, _CONTROLS)) == len(raw)
 
 
 def _normalise_line_ends(text: str) -> str:
@@ -171,23 +115,8 @@ def _normalise_line_ends(text: str) -> str:
     return text if "\n" in text else text.replace("\r", "\n")
 
 
-def _decode_windows_1252(text: str) -> str:
-    """Decode part of one line as Windows-1252 if it is not UTF-8."""
-    return _raw(text).decode("latin-1").translate(_WINDOWS_1252) if has_undecoded_bytes(text) else text
-
-
-def _raw(text: str) -> bytes:
-    return text.encode("utf-8", "surrogateescape")
-
-
 def _malformed_error(issues: Iterable[Issue]) -> InvalidText:
     return InvalidText(issues, code="malformed", hint="Save the file as UTF-8 text")
-
-
-def _describe_char(char: str) -> str:
-    if char >= "\udc80":
-        return f"byte 0x{ord(char) - 0xDC00:02x} is not UTF-8"
-    return {"\0": "a NUL byte", "\r": "a CR within the line"}.get(char, f"the control character 0x{ord(char):02x}")
 
 
 def strip_punctuation(word: str) -> str:

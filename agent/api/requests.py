@@ -1,7 +1,7 @@
 """Request parsing (size-limited bodies, `If-Match` configuration versions, query parameters) and JSON responses for API handlers."""
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
 from typing import Annotated, Any, Generic, TypeVar, cast
@@ -17,15 +17,7 @@ from agent.api.routes import ParameterKind, QueryParam
 from store.document import parse_bool
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import (
-    FreeTextLocator,
-    decode_comment,
-    decode_partially,
-    escape_undecoded_bytes,
-    finish_decoding,
-    has_undecoded_bytes,
-    replace_unprintable,
-)
+from store.text_decoding import read_text, replace_unprintable
 from store.threads import run_query
 
 _Body = TypeVar("_Body")
@@ -106,39 +98,27 @@ def request_reason(request: Request) -> str:
     return str(request.query_params.get("reason") or getattr(request.state, "reason", ""))
 
 
-async def body_text(request: Request, own_words: FreeTextLocator) -> str:
-    """Read the body as text in a known format.
+async def body_text(request: Request, decode: Callable[[bytes], str] = read_text) -> str:
+    """Read the body as the text of a file.
 
-    Raises UsageError: `malformed` with the positions of undecodable input, or `unsupported-type` unless the body is `text/plain`.
-    """
-    return await run_query(finish_decoding, await body_partly_decoded(request), own_words)
-
-
-async def body_partly_decoded(request: Request) -> str:
-    """Read a `text/plain` body whose format must be detected from its content.
-
-    The text is only partly decoded. Finish decoding it with `store.text_decoding.finish_decoding`.
+    Raises UsageError: `malformed` if it is not text, or `unsupported-type` unless the body is `text/plain`.
     """
     _check_content_type(request, "text/plain")
-    return decode_partially(await body_bytes(request, limit("document_request_bytes")))
+    return await run_query(decode, await body_bytes(request, limit("document_request_bytes")))
 
 
 def with_normalized_query(scope: Scope) -> Scope:
     """Return the scope with a canonically encoded query string, so that every parser reads it the same way.
 
-    The client may have sent arbitrary bytes. Raises UsageError `malformed` if any parameter other than `reason` is not UTF-8.
+    The client may have sent arbitrary bytes. Raises UsageError `malformed` if they are not UTF-8.
     """
     query: bytes = scope["query_string"]
     if query.isascii() and b"%" not in query:
         return scope
-    raw_pairs = parse_qsl(query.decode("utf-8", "surrogateescape"), keep_blank_values=True, errors="surrogateescape")
-    pairs = [(name, decode_comment(text) if name == "reason" else text) for name, text in raw_pairs]
-    for name, text in pairs:
-        if has_undecoded_bytes(name + text):
-            raise UsageError(
-                f"query parameter '{escape_undecoded_bytes(name[:40])}': '{escape_undecoded_bytes(text[:40])}' is not UTF-8",
-                code="malformed",
-            )
+    try:
+        pairs = parse_qsl(query.decode(), keep_blank_values=True, errors="strict")
+    except UnicodeDecodeError as error:
+        raise UsageError(f"the query is not UTF-8: {error.object[:40]!r}", code="malformed") from None
     return {**scope, "query_string": urlencode(pairs).encode()}
 
 

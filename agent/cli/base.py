@@ -16,7 +16,7 @@ from agent.cli.process import EXIT_INTERRUPTED, run_command
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError, quote_for_message, redact_tokens
-from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
+from store.text_decoding import escape_undecoded_bytes
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 _HELP_ALL = "pathmesh.help_all"
@@ -92,7 +92,7 @@ class Command(click.Command):
             if not ctx.resilient_parsing:
                 _check_length(param, value)
             if isinstance(value, str | tuple) and not _is_file_param(param) and param.type is not click.UNPROCESSED:
-                ctx.params[param.name or ""] = _decode_argument(param, value)
+                ctx.params[param.name or ""] = _decode_argument(value)
         return rest
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -142,21 +142,16 @@ def _is_file_param(param: click.Parameter) -> bool:
     return (param.metavar or "").lstrip("[").startswith(("FILE", "PATH", "DIR"))
 
 
-def _decode_argument(param: click.Parameter, word: Any) -> Any:
-    """Decode a command-line argument. Bytes that are not UTF-8 are accepted only in comments and reasons (see `store.text_decoding`)."""
+def _decode_argument(word: Any) -> Any:
+    """Decode a command-line argument as UTF-8. In the C locale, Python has left its bytes as surrogates (PEP 383)."""
     if isinstance(word, tuple):
-        return tuple(_decode_argument(param, part) for part in word)
+        return tuple(_decode_argument(part) for part in word)
     if not isinstance(word, str):
         return word
-    text = clean_argument(word)
-    name, equals, value = text.partition("=")
-    if param.name == "reason":
-        text = decode_comment(text)
-    elif equals and name.strip() == "comment":
-        text = name + equals + decode_comment(value)
-    if has_undecoded_bytes(text):
-        raise CliUsageError(f"the argument is not UTF-8: {escape_undecoded_bytes(text)}")
-    return text
+    try:
+        return word.encode(errors="surrogateescape").decode()
+    except UnicodeError:
+        raise CliUsageError(f"the argument is not UTF-8: {escape_undecoded_bytes(word)}") from None
 
 
 class CliUsageError(click.UsageError):

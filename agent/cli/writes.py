@@ -29,7 +29,7 @@ from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.shell import shell_command
 from store.text_bounds import check_length
-from store.text_decoding import FreeTextLocator, InvalidText, position_prefix, read_text, strip_punctuation
+from store.text_decoding import InvalidText, position_prefix, read_text, strip_punctuation
 
 if TYPE_CHECKING:
     from agent.responses.writes import WriteJson
@@ -267,10 +267,10 @@ def is_interactive() -> bool:
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def read_document(source: str, own_words: FreeTextLocator) -> str:
+def read_document(source: str) -> str:
     """Read a file, or standard input for `-`, as text. Raises `CliUsageError` if it cannot be read."""
     try:
-        return read_text(read_bytes(source), own_words)
+        return read_text(read_bytes(source))
     except InvalidText as error:
         raise CliUsageError(
             f"{source_name(source)}: {abbreviate_list([str(issue) for issue in error.issues], _MAX_ISSUES_LISTED)} ({error.hint})"

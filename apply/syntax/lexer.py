@@ -16,8 +16,6 @@ CONF_LINE_BYTES = 1023
 _BLANKS = re.compile(r"[ \t\n\v\f\r\u0080-\U0010ffff]*")
 _WORD = re.compile(r'[^ \t\n\v\f\r\u0080-\U0010ffff!#{}"]+')
 _STRING = re.compile(r'(?:[^"]|"")*+')
-_BEFORE_COMMENT = re.compile(r'(?:[^"#!]++|"[^"]*+"?)*+')
-"""The part of a line before its comment."""
 _LINE = re.compile(r"\r*[^\r\0]*")
 
 
@@ -83,11 +81,6 @@ def tokenise(line: ConfLine) -> list[Token]:
             word = text[pos:end].replace('""', '"') if in_string else text[pos:end]
             tokens.append(Token(TokenKind.WORD, word, pos + offset))
             pos = end
-
-
-def conf_comment_start(line: str) -> int:
-    """Return the index at which a line's comment begins. Comments are free text (see `store.text_decoding`)."""
-    return _match_end(_BEFORE_COMMENT, line, 0)
 
 
 def is_brace(token: Token, text: str) -> bool:

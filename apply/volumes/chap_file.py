@@ -19,7 +19,7 @@ from apply.options.portals import TARGET_NAME, canonical_portal
 from apply.options.values import split_list
 from store.limits import limit
 from store.shell import shell_command
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import NOT_TEXT, InvalidText, read_settings_text
 
 MAX_CHAP_BYTES = 255
 """The longest name or password that open-iscsi can store (AUTH_STR_MAX_LEN, less the terminating NUL)."""
@@ -106,9 +106,9 @@ def _permission_errors(path: Path, status: os.stat_result) -> Iterator[ChapFileI
 def parse_chap_file(path: Path, data: bytes) -> ChapFile:
     """Parse the file's content. If there are errors, the result contains no credentials."""
     try:
-        text = read_text(data)
+        text = read_settings_text(data)
     except InvalidText as error:  # its message could reveal part of a password
-        return ChapFile(path, errors=[ChapFileIssue(issue.line, "the line is not valid UTF-8") for issue in error.issues])
+        return ChapFile(path, errors=[ChapFileIssue(issue.line, NOT_TEXT) for issue in error.issues])
     parser = _Parser()
     for table in _split_tables(text.split("\n"), parser.errors):
         parser.add_table(table)

@@ -14,13 +14,13 @@ from apply.config.model import build_model
 from apply.multipathd import topology
 from apply.multipathd.facts import read_facts
 from apply.options.wwid import check_wwid
-from apply.syntax import lexer, overrides, reader
+from apply.syntax import overrides, reader
 from apply.syntax.multipath_cfg import read_multipath_cfg
 from apply.syntax.storage_cfg import read_storage_cfg
 from store import section_config
 from store.document import WWID_PREFIX
 from store.errors import UsageError
-from store.text_decoding import InvalidText, decode_partially, read_text
+from store.text_decoding import InvalidText, decode_text, read_text
 
 _CAPTURE = Path(__file__).parents[2] / "tests/data/captures/09_healthy_queue"
 
@@ -55,7 +55,7 @@ def fuzz_sections(data: bytes) -> bool:
     read_storage_cfg(data)
     read_multipath_cfg(data)
     try:
-        text = read_text(data, section_config.free_text_start)
+        text = read_text(data)
     except InvalidText:
         return False
     strict, lenient = section_config.parse(text), section_config.parse(text, lenient=True)
@@ -65,7 +65,7 @@ def fuzz_sections(data: bytes) -> bool:
             document = section_config.to_document(parsed)
             written = section_config.format_document(document)
             for spelling in (written, section_config.to_display_text(written)):
-                reparsed = section_config.parse(read_text(spelling.encode(), section_config.free_text_start))
+                reparsed = section_config.parse(read_text(spelling.encode()))
                 assert section_config.format_document(section_config.to_document(reparsed)) == written
     return not strict.issues
 
@@ -75,7 +75,7 @@ def fuzz_multipath_conf(data: bytes) -> bool:
     root, errors = reader.parse_conf(data.decode(errors="replace"))
     root.luns()
     try:
-        text = read_text(data, lexer.conf_comment_start)
+        text = read_text(data)
     except InvalidText:
         return False
     msgspec.json.encode([(problem.message, problem.hint) for problem in overrides.check_overrides_text(text)])
@@ -85,7 +85,7 @@ def fuzz_multipath_conf(data: bytes) -> bool:
 def fuzz_lun_list(data: bytes) -> bool:
     """Check that a LUN list yields only valid WWIDs and printable notes, and that a table yields no number or size as an alias."""
     try:
-        text = decode_partially(data)
+        text = decode_text(data)
         kind = detect_file_format(text)
         if kind not in (FileFormat.LUN_TABLE, FileFormat.TOPOLOGY):
             return False

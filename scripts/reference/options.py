@@ -28,9 +28,8 @@ for each option, and an empty line. Lines that begin with `#` are comments and a
 The value of `comment` appears as you wrote it, with two exceptions. Line breaks and other characters that could not be read back are
 percent-encoded as UTF-8 bytes. A `%` that would look like the start of such a code is written as `%25`.
 
-Input can be UTF-8 or UTF-16, with or without a byte order mark, and with the line endings of any system. This applies to files, standard
-input, the settings file and text from your editor. Comments and reasons can also be Windows-1252. Any other byte that is not valid UTF-8
-causes an error that shows its line and column.
+A file can be UTF-8, UTF-16 with a byte order mark, or Windows-1252, with the line endings of any system. This also applies to standard
+input, the settings file and text from your editor. Use one encoding for the whole file. Arguments and URLs are UTF-8.
 
 For example:
 

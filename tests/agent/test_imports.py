@@ -96,3 +96,15 @@ def test_only_the_listed_modules_are_imported_by_functions(loaded: tuple[Loaded,
 def test_the_codec_for_host_names_is_loaded_before_the_first_lookup(loaded: tuple[Loaded, Loaded]) -> None:
     plain, _ = loaded
     assert "encodings.idna" in plain
+
+
+def test_decoding_a_file_imports_nothing() -> None:
+    program = """
+import sys, agent.main
+from store.text_decoding import read_text
+before = set(sys.modules)
+for data in (b"a", b"\\xef\\xbb\\xbfa", b"K\\xf6ln", b"\\xff\\xfea\\0", b"\\xfe\\xff\\0a"):
+    read_text(data)
+print(*set(sys.modules) - before)
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], cwd=CHECKOUT, timeout=patient(60)).split() == []

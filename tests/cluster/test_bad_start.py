@@ -145,7 +145,7 @@ def test_key_files_that_are_open_to_others_missing_or_damaged(node: Node, check_
     ("text", "words"),
     [
         (b"[node\n", ("not valid TOML", "line 1")),
-        (b"[node]\nname = \xff\n", ("line 2", "byte 0xff is not UTF-8")),
+        (b"[node]\nname = \0\n", ("line 2", "a NUL byte")),
         (b"[gosip]\nlisten = 1\n", ("gosip", "Did you mean 'gossip'")),
         (b"[gossip]\nlissen = 'tcp://127.0.0.1:1'\n", ("gossip.lissen", "Did you mean 'listen'")),
         (b"[gossip]\nlisten = 'tcp://127.0.0.1'\n", ("gossip.listen", "tcp://HOST:PORT")),

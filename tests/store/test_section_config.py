@@ -19,7 +19,6 @@ from store.section_config import (
     apply_digest,
     config_digest,
     format_document,
-    free_text_start,
     parse,
     text_digest,
     to_display_text,
@@ -176,7 +175,7 @@ def test_a_comment_carries_any_text(comment, line):
 def test_a_comment_may_directly_follow_an_equals_sign():
     for line in ("comment=Köln Süd", "comment = Köln Süd", "comment Köln Süd"):
         assert parse(f"wwid: a\n\t{line}\n").sections[0].options == {"comment": "Köln Süd"}
-        assert read_text(f"\t{line}\n".encode("cp1252"), free_text_start) == f"\t{line}\n"
+        assert read_text(f"\t{line}\n".encode("cp1252")) == f"\t{line}\n"
 
 
 def test_a_comment_typed_by_hand_needs_no_encoding():
@@ -197,7 +196,7 @@ def test_upper_case_and_unicode_spaces_are_accepted(lenient):
         "wwid/b": {"alias": "x"},
         "storage/c": {"type": "lvm", "Shared": "1"},
     }
-    assert read_text("\tComment Köln\n".encode("cp1252"), free_text_start) == "\tComment Köln\n"
+    assert read_text("\tComment Köln\n".encode("cp1252")) == "\tComment Köln\n"
 
 
 def test_a_line_of_blanks_before_a_section_is_an_empty_one():
@@ -396,7 +395,7 @@ def test_both_spellings_of_a_comment_are_read_as_the_same(comment):
     document = {"wwid/a": {"comment": comment}}
     people = to_display_text(format_document(document))
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
-        assert read_text(people.replace("\n", "\r\n").encode(encoding), free_text_start) == people, "however it is saved"
+        assert read_text(people.replace("\n", "\r\n").encode(encoding)) == people, "however it is saved"
     assert to_document(parse(people)) == to_document(parse(people, lenient=True)) == document
     assert to_display_text(format_document(to_document(parse(people)))) == people
 

@@ -1,24 +1,14 @@
 """Text decoding: the result does not depend on the encoding, and binary data is refused with its positions."""
 
+import random
+import string
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
-from store.text_decoding import (
-    InvalidText,
-    clean_argument,
-    decode_comment,
-    decode_partially,
-    escape_undecoded_bytes,
-    finish_decoding,
-    has_undecoded_bytes,
-    hash_comment_start,
-    is_visible_char,
-    read_text,
-    strip_punctuation,
-)
+from store.text_decoding import InvalidText, escape_undecoded_bytes, is_visible_char, read_settings_text, read_text, strip_punctuation
 
 TEXT = "# Köln\nwwid: a\n\n\talias b\n"
 WAYS = {
@@ -27,7 +17,6 @@ WAYS = {
     "UTF-16 LE": lambda text: BOM_UTF16_LE + text.encode("utf-16-le"),
     "UTF-16 BE": lambda text: BOM_UTF16_BE + text.encode("utf-16-be"),
 }
-WITHOUT_MARK = {"UTF-16 LE without a mark": "utf-16-le", "UTF-16 BE without a mark": "utf-16-be"}
 LINE_ENDS = ["\n", "\r\n", "\r", "\r\r\n"]
 
 
@@ -36,31 +25,58 @@ def test_encoding_and_line_ends_do_not_change_the_result(end):
     saved = TEXT.replace("\n", end)
     for way in WAYS.values():
         assert read_text(way(saved)) == TEXT
-    for encoding in WITHOUT_MARK.values():
-        assert read_text(saved.encode(encoding)) == TEXT
-    assert read_text(saved.encode("cp1252")) == TEXT, "the remark alone has another byte"
+    assert read_text(saved.encode("cp1252")) == TEXT
 
 
 lines = st.lists(st.text(st.characters(exclude_categories=("Cc", "Cs"), exclude_characters="\ufeff"), max_size=20), min_size=2, max_size=6)
 
 
 @given(lines, st.sampled_from(list(WAYS)), st.sampled_from(LINE_ENDS))
+@example(["# coding: cp1252", "password = 'ö'"], "UTF-8", "\n")
 def test_any_text_in_any_encoding_gives_one_result(written, way, end):
     assert read_text(WAYS[way](end.join(written))) == "\n".join(written)
 
 
-# In Windows-1252, "ß" followed by "–" or "€" is also valid UTF-8, which takes precedence. The letter therefore comes with an "e".
-windows_words = st.lists(st.sampled_from(["a", "ö", "ü", "–", "€", "ße", "'"]), max_size=9).map("".join)
+@pytest.mark.parametrize("letters", ["", "äöüßé§€" * 2], ids=["ASCII", "umlauts"])
+def test_a_password_is_never_misread(letters):
+    chance = random.Random(1)
+    for _ in range(300):
+        password = "".join(chance.choices(string.ascii_letters + string.digits + string.punctuation + letters, k=chance.randint(1, 24)))
+        for text in (password, f"{password}\n", f"[[login]]\npassword = '{password}'\n"):
+            for way in WAYS.values():
+                assert read_text(way(text)) == text
+            if "ß§" not in text and "ß€" not in text:  # these pairs are also valid UTF-8
+                assert read_text(text.encode("cp1252")) == text
 
 
-@given(st.lists(st.tuples(st.booleans(), windows_words), max_size=8))
-def test_windows_1252_is_read_line_by_line(written):
-    data = b"\n".join(b"# " + words.encode("cp1252" if windows else "utf-8") for windows, words in written)
-    assert read_text(data) == "\n".join(f"# {words}" for _, words in written)
+@given(st.lists(st.sampled_from(["Köln", "ÄÖÜ", "–", "€", "Größe", "„café“", "°", "#" * 60, "\n", "36001405"]), max_size=9).map(" ".join))
+def test_windows_1252_is_read(text):
+    assert read_text(text.encode("cp1252")) == text
 
 
-def test_a_line_that_is_valid_in_both_encodings_is_read_as_utf8():
-    assert read_text("# ß–".encode("cp1252")) == "# \u07d6"
+@given(
+    st.binary(max_size=20).map(lambda data: data.translate(None, b"\0\r\n")), st.sampled_from([b"", BOM_UTF8]), st.sampled_from(LINE_ENDS)
+)
+@example(b"K\xf6ln \x81", BOM_UTF8, "\r")
+def test_the_bytes_of_a_comment_do_not_change_a_setting(comment, mark, end):
+    data = mark + end.encode().join([b"#" + comment, "a = 'Büro # ö'".encode(), b"\t# " + comment, b"b = 1"])
+    assert read_settings_text(data).split("\n")[1::2] == ["a = 'Büro # ö'", "b = 1"]
+
+
+@given(lines, st.sampled_from(["UTF-16 LE", "UTF-16 BE"]))
+@example(["# Köln", "a = '\u230a\u00f6'"], "UTF-16 LE")
+@example(["\u230a\u4ef6", "a"], "UTF-16 LE")
+def test_settings_in_utf16_are_read_whole(written, way):
+    text = "\n".join(written)
+    assert read_settings_text(WAYS[way](text)) == text
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("text", [TEXT, "secret", "# only a comment"])
+def test_utf16_without_its_mark_is_refused_with_the_cause(text, encoding):
+    for read in (read_text, read_settings_text):
+        with pytest.raises(InvalidText, match="UTF-16 without a byte order mark"):
+            read(text.encode(encoding))
 
 
 @given(st.binary(max_size=60))
@@ -68,79 +84,37 @@ def test_any_bytes_are_a_text_or_refused_with_their_lines(data):
     try:
         text = read_text(data)
     except InvalidText as refused:
-        assert refused.issues and all(issue.line >= 1 and issue.column >= 1 for issue in refused.issues)
         assert refused.message.startswith("line ") and refused.message.isprintable()
     else:
-        text.encode()
-        assert finish_decoding(text) == text
+        assert read_text(text.encode()) == text
 
 
 @pytest.mark.parametrize(
     ("data", "reported"),
     [
-        (b"a\n\tb \xf6\n# \xf6\nc\xff", "line 2, column 4: byte 0xf6 is not UTF-8; line 4, column 2: byte 0xff is not UTF-8"),
-        (b"a\r\nb\0c\r\n", "line 2, column 2: a NUL byte"),
+        (b"a\x81", "line 1: the file is neither UTF-8"),
+        (b"a\r\nb\0c\r\n", "line 2: a NUL byte"),
         (b"a\n\x1b[0m\n", "line 2, column 1: the control character 0x1b"),
         (b"a\n# b\rc\n", "line 2, column 4: a CR within the line"),
-        (
-            BOM_UTF16_LE + "ab\ncd".encode("utf-16-le") + b"\n",
-            "line 2, column 3: the UTF-16 text is damaged or truncated here",
-        ),
+        (BOM_UTF16_LE + "ab\ncd".encode("utf-16-le") + b"\n", "line 1: a NUL byte"),
     ],
 )
-def test_binary_data_is_refused_with_its_positions(data, reported):
-    with pytest.raises(InvalidText) as refused:
+def test_binary_data_is_refused_with_its_position(data, reported):
+    with pytest.raises(InvalidText, match=f"^{reported}"):
         read_text(data)
-    assert "; ".join(map(str, refused.value.issues)) == reported
-    assert refused.value.message.startswith(reported.partition(";")[0])
 
 
 def test_only_the_first_errors_of_a_binary_file_are_reported():
     with pytest.raises(InvalidText, match="and 99 more"):
-        read_text(b"\xff\n" * 1_000)
-
-
-@pytest.mark.parametrize("data", [b"\0\1", b"ab\0\0", b"a\0b", "ÿþa\0b\0c\0".encode(), b"\0" * 9])
-def test_zeros_alone_make_no_utf16(data):
-    with pytest.raises(InvalidText, match="NUL"):
-        read_text(data)
-
-
-def test_undefined_windows_1252_bytes_are_allowed_in_a_comment():
-    assert read_text(b"# \x81\x80\n") == "# \x81€\n"
+        read_text(b"\x01\n" * 1_000)
 
 
 def test_a_comment_may_contain_unreadable_characters():
     assert read_text(b" # \x07\nx\x0c\n") == " # \x07\nx\x0c\n"
-    assert hash_comment_start("a # b") == len("a # b")
 
 
-@pytest.mark.parametrize(
-    ("given_", "read"),
-    [
-        ("a", "a"),
-        ("\ufeff3600a\r", "3600a"),
-        ("\udcff\udcfe3600a", "3600a"),
-        ("one\r\ntwo", "one\ntwo"),
-        ("K\udcc3\udcb6ln", "Köln"),
-        ("K\udcf6ln", "K\udcf6ln"),
-    ],
-)
-def test_an_argument_is_stripped_of_file_artifacts(given_, read):
-    assert clean_argument(given_) == read
-
-
-def test_a_comment_that_is_not_utf8_is_windows_1252():
-    assert decode_comment("K\udcf6ln \udc96 Süd\nK\u00f6ln") == "Köln – SÃ¼d\nKöln"
-    assert has_undecoded_bytes("K\udcf6ln") and not has_undecoded_bytes("Köln")
+def test_bytes_that_are_not_utf8_are_escaped():
     assert escape_undecoded_bytes("K\udcf6ln") == "K\\xf6ln"
-
-
-def test_an_unknown_kind_is_decided_later():
-    text = decode_partially(b"\xef\xbb\xbfx \xf6\r\n")
-    assert finish_decoding(text, lambda line: 2) == "x ö\n"
-    with pytest.raises(InvalidText):
-        finish_decoding(text, len)
 
 
 def test_visible_characters():

@@ -35,7 +35,7 @@ from apply.options.normalize import option_texts
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
-from store.section_config import DEFAULTS_ID, free_text_start, parse, to_document
+from store.section_config import DEFAULTS_ID, parse, to_document
 from store.text_decoding import InvalidText
 from store.threads import parse_in_worker, run_in_worker
 
@@ -70,7 +70,7 @@ async def put_config(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest, write = if_match_digest(request), ConfigWrite(node, request)
     is_text = sends_text(request)
     if is_text:
-        text, reason = await body_text(request, free_text_start), request_reason(request)
+        text, reason = await body_text(request), request_reason(request)
         document, lines = await parse_in_worker(_parse_text, text)
     else:
         body = await body_as(request, DocumentBody, max_bytes=limit("document_request_bytes"))

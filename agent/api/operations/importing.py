@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from starlette.requests import Request
 
 from agent.api.config_write import TRIAL_QUERY, ConfigWrite
-from agent.api.requests import JsonResponse, body_partly_decoded, etag_header, if_match_digest, json_response, request_reason
+from agent.api.requests import JsonResponse, body_text, etag_header, if_match_digest, json_response, request_reason
 from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
@@ -28,6 +28,7 @@ from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import UsageError, abbreviate_list, append_hint
+from store.text_decoding import decode_text
 from store.threads import parse_in_worker, run_in_worker
 
 
@@ -37,7 +38,7 @@ async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
     The file is merged into the configuration. Settings that it does not mention are kept.
     """
     digest, write = if_match_digest(request), ConfigWrite(node, request)
-    text = await body_partly_decoded(request)
+    text = await body_text(request, decode_text)
     await parse_in_worker(check_size, text)
     kind = await parse_in_worker(detect_file_format, text)
     if kind is None:

@@ -14,7 +14,6 @@ from agent.responses.config import OverridesCheckJson, OverridesJson
 from agent.responses.writes import WriteJson
 from apply.config.checks.validate import check_overrides
 from apply.config.importing.read_file import FileFormat, other_format_hint
-from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.threads import run_in_worker
 
@@ -29,7 +28,7 @@ async def get_overrides(node: Node, request: Request) -> JsonResponse[OverridesJ
 
 async def put_overrides(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
-    text = await body_text(request, conf_comment_start)
+    text = await body_text(request)
 
     def replaced(document: Document) -> Changes:
         check_overrides_not_emptied(text, document.get(OVERRIDES))
@@ -48,7 +47,7 @@ async def delete_overrides(node: Node, request: Request) -> JsonResponse[WriteJs
 
 
 async def post_overrides_check(node: Node, request: Request) -> JsonResponse[OverridesCheckJson]:
-    text = await body_text(request, conf_comment_start)
+    text = await body_text(request)
     problems = await run_in_worker(check_overrides, node.view.config.document, text, node.writer.hosts.snapshot())
     return json_response({"problems": [problem.problem_json() for problem in problems]})
 

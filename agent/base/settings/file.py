@@ -13,7 +13,7 @@ from store.codes.node_lifecycle import SETTINGS_INVALID, SETTINGS_MISSING, SETTI
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 from store.text_bounds import check_length, check_toml_nesting
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import InvalidText, read_settings_text
 
 DEFAULT_PATH = Path("/etc/pathmesh/pathmesh.toml")
 
@@ -66,7 +66,7 @@ def check_settings(path: Path | None = None) -> tuple[Settings, list[SettingIssu
         with file.open("rb") as stream:
             data = stream.read(limit("settings_file_bytes") + 1)
         check_length(data, limit("settings_file_bytes"))
-        text = read_text(data)
+        text = read_settings_text(data)
         check_toml_nesting(text)
         document = tomllib.loads(_OCTAL_MODE.sub(r'\1"\2"', text))
     except FileNotFoundError:

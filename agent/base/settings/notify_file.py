@@ -17,7 +17,7 @@ from store.codes.finding import Finding, finding
 from store.codes.host import ALERT_FAILED
 from store.limits import limit
 from store.shell import shell_command
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import NOT_TEXT, InvalidText, read_settings_text
 
 SETTING = "alerts.notify"
 APPRISE_MISSING = "Apprise is not installed"
@@ -49,13 +49,13 @@ def read_notify_file(file: Path) -> NotifyFile:
             data = stream.read(_MAX_FILE_BYTES + 1)
         if len(data) > _MAX_FILE_BYTES:
             return unusable(f"the file is larger than {_MAX_FILE_BYTES:,} bytes", "Shorten the file")
-        text = read_text(data)
+        text = read_settings_text(data)
     except PermissionError:
         return unusable("cannot read the file: permission denied", "Run the command as root, or make root the file's owner")
     except OSError as error:
         return unusable(f"cannot read the file: {(error.strerror or 'unknown error').lower()}", "Create the file with mode 0600")
     except InvalidText:
-        return unusable("the file is not a text file", "Save the file as UTF-8")
+        return unusable(NOT_TEXT, "Save the file as UTF-8")
     lines: dict[str, int] = {}
     for number, line in enumerate(map(str.strip, text.split("\n")), 1):
         if line and not line.startswith("#"):

@@ -32,7 +32,7 @@ from agent.cli.writes import (
     write_options,
 )
 from store.errors import PathmeshError, UsageError
-from store.section_config import free_text_start, to_display_text
+from store.section_config import to_display_text
 from store.text_decoding import read_text
 
 if TYPE_CHECKING:
@@ -128,7 +128,7 @@ def apply(console: Console, source: str, write: WriteOptions) -> None:
       pathmesh config apply san.cfg --digest $(cat san.digest) --reason "release 12"
       pathmesh config apply /dev/null --reason "the array is sold"
     """
-    _replace(console, source, read_document(source, free_text_start), write)
+    _replace(console, source, read_document(source), write)
 
 
 @config.command("diff")
@@ -144,7 +144,7 @@ def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> 
     if exit_code:
         console.lost_output_status = EXIT_USAGE
     try:
-        answer = _replace(console, source, read_document(source, free_text_start), WriteOptions(digest, None, True))
+        answer = _replace(console, source, read_document(source), WriteOptions(digest, None, True))
     except PathmeshError as error:
         if not exit_code:
             raise
@@ -263,7 +263,7 @@ def _edit_until_valid(
 def _read_edited(file: Path) -> str:
     """Return the text that the editor saved. Raises `UsageError` if the file cannot be read."""
     try:
-        return read_text(file.read_bytes(), free_text_start)
+        return read_text(file.read_bytes())
     except OSError as error:
         raise UsageError(f"{file}: {error.strerror}") from None
 

@@ -148,10 +148,9 @@ def _sibling_number(siblings: "Sequence[SiblingJson]", take: str) -> int:
 
 def _read_value(key: str, siblings: "Sequence[SiblingJson]", source: str) -> dict[str, str] | None:
     """Read the options for the section `key` from a file. None removes the section. An empty input is accepted only from /dev/null."""
-    from apply.syntax import lexer
     from store import section_config
 
-    text = read_document(source, lexer.conf_comment_start if key == OVERRIDES else section_config.free_text_start)
+    text = read_document(source)
     if key == OVERRIDES:
         return None if is_dev_null(source) else {"text": text}
     if text.strip() == "null" or text.lstrip().startswith("{"):

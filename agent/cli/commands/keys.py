@@ -10,7 +10,6 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, read_document, write_options
 from store.errors import abbreviate_list
-from store.section_config import free_text_start
 
 if TYPE_CHECKING:
     from agent.responses.recovery import AcceptedKeysJson, KeysJson, RotationJson
@@ -79,7 +78,7 @@ def accept(console: Console, source: str, write: WriteOptions) -> None:
     Warning: Anyone can create such a request. Accept only the output of `pathmesh key rotate --leaked` or `pathmesh key status` from the
     node itself.
     """
-    text = read_document(source, free_text_start)
+    text = read_document(source)
     answer: AcceptedKeysJson = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)
     if console.output == "json":
         console.json(answer)

@@ -22,7 +22,7 @@ from agent.cli.writes import (
     write_options,
 )
 from store.errors import PathmeshError, abbreviate_list
-from store.section_config import format_document, free_text_start, parse, to_display_text, to_document
+from store.section_config import format_document, parse, to_display_text, to_document
 from store.shell import shell_command
 
 if TYPE_CHECKING:
@@ -182,7 +182,7 @@ def promote(console: Console, source: str, write: WriteOptions) -> None:
     Example:
       ssh root@n3 pathmesh node vote n2 | pathmesh node promote -
     """
-    text = read_document(source, free_text_start)
+    text = read_document(source)
     answer: PromotionJson = write.send(checked_client(console, write), "POST", "/v1/cluster/admin", text=text)
     if not write.dry_run:
         wait_for_new_keys(console)
@@ -276,7 +276,7 @@ def split(console: Console, source: str | None) -> None:
         )
     if source is not None:
         with errors_with_filename(source):
-            other_side = to_document(parse(read_document(source, free_text_start)))
+            other_side = to_document(parse(read_document(source)))
         if not other_side and not is_dev_null(source):
             raise PathmeshError(
                 "the other side's export contains no section", code="no-section", hint="If that configuration is empty, specify /dev/null"

@@ -117,11 +117,11 @@ def _read_token() -> str:
     """Read a token from standard input: all of a pipe or file, or from a terminal until the token is complete or a line is empty."""
     from agent.cli.writes import is_interactive
     from gossip.join.token_text import READ_CHARS, is_truncated_token
-    from store.text_decoding import decode_partially
+    from store.text_decoding import decode_text
 
     try:
         if not is_interactive():
-            return decode_partially(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 needs twice the space
+            return decode_text(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 needs twice the space
         click.echo("token: ", nl=False, err=True)
         text = ""
         while (line := sys.stdin.readline(READ_CHARS - len(text))).strip():

@@ -20,7 +20,6 @@ from agent.cli.writes import (
     read_document,
     write_options,
 )
-from apply.syntax.lexer import conf_comment_start
 from store.errors import ConflictError
 
 if TYPE_CHECKING:
@@ -70,7 +69,7 @@ def replace(console: Console, source: str, write: WriteOptions) -> None:
     Example:
       pathmesh overrides set netapp.conf --reason "vendor's device section"
     """
-    text = read_document(source, conf_comment_start)
+    text = read_document(source)
     with errors_with_filename(source):
         answer = _write(console.client(), write, None if is_dev_null(source) else text)
     finish_change(console, answer)
@@ -88,7 +87,7 @@ def check(console: Console, source: str) -> None:
 
     The exit status is 1 if the file would be rejected.
     """
-    text = read_document(source, conf_comment_start)
+    text = read_document(source)
     with errors_with_filename(source):
         body: OverridesCheckJson = console.client().request("POST", f"{OVERRIDES_ROUTE}/check", body=text).json()
     problems = body.get("problems") or []

@@ -18,7 +18,7 @@ from agent.base.settings.schema import AlertsSettings
 from agent.base.settings.value_types import is_url
 from agent.base.standalone import host_certificates
 from agent.features.alerts.delivery_error import DeliveryError, describe_error
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import NOT_TEXT, InvalidText, read_text
 from store.threads import start_daemon
 
 DNS_TIMEOUT_SECONDS = 3.0
@@ -146,7 +146,7 @@ def _read_secret(file: Path, setting: str) -> str:
     except OSError as error:
         raise DeliveryError(f"cannot read the file in {setting}: {describe_error(error)}") from None
     except InvalidText:
-        raise DeliveryError(f"the file in {setting} is not a text file") from None
+        raise DeliveryError(f"{setting}: {NOT_TEXT}. Save it as UTF-8") from None
 
 
 def full_host_name(seconds: float = DNS_TIMEOUT_SECONDS) -> str:

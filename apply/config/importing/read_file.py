@@ -4,7 +4,6 @@ The format is detected from the content, never from the file name. The size is c
 """
 
 import re
-from collections.abc import Mapping
 from enum import Enum
 from functools import partial
 
@@ -21,16 +20,14 @@ from apply.options.lookup import STORAGE_TYPES, storage_scope
 from apply.options.normalize import normalize_option_name
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
-from apply.syntax import lexer
 from apply.syntax.corrections import OLD_SECTIONS, PARENT_SECTIONS
 from apply.syntax.keywords import FILE_GRAMMAR
 from apply.syntax.multipath_cfg import LUN_PROPERTIES
 from apply.syntax.reader import Statement, read_conf
 from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
-from store import section_config
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
-from store.text_decoding import FreeTextLocator, InvalidText, Issue, finish_decoding, hash_comment_start
+from store.text_decoding import InvalidText, Issue, check_controls
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
 _WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)
@@ -54,13 +51,6 @@ class FileFormat(Enum):
         self.description = words
 
 
-_COMMENT_FINDERS: Mapping[FileFormat, FreeTextLocator] = {
-    FileFormat.MULTIPATH_CONF: lexer.conf_comment_start,
-    FileFormat.SECTION_CONFIG: section_config.free_text_start,
-    FileFormat.STORAGE_CFG: section_config.free_text_start,
-    FileFormat.LUN_TABLE: lambda _: 0,  # spreadsheets save titles and descriptions in Windows-1252
-    FileFormat.MULTIPATH_CFG: section_config.free_text_start,
-}
 _TOP_LEVEL_SECTIONS = frozenset({*FILE_GRAMMAR.sections, *OLD_SECTIONS, *PARENT_SECTIONS})
 _JSON = re.compile(r"\s*(?:\{|\[\s*[\[{\]])")
 _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
@@ -132,12 +122,9 @@ def _detect_section_format(rows: list[str]) -> FileFormat | None:
 
 
 def read_import_file(kind: FileFormat, text: str, node_count: int = 1) -> Importer | ImportedSections:
-    """Parse a file of the given format. Raise UsageError, listing all errors, if the file cannot be used.
-
-    The text may contain bytes that are not UTF-8 (see `store.text_decoding.decode_partially`), because only the format determines where
-    its comments are.
-    """
-    text = finish_decoding(text, _COMMENT_FINDERS.get(kind, hash_comment_start))
+    """Parse a file of the given format. Raise UsageError, listing all errors, if the file cannot be used."""
+    if kind is not FileFormat.LUN_TABLE:  # a listing from a terminal may have colours or a pager's backspaces
+        check_controls(text)
     match kind:
         case FileFormat.MULTIPATH_CONF:
             return _multipath_conf(text)

@@ -247,16 +247,16 @@ def test_every_code_has_a_meaning() -> None:
     assert all(CODE_TABLE[code].description and status.value >= 400 for code, status in HTTP_STATUSES.items())
 
 
-@pytest.mark.parametrize("reason", ["K%C3%B6ln%201%2B1", "K%F6ln+1%2B1"], ids=["UTF-8", "Windows-1252"])
+@pytest.mark.parametrize("reason", ["K%C3%B6ln%201%2B1", "K%C3%B6ln+1%2B1"])
 def test_a_reason_in_the_url_is_decoded_correctly(api: Any, reason: str) -> None:
     answer = api.write("PUT", f"/v1/config?reason={reason}", "defaults: global\n\tcomment x\n")
     assert answer.status == 200, answer
     assert api.get(f"/v1/history/{answer.json['edit']}")["reason"] == "Köln 1+1"
 
 
-def test_invalid_utf8_in_a_url_is_refused_except_in_a_reason(api: Any) -> None:
+def test_invalid_utf8_in_a_url_is_refused(api: Any) -> None:
     found = problem(api.ask("GET", "/v1/history?key=K%F6ln"), 400, "malformed")
-    assert found["detail"] == "query parameter 'key': 'K\\xf6ln' is not UTF-8"
+    assert found["detail"] == "the query is not UTF-8: b'K\\xf6ln'"
 
 
 @pytest.mark.anyio

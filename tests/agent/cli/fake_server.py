@@ -69,7 +69,7 @@ class Handler(BaseHTTPRequestHandler):
         query = {name: values[0] for name, values in parse_qs(split.query).items()}
         raw = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         is_json = (self.headers.get("Content-Type") or "").startswith("application/json")
-        body = json.loads(raw) if is_json else read_text(raw, lambda line: line.find("#"))
+        body = json.loads(raw) if is_json else read_text(raw)
         self.fake.requests.append((self.command, self.path))
         if self.command != "GET":
             self.fake.bodies.append(body)

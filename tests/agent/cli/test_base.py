@@ -214,7 +214,10 @@ def test_a_closed_stream_behaves_like_dev_null(fake_agent: Any, tmp_path: Path, 
 
 HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "pathlib")
 HEAVY += ("dataclasses", "inspect")  # Together they would add a fifth to the run time.
-HEAVY += ("agent.responses",)
+HEAVY += (
+    "agent.responses",
+    "charset_normalizer",
+)
 
 
 def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
@@ -257,6 +260,7 @@ NON_UTF8_ARGUMENT = "K\udcf6ln"
         ("node", "maintenance", NON_UTF8_ARGUMENT, "on"),
         ("token", "revoke", NON_UTF8_ARGUMENT),
         ("lun", "set", "a", f"alias={NON_UTF8_ARGUMENT}"),
+        ("lun", "set", "a", "alias=b", "--reason", NON_UTF8_ARGUMENT),
         ("join", NON_UTF8_ARGUMENT),
     ],
     ids=" ".join,
@@ -268,16 +272,10 @@ def test_an_argument_that_is_not_utf8_is_a_usage_error(run: Run, fake_agent: Any
     assert fake_agent.requests == []
 
 
-def test_comments_and_reasons_are_read_in_windows_1252(run: Run, fake_agent: Any) -> None:
+def test_an_argument_is_utf8_in_the_c_locale_too(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {"wwid/a": {}}
-    assert run("lun", "set", "a", f"comment={NON_UTF8_ARGUMENT} \udc96 x", "--reason", NON_UTF8_ARGUMENT).exit_code == 0
-    assert fake_agent.document["wwid/a"] == {"comment": "Köln – x"} and fake_agent.last_reason == "Köln"
-
-
-def test_arguments_from_a_windows_file_are_accepted(run: Run, fake_agent: Any) -> None:
-    fake_agent.document = {"wwid/a": {}, "wwid/b": {}}
-    assert run("lun", "rm", "\ufeffa\r", "b\r").exit_code == 0
-    assert fake_agent.document == {}
+    assert run("lun", "set", "a", "comment=K\udcc3\udcb6ln").exit_code == 0
+    assert fake_agent.document["wwid/a"] == {"comment": "Köln"}
 
 
 def test_a_file_name_may_be_any_bytes(run: Run, fake_agent: Any, tmp_path: Path) -> None:

@@ -134,8 +134,8 @@ def test_a_bad_content_is_reported_once(tmp_path: Path) -> None:
 def test_windows_encodings_give_the_same_result(encoding: str) -> None:
     text = f"# Köln\n[[lun]]\n{LUN}"
     assert parse_host(text.replace("\n", "\r\n").encode(encoding), Path("f")) == parse_host(text.encode(), Path("f"))
-    with pytest.raises(UsageError, match="f: line 2, column 9: byte 0xf6 is not UTF-8"):
-        parse_host(b"[[lun]]\nwwid = '\xf6'\n", Path("f"))
+    with pytest.raises(UsageError, match="f: line 2, column 9: the control character 0x01"):
+        parse_host(b"[[lun]]\nwwid = '\x01'\n", Path("f"))
 
 
 @given(st.binary(max_size=200))

@@ -10,7 +10,6 @@ from apply.syntax.lexer import (
     CONF_LINE_BYTES,
     ConfLine,
     TokenKind,
-    conf_comment_start,
     is_brace,
     quote,
     split_conf_lines,
@@ -106,15 +105,3 @@ def test_any_text_can_be_tokenized(text: str) -> None:
     for line in split_conf_lines(text):
         for token in tokenise(line):
             assert token.column >= line.column and token.kind in TokenKind
-
-
-@pytest.mark.parametrize(("line", "begins"), [("a b", 3), ("a # b", 2), ("!x", 0), ('a "#b" !c', 7), ('a "b""#" # c', 9), ('a "b # c', 8)])
-def test_where_a_comment_begins(line: str, begins: int) -> None:
-    assert conf_comment_start(line) == begins
-
-
-@given(st.text('ab "#!{}\t', max_size=30))
-def test_no_token_is_inside_a_comment(line: str) -> None:
-    begins = conf_comment_start(line)
-    assert tokenise(ConfLine(1, line)) == tokenise(ConfLine(1, line[:begins]))
-    assert line[begins : begins + 1] in ("", "#", "!")

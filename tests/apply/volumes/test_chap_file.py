@@ -103,11 +103,11 @@ def test_all_errors_are_reported_together() -> None:
     assert [expected.partition(":")[0] for expected in parse_errors(text)] == ["line 3", "line 4", "line 5", "line 6", "line 7"]
 
 
-def test_a_password_that_is_not_utf_8() -> None:
-    """The bytes that the array uses for such a password are unknown."""
-    assert [str(error) for error in parse_chap_file(FILE, GOOD.encode().replace(b"heim", b"h\xf6im")).errors] == [
-        "line 5: the line is not valid UTF-8"
-    ]
+def test_a_password_does_not_depend_on_the_encoding() -> None:
+    text = GOOD.replace("heim", "höim")
+    for data in (text.encode("cp1252"), text.encode("utf-16"), text.encode() + b"# K\xf6ln"):
+        assert {login.password for login in parse_chap_file(FILE, data).logins.values()} == {"gehöim"}
+    assert "UTF-16 without a byte order mark" in str(parse_chap_file(FILE, text.encode("utf-16-le")).errors[0])
     assert not parse_chap_file(FILE, GOOD.encode() + b"# K\xf6ln").errors, "in a remark it means nothing"
 
 

@@ -282,13 +282,13 @@ def test_malformed_text_is_reported_with_its_line(filled: Any, text: str, line: 
     assert filled.digest() == before
 
 
-def test_text_that_is_not_utf8_is_refused(filled: Any) -> None:
+def test_utf16_without_its_mark_is_refused(filled: Any) -> None:
     before = filled.digest()
     for path in ("/v1/config", "/v1/overrides"):
         headers = {"content-type": "text/plain", "if-match": filled.digest(path)}
-        filled.client.request("PUT", path, b"wwid: \xff\n", headers)
+        filled.client.request("PUT", path, "wwid: a\n".encode("utf-16-le"), headers)
         response = filled.client.getresponse()
-        assert response.status == 400 and b"line 1, column 7: byte 0xff is not UTF-8" in response.read()
+        assert response.status == 400 and b"UTF-16 without a byte order mark" in response.read()
     assert filled.digest() == before
 
 

@@ -142,13 +142,13 @@ def test_a_refusal_gives_the_location_and_the_detected_format(api: Any) -> None:
     assert api.write("POST", "/v1/config/import", '{"sections": []}').json["code"] == "no-section"
 
 
-def test_windows_1252_is_accepted_only_in_the_comments_of_each_format(api: Any) -> None:
+def test_windows_1252_is_accepted_and_control_characters_are_not(api: Any) -> None:
     imported(api, CONF.replace("alias pool", "alias pool # K\xf6ln").encode("cp1252"))
-    foreign = f"wwid: {WWID}\n\tcomment K\xf6ln\n\nwwid: {WWID[:-1]}6\n\tcomment ".encode() + b"S\xfcd \x96 Keller\n"
+    foreign = f"wwid: {WWID}\n\tcomment K\xf6ln\n\nwwid: {WWID[:-1]}6\n\tcomment ".encode("cp1252") + b"S\xfcd \x96 Keller\n"
     imported(api, foreign)
     assert [lun["options"].get("comment") for lun in api.get("/v1/config/wwids")["wwids"]] == ["Köln", "Süd – Keller"]
     before = api.digest()
-    for text in (b'defaults {\n\tprio "\xf6"\n}\n', b"wwid: a\n\talias x#\xf6\n"):
+    for text in (b'defaults {\n\tprio "\x01"\n}\n', b"wwid: a\n\talias x#\x01\n"):
         answer = api.write("POST", "/v1/config/import", text)
         assert answer.status == 400 and answer.json["detail"].startswith("line 2, column 8" if b"prio" in text else "line 2, column 10")
     assert api.digest() == before

@@ -174,11 +174,18 @@ def test_a_character_that_looks_like_another_is_named(tmp_path: Path, text: str,
     assert f"Replace the {named}" in hint if named else not hint.startswith("Replace the")
 
 
-def test_text_that_is_not_utf8_is_refused(tmp_path: Path) -> None:
+def test_utf16_without_its_mark_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "pathmesh.toml"
-    path.write_bytes(b"[node]\nname = '\xff'\n")
-    with pytest.raises(UsageError, match="line 2, column 9: byte 0xff is not UTF-8"):
+    path.write_bytes("[node]\n".encode("utf-16-le"))
+    with pytest.raises(UsageError, match="UTF-16 without a byte order mark"):
         settings.load_settings(path)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_a_latin_1_comment_changes_no_value(tmp_path: Path, encoding: str) -> None:
+    path = tmp_path / "pathmesh.toml"
+    path.write_bytes("[node]\nstate_dir = '/büro'\n".encode(encoding) + b"# K\xf6ln\n")
+    assert settings.load_settings(path).node.state_dir == Path("/büro")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])

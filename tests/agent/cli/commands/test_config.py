@@ -188,12 +188,12 @@ def test_all_errors_in_a_text_are_reported_together(run: Run, configured: Any, o
     assert [line.partition(": ")[2][:17] for line in message[1:]] == ["standard input:2:", "standard input:5:"]
 
 
-def test_apply_refuses_a_file_that_is_not_utf8(run: Run, configured: Any, tmp_path: Path) -> None:
+def test_apply_refuses_a_file_that_is_not_text(run: Run, configured: Any, tmp_path: Path) -> None:
     file = tmp_path / "c.cfg"
-    file.write_bytes(b"wwid: a\n\talias K\xf6ln\n")
+    file.write_bytes(b"wwid: a\n\talias K\x01ln\n")
     result = run("config", "apply", str(file))
     assert result.exit_code == 2
-    assert f"{file}: line 2, column 9: byte 0xf6 is not UTF-8 (Save the file as UTF-8 text)" in result.stderr
+    assert f"{file}: line 2, column 9: the control character 0x01 (Save the file as UTF-8 text)" in result.stderr
     assert configured.writes() == []
 
 
@@ -271,24 +271,24 @@ def test_a_refused_text_is_saved(run: Run, configured: Any, editor: Any, tmp_pat
     assert f"Your text is saved in {kept}" in result.stderr
 
 
-def test_a_text_saved_in_another_encoding_is_refused_and_preserved(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
-    result = run("config", "edit", env=editor("p.write_bytes(text.encode() + b'\\talias gr\\xf6\\xdfer'); sys.exit()"))
+def test_a_text_with_a_control_character_is_refused_and_preserved(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
+    result = run("config", "edit", env=editor("p.write_bytes(text.encode() + b'\\talias gr\\x01er'); sys.exit()"))
     assert result.exit_code == 1
     (kept,) = saved_drafts(tmp_path)
-    assert result.stderr.splitlines()[:2] == [f"Your text is saved in {kept}", "pathmesh: line 7, column 10: byte 0xf6 is not UTF-8"]
+    assert result.stderr.splitlines()[:2] == [f"Your text is saved in {kept}", "pathmesh: line 7, column 10: the control character 0x01"]
     assert configured.text == TEXT
 
 
-def test_a_user_may_edit_a_text_with_invalid_utf8_again(
+def test_a_user_may_edit_a_text_with_a_control_character_again(
     run: Run, configured: Any, editor: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr("agent.cli.commands.config.is_interactive", lambda: True)
-    spoilt = editor("p.write_text(text.replace('alias a', 'alias \\udcf6'), errors='surrogateescape'); sys.exit()")
+    spoilt = editor("p.write_text(text.replace('alias a', 'alias \\x01')); sys.exit()")
     result = run("-q", "config", "edit", env=spoilt, input="y\nn\n")
     (kept,) = saved_drafts(tmp_path)
-    assert result.stderr.count("line 5, column 8: byte 0xf6 is not UTF-8") == 3, "at each try, and at the end"
+    assert result.stderr.count("line 5, column 8: the control character 0x01") == 3, "at each try, and at the end"
     assert result.stderr.count("Edit again?") == 2 and f"Your text is saved in {kept}\n" in result.stderr
-    assert b"\talias \xf6\n" in kept.read_bytes() and configured.writes() == []
+    assert b"\talias \x01\n" in kept.read_bytes() and configured.writes() == []
 
 
 def test_any_line_endings_are_accepted(run: Run, configured: Any, editor: Any) -> None:

@@ -190,3 +190,12 @@ def test_every_layout_of_a_table_gives_the_same_luns(luns, columns, notation, se
 @pytest.mark.parametrize("size", ["500Gig", "2Tera", "2097152blocks", "4096sectors", "10GB/20GB"])
 def test_a_size_in_a_less_common_unit_is_not_a_name(size):
     assert is_quantity(size) and not is_quantity(f"vm{size}")
+
+
+def test_control_characters_around_a_pasted_table_are_ignored():
+    assert read(f"\x1b[1mVolumes\x1b[0m\nName,WWN\nmail,{X}\nwiki,{Y}\n\x1a")[0] == NAMED
+
+
+def test_an_unclosed_quote_does_not_shift_the_columns():
+    """If the quote hid the second row, blanks would win as the separator, and the note would become an alias."""
+    assert read(f'Name\tNote\tWWN\nmail\t\t{X}\n\t"old\t{Y}\n')[0] == {A: "mail", B: None}
