@@ -131,7 +131,7 @@ class LunInspection(Detail, frozen=True):
     boot: Sequence[str] = ()
     """The reasons why the host needs the LUN to boot or to run, such as its root file system."""
     listed_in: Sequence[str] = ()
-    """The entries of fstab, crypttab and the configurations of guests that refer to the LUN."""
+    """The entries of fstab, crypttab, other programs' settings and the configurations of guests that refer to the LUN."""
     lvm_known: bool = False
     """Whether the facts that only a plain retirement needs are known: the contents, the volumes and the guests' configurations."""
     volume_group: str = ""

@@ -18,7 +18,7 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.friendly_names import parse_bindings
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.files import KernelFiles, read_or_empty
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevice, ScsiDevices
 from apply.multipathd.client import NotInstalled
@@ -46,6 +46,7 @@ from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.names.model import Rename
 from apply.volumes.names.obstacles import HostRenameCheck
+from apply.volumes.names.program_files import written_links
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError, abbreviate_list
@@ -124,8 +125,8 @@ class LunInspector:
         probes_hang = mpath is not None and mpath.queues and not usable
         stack, users = await self._find_users(wwid, [*devices, *others], with_probes=probes_hang)
         unknown += users.unknown
-        boot_references, unread_files = await run_in_thread(read_references, self._root)
-        references = [*boot_references, *hypervisors.references]
+        file_references, unread_files = await run_in_thread(self._read_references)
+        references = [*file_references, *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
         contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
         map_names, foreign_entry = await run_in_thread(self._read_multipath_files, wwid, live)
@@ -166,6 +167,13 @@ class LunInspector:
             lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root),
             activation=activation,
         )
+
+    def _read_references(self) -> tuple[list[Reference], list[str]]:
+        """Return the entries of the boot's files and of other programs' settings, and the unreadable files. This call blocks."""
+        references, unread = read_references(self._root)
+        files = KernelFiles(self._root)
+        references += [Reference(path, f"{file} ({path})") for path, file, _ in written_links(files)]
+        return references, [*unread, *sorted(files.unread)]
 
     async def _tied_users(self, wwid: str, name: str) -> tuple[list[str], list[str]]:
         """Return the users that systemd would stop with the map although they do not have it open, and why they are unknown."""

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from apply.cells.map_names import NAME_PREFIXES, MdListing
 from apply.multipathd.topology import sanitize
 from apply.volumes.names.filters import next_device_name, uuid_link
-from apply.volumes.names.mdadm_conf import ConfLine, matching_pattern, scanned_patterns
+from apply.volumes.names.mdadm_conf import ConfLine, listed_devices, matching_pattern, scanned_patterns
 from apply.volumes.names.model import Obstacle, Rename
 from apply.volumes.names.users import STABLE_LINK, NameUsers
 
@@ -65,10 +65,8 @@ def _listings(conf: Sequence[ConfLine], device: MdListing, fixed: Sequence[str],
         if matching or is_member:
             lists.append(((matching or lines)[0].file, scanned))
     for line in conf:
-        for word in line.words if line.keyword == "ARR" else ():
-            option, _, value = word.partition("=")
-            if option.lower() == "devices" and matching_pattern(value.split(","), paths):
-                lists.append((line.file, value.split(",")))
+        if line.keyword == "ARR" and matching_pattern(listed_devices(line), paths):
+            lists.append((line.file, listed_devices(line)))
     for file, patterns in lists:
         if not matching_pattern(patterns, fixed):
             by_name = [sanitize(pattern) for pattern in patterns if pattern.startswith("/dev/") and not STABLE_LINK.match(pattern)]

@@ -32,6 +32,14 @@ def read_mdadm_conf(files: KernelFiles) -> list[ConfLine]:
     return lines
 
 
+def listed_devices(line: ConfLine) -> list[str]:
+    """Return the patterns of a DEVICE line, or those of the option `devices` in an ARRAY line."""
+    if line.keyword == "DEV":
+        return line.words
+    options = [word.partition("=") for word in line.words if line.keyword == "ARR"]
+    return [pattern for option, _, value in options if option.lower() == "devices" for pattern in value.split(",")]
+
+
 def scanned_patterns(lines: Iterable[ConfLine]) -> list[str]:
     """Return the patterns of the DEVICE lines, or none if mdadm accepts every device."""
     patterns = [word for line in lines if line.keyword == "DEV" for word in line.words]

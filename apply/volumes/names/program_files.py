@@ -10,10 +10,13 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from apply.host.kernel.files import KernelFiles
+from apply.volumes.names.mdadm_conf import listed_devices, read_mdadm_conf
 from apply.volumes.names.model import ClusterTool
 from apply.volumes.pacemaker import CIB, SBD_FILES, cib_parameters, sbd_settings
 
 NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)[\w.:+@=-]+")
+_LINK = re.compile(r"/dev/[\w.+-]+/[\w.:+@=/-]+")
+"""Any path in /dev except a kernel name such as /dev/sdb, which in these files may be of another host or of an earlier boot."""
 _REMARKS = ("description", "comment")
 """The parameters of a Pacemaker resource that have no effect."""
 _HASH_COMMENT = re.compile("#.*")
@@ -23,7 +26,7 @@ _XML_COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
 
 
 class WrittenName(NamedTuple):
-    """A path in /dev that has a map's name, and the description of the file that contains it."""
+    """A path in /dev, and the description of the file that contains it."""
 
     path: str
     file: str
@@ -61,8 +64,14 @@ def _drbd_includes(files: KernelFiles) -> Iterator[str]:
             yield posixpath.normpath(posixpath.join("/", posixpath.dirname(file), pattern)).lstrip("/")
 
 
-def written_names(files: KernelFiles) -> list[WrittenName]:
-    """Return the names in all known files. `files` records those that cannot be read."""
+def written_links(files: KernelFiles) -> list[WrittenName]:
+    """Return the devices that the programs need, also by links that outlast a rename. A wildcard of mdadm needs no particular device."""
+    of_mdadm = [WrittenName(path, line.file, None) for line in read_mdadm_conf(files) for path in listed_devices(line)]
+    return [*written_names(files, _LINK), *(name for name in of_mdadm if _LINK.fullmatch(name.path))]
+
+
+def written_names(files: KernelFiles, device: re.Pattern[str] = NAMED_DEVICE) -> list[WrittenName]:
+    """Return the names in all known files except mdadm's. `files` records those that cannot be read."""
     programs = (
         _Settings((CIB,), _pacemaker, ClusterTool.PACEMAKER, "Pacemaker's configuration"),
         _Settings(SBD_FILES, sbd_settings, ClusterTool.SBD),
@@ -73,6 +82,6 @@ def written_names(files: KernelFiles) -> list[WrittenName]:
     names = []
     for settings in programs:
         for file in sorted({file for pattern in settings.patterns for file in files.matching(pattern)}):
-            paths = NAMED_DEVICE.findall(settings.read(files, file))
+            paths = device.findall(settings.read(files, file))
             names += [WrittenName(path, settings.title or f"/{file}", settings.tool) for path in paths]
     return names

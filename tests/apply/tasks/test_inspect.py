@@ -211,3 +211,33 @@ async def test_a_unit_that_would_stop_with_the_map_is_a_user(tmp_path, bound, st
     host = WithSystemd(tmp_path)
     host.write("run/systemd/system/other.service", "")
     assert codes(await host.inspect()) == expected
+
+
+@pytest.mark.parametrize("device", ["/dev/mapper/old", "/dev/mapper/old-part1", f"/dev/disk/by-id/dm-uuid-mpath-{WWID}"])
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        ("etc/mdadm/mdadm.conf", "DEVICE partitions DEVICE_PATH"),
+        ("etc/mdadm.conf", "ARRAY /dev/md0 devices=/dev/sdx,DEVICE_PATH"),
+        ("etc/drbd.d/r0.res", 'resource r0 { net { shared-secret "s3cret"; } disk DEVICE_PATH; }'),
+        ("etc/target/saveconfig.json", '{"dev": "DEVICE_PATH", "chap_password": "s3cret"}'),
+        ("etc/libvirt/storage/vms.xml", "<pool type='disk'><source><device path='DEVICE_PATH'/></source></pool>"),
+    ],
+)
+async def test_the_file_of_another_program_forbids_only_a_plain_retirement(host: InspectedHost, file: str, text: str, device: str) -> None:
+    host.write(file, text.replace("DEVICE_PATH", device))
+    inspection = await host.inspect()
+    assert (inspection.listed_in, codes(inspection)) == ((f"/{file} ({device})",), ["retire-listed"])
+    assert codes(inspection, Operation.RETIRE_DEAD) == ["retire-not-dead"]
+
+
+async def test_wildcards_kernel_names_and_other_maps_in_such_files_forbid_nothing(host: InspectedHost) -> None:
+    host.write("etc/mdadm.conf", f"DEVICE /dev/mapper/* /dev/mapper/old* /dev/disk/by-id/*{WWID} /dev/mapper/older /dev/sda")
+    host.write("etc/drbd.d/r0.res", "on other { disk /dev/sda; } # disk /dev/mapper/old;")
+    assert codes(await host.inspect()) == []
+
+
+async def test_an_unreadable_file_of_another_program_forbids_only_a_plain_retirement(host: InspectedHost) -> None:
+    host.write("etc/mdadm.conf/directory", "")
+    inspection = await host.inspect()
+    assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == (["retire-unknown"], ["retire-not-dead"])

@@ -47,7 +47,9 @@ DETAILS: Mapping[str, str] = {
     ),
     "retire-listed": (
         "An entry in fstab or crypttab, or an enabled mount unit, counts if it names the LUN or another member of its Btrfs file system. "
-        "So does the configuration of a Proxmox VE or libvirt guest that names the LUN. With --dead, this is only a warning."
+        "So does the configuration of a Proxmox VE or libvirt guest that names the LUN. The same applies to mdadm.conf, the storage "
+        "pools of libvirt, and the settings of DRBD, LIO, Pacemaker and SBD, except for wildcards and kernel names such as /dev/sdb. "
+        "With --dead, this is only a warning."
     ),
     "retire-has-volumes": (
         "A LUN is blank if it has no signature and no partition table, and starts with 4 MiB of zeros. Your confirmation covers the "
