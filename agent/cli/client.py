@@ -104,7 +104,7 @@ class AgentClient:
         path: str,
         *,
         query: Mapping[str, str | None] | None = None,
-        body: Mapping[str, Any] | str | bytes | None = None,
+        body: Mapping[str, object] | str | bytes | None = None,
         if_match: str | None = None,
         accept: str = JSON,
     ) -> Response:
@@ -219,7 +219,7 @@ def _is_change(method: str, path: str, query: Mapping[str, str | None]) -> bool:
     return not only_asks and not query.get("dry_run")
 
 
-def _encode_body(body: Mapping[str, Any] | str | bytes) -> tuple[bytes, str]:
+def _encode_body(body: Mapping[str, object] | str | bytes) -> tuple[bytes, str]:
     """Return the encoded request body and its content type."""
     if isinstance(body, bytes):
         return body, TEXT

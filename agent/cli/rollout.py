@@ -62,9 +62,9 @@ def show_rollout(console: Console, body: "RolloutJson") -> None:
         return
     if console.output == "tsv":
         header = ("edit", "node", "state", "code", "message", "reporter", "age_seconds")
-        console.table(header, [(str(body["edit"]), *(format_value(node.get(name)) for name in header[1:])) for node in body["nodes"]])
+        console.table(header, [(body["edit"], *(format_value(node.get(name)) for name in header[1:])) for node in body["nodes"]])
         return
-    author = f"  {format_edit_author(body)}, {body.get('wall')}" if body.get("author") else ""
+    author = f"  {format_edit_author(body)}, {body['wall']}" if body["author"] else ""
     console.lines(wrap_lines(console, [f"change {format_edit(body['edit'])}{author}{format_reason(body)}"]))
     console.lines(console.wrapped_table(("NODE", "STATE", "REPORT", "AGE", "DETAILS"), [_rollout_row(node) for node in body["nodes"]]))
     hints = dict.fromkeys(node["hint"] for node in body["nodes"] if node.get("hint"))
@@ -72,12 +72,12 @@ def show_rollout(console: Console, body: "RolloutJson") -> None:
 
 
 def _rollout_row(node: "NodeRolloutJson") -> Sequence[TableCell]:
-    state = str(node["state"])
+    state = node["state"]
     reason = ": ".join(printable_line(str(node[name])) for name in ("code", "message") if node.get(name))
     return (
-        str(node["node"]),
+        node["node"],
         ColouredCell(state, _ROLLOUT_ROLES.get(state, "")),
-        str(node.get("reporter") or MISSING),
-        format_age(node.get("age_seconds")),
+        str(node["reporter"] or MISSING),
+        format_age(node["age_seconds"]),
         reason or MISSING,
     )

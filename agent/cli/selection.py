@@ -4,7 +4,7 @@ An unknown name is always an error, because an empty list would suggest that all
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
@@ -15,6 +15,11 @@ from agent.cli.param_types import single_value
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
+
+if TYPE_CHECKING:
+    from agent.responses.luns import ScanJson
+    from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 
@@ -56,7 +61,7 @@ def lun_ids(console: Console, name: str | None) -> frozenset[str] | None:
 def find_lun(console: Console, name: str) -> FoundLun:
     """Look up any name that `lun show` accepts. Raises the agent's error, which suggests similar names."""
     try:
-        health = console.get(f"{LUNS_ROUTE}/{percent_encode(name)}")
+        health: LunDetailsJson | SubsystemDetailsJson | ScanJson = console.get(f"{LUNS_ROUTE}/{percent_encode(name)}")
     except ApiError as error:
         if error.status != 404:
             raise
@@ -67,9 +72,9 @@ def find_lun(console: Console, name: str) -> FoundLun:
     if "wwid" not in health:  # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias
         wwid = _configured_wwid(console, name)
         return FoundLun(wwid) if wwid == name else find_lun(console, wwid)
-    namespaces = [entry["wwid"] for entry in health.get("namespaces", ())]
-    if health.get("namespace"):
-        namespaces = [health["namespace"]]
+    namespaces = []
+    if "nqn" in health:
+        namespaces = [health["namespace"]] if health["namespace"] else [entry["wwid"] for entry in health["namespaces"]]
     nodes = tuple(node for node, cell in health["nodes"].items() if cell["state"] != "absent")
     return FoundLun(health["wwid"], tuple(namespaces), nodes)
 

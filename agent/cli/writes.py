@@ -74,7 +74,7 @@ class WriteOptions(NamedTuple):
         """Return the options for a preview of this write."""
         return self._replace(dry_run=True)
 
-    def send(self, client: AgentClient, method: str, path: str, if_match: str | None = None, /, **content: Any) -> Any:
+    def send(self, client: AgentClient, method: str, path: str, if_match: str | None = None, /, **content: object) -> Any:
         """Send a write whose JSON body has `content` and the reason, and return the parsed response."""
         body = {**content, "reason": self.reason} if self.reason else content
         return client.request(method, path, query=self.query | {"reason": None}, body=body, if_match=if_match).json()
@@ -197,35 +197,35 @@ def print_write_result(console: Console, result: "WriteJson", *, subject: str = 
     if console.output == "json":
         console.json(result)
         return
-    console.print_warnings(result.get("warnings") or ())
-    diff = str(result.get("diff") or "")
-    changed = [str(key) for key in result.get("changed") or ()]
+    console.print_warnings(result["warnings"])
+    diff = result["diff"]
+    changed = result["changed"]
     if console.output == "tsv":
         header = ("dry_run", "edit", "digest", "overrides_digest", "changed")
-        dry = "true" if result.get("dry_run") else "false"
+        dry = "true" if result["dry_run"] else "false"
         row = [str(result.get(name) or "") for name in ("edit", "digest", "overrides_digest")]
         console.table(header, [(dry, *row, ",".join(changed))])
-    elif result.get("dry_run"):
+    elif result["dry_run"]:
         console.diff(diff)
         for line in running_guest_lines({entry["node"]: entry["guests"] for entry in result.get("affects") or ()}):
             console.info(line)
         console.info("dry run: the configuration would change, nothing was written" if diff or changed else "dry run: nothing would change")
-    elif result.get("edit") is None:
+    elif result["edit"] is None:
         console.info("nothing to change")
     else:
         if console.verbose:
             console.diff(diff)
         summary = _describe_changes(result, [subject] if subject else changed)
-        label, field = ("overrides version", "overrides_digest") if changed == ["overrides"] else ("version", "digest")
-        count = len(result.get("edits") or ())
+        label, digest = ("overrides version", result["overrides_digest"]) if changed == ["overrides"] else ("version", result["digest"])
+        count = len(result["edits"])
         edit = f"change {format_edit(result['edit'])}" if count < 2 else f"{count} changes, the last is {format_edit(result['edit'])}"
-        console.info(f"{summary} ({edit}, {label} {short_digest(result.get(field))})")
+        console.info(f"{summary} ({edit}, {label} {short_digest(digest)})")
 
 
 def _describe_changes(result: "WriteJson", keys: list[str]) -> str:
     """Return a phrase such as "changed defaults; added LUN mail"."""
-    names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in (result.get("aliases") or {}).items()}
-    verbs = dict.fromkeys(result.get("added", ()), "added") | dict.fromkeys(result.get("removed", ()), "removed")
+    names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in result["aliases"].items()}
+    verbs = dict.fromkeys(result["added"], "added") | dict.fromkeys(result["removed"], "removed")
     names_by_verb: dict[str, list[str]] = {}
     for key in keys:
         names_by_verb.setdefault(verbs.get(key, "changed"), []).append(names.get(key, key))
@@ -249,14 +249,14 @@ def preview_and_write(console: Console, write: WriteOptions, send: Callable[[Wri
 
 
 def _loses_luns(result: "WriteJson") -> bool:
-    return any(lun["becomes"] != "changed" for lun in result.get("luns") or ())
+    return any(lun["becomes"] != "changed" for lun in result["luns"])
 
 
 def print_affected_luns(console: Console, result: "WriteJson", *, prompts: bool = False) -> None:
     """List on standard error the LUNs that a write removes, disables or changes. If a prompt follows, --quiet is ignored."""
-    luns = result.get("luns") or ()
+    luns = result["luns"]
     for becomes, verb in (("changed", "changes"), ("disabled", "disables"), ("removed", "removes")):
-        labels = [str(lun["wwid"]) + (f" ({lun['alias']})" if lun.get("alias") else "") for lun in luns if lun["becomes"] == becomes]
+        labels = [lun["wwid"] + (f" ({lun['alias']})" if lun["alias"] else "") for lun in luns if lun["becomes"] == becomes]
         if labels and (prompts or not console.quiet):
             names = abbreviate_list(labels, len(labels) if console.verbose else MAX_LUNS_LISTED)
             click.echo(printable_line(f"{verb} {amount(len(labels), 'LUN')}: {names}"), err=True)
@@ -350,7 +350,7 @@ def hint_if_exists(command: str) -> Iterator[None]:
 
 
 @contextmanager
-def succeed_if_exists(console: Console, answer: Callable[[], Mapping[str, Any]]) -> Iterator[None]:
+def succeed_if_exists(console: Console, answer: Callable[[], Mapping[str, object]]) -> Iterator[None]:
     """Exit successfully if the agent reports that exactly this change was already made. With --json, print `answer()`."""
     try:
         yield

@@ -278,5 +278,5 @@ class AuditReportJson(TypedDict):
     refresh: NotRequired[AuditRefreshJson]
     strict: NotRequired[AuditStrictJson]
     inventory: NotRequired[AuditInventoryJson]
-    layers: NotRequired[list[AuditStackJson]]
-    cannot_see: NotRequired[list[AuditBlindSpotJson]]
+    layers: list[AuditStackJson]
+    cannot_see: list[AuditBlindSpotJson]

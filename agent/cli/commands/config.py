@@ -197,7 +197,7 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
             console, write, lambda write: write.send_text(client, "POST", f"{CONFIG_ROUTE}/import", digest, data)
         )
     if console.output != "json":
-        for note in answer.get("notes") or ():
+        for note in answer["notes"]:
             console.problem(locate_in_file(note, source) if note.get("line") else note)
         if "format_words" in answer:
             console.info(f"{source_name(source)} was read as {answer['format_words']}")
@@ -254,7 +254,7 @@ def _edit_until_valid(
         print_affected_luns(console, preview)
         if not write.dry_run:
             if console.output == "table":
-                console.diff(str(preview.get("diff") or ""))
+                console.diff(preview["diff"])
             if is_interactive():
                 click.confirm("Save this change?", default=True, abort=True, err=True)
         return preview if write.dry_run else _put(client, text, write, digest)
@@ -308,8 +308,8 @@ def _replace(console: Console, source: str, text: str, write: WriteOptions) -> "
 
 def _problem_comments(body: "ConfigJson") -> str:
     """Format problems and open conflicts as comment lines, which the format allows anywhere."""
-    lines = [f"# conflict: {printable_line(str(key))} (see `pathmesh conflicts`)" for key in body.get("conflicts") or ()]
-    for problem in body.get("problems") or ():
+    lines = [f"# conflict: {printable_line(str(key))} (see `pathmesh conflicts`)" for key in body["conflicts"]]
+    for problem in body["problems"]:
         head, hint = problem_text(problem)
-        lines.append(f"# {problem.get('severity') or 'error'}{head}{f' ({hint})' if hint else ''}")
+        lines.append(f"# {problem['severity']}{head}{f' ({hint})' if hint else ''}")
     return "".join(f"{line}\n" for line in lines) + ("\n" if lines else "")

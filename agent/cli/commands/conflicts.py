@@ -5,7 +5,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -105,7 +105,7 @@ def resolve(console: Console, key: str, merge: bool, take: str | None, source: s
     if conflict is None:
         raise PathmeshError(f"{key} has no conflict", code="no-conflict", hint="Run `pathmesh conflicts` to list the open conflicts")
     siblings = conflict["siblings"]
-    body: dict[str, Any] = {"dots": [sibling["dot"] for sibling in siblings]}
+    body: dict[str, object] = {"dots": [sibling["dot"] for sibling in siblings]}
     if merge:
         body["merge"] = True
     elif take is not None:
@@ -133,12 +133,12 @@ def _sibling_number(siblings: "Sequence[SiblingJson]", take: str) -> int:
     if take.isascii() and take.isdigit() and 1 <= int(take) <= len(siblings):
         return int(take)
     actor, colon, counter = take.lower().partition(":")
-    dots = [str(sibling["dot"]).partition(":") for sibling in siblings]
+    dots = [sibling["dot"].partition(":") for sibling in siblings]
     matches = [
         n for n, (a, _, c) in enumerate(dots, start=1) if actor and a.startswith(actor) and (c == counter if colon else len(actor) >= 8)
     ]
     if len(matches) > 1:
-        candidates = " and ".join(str(siblings[n - 1]["dot"]) for n in matches)
+        candidates = " and ".join(siblings[n - 1]["dot"] for n in matches)
         raise CliUsageError(f"{take!r} matches more than one version: {candidates}")
     if not matches:
         available = ", ".join(format_edit(sibling["dot"]) for sibling in siblings)
@@ -204,14 +204,14 @@ def _json_value(text: str) -> dict[str, str] | None:
 def _tsv_records(conflict: "ConflictJson") -> list[tuple[str, ...]]:
     return [
         (
-            str(conflict["key"]),
+            conflict["key"],
             str(number),
-            str(sibling["dot"]),
-            "yes" if sibling.get("winner") else "no",
-            str(sibling.get("author") or ""),
-            str(sibling.get("wall") or ""),
-            str(sibling.get("reason") or ""),
-            json.dumps(sibling.get("value"), sort_keys=True, ensure_ascii=False),
+            sibling["dot"],
+            "yes" if sibling["winner"] else "no",
+            sibling["author"],
+            sibling["wall"],
+            sibling["reason"],
+            json.dumps(sibling["value"], sort_keys=True, ensure_ascii=False),
         )
         for number, sibling in enumerate(conflict["siblings"], start=1)
     ]

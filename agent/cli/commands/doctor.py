@@ -55,7 +55,7 @@ def _show(console: Console, body: "DoctorJson") -> None:
     """Print the problems as the status does, and then the node's own checks."""
     problems = body.get("problems", [])
     console.lines(wrap_lines(console, listed_problem_lines(console, problems)))
-    console.lines(wrap_lines(console, console.finding_lines(item for item in body["findings"] if not item.get("listed"))))
+    console.lines(wrap_lines(console, console.finding_lines(item for item in body["findings"] if not item["listed"])))
     if not body["findings"]:
         console.info(f"no problems {'that need action ' if problems else ''}found on {body['node']}")
     console.lines(wrap_lines(console, console.finding_lines(body.get("recommendations") or ())))

@@ -109,9 +109,9 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
         omission = _keep_latest(console, body, filters, limit)
     elif filters and since is not None and console.output == "table":
         _fill_page(console, body, filters, limit)
-    if body.get("gap") and cursor is None:
+    if body["gap"] and cursor is None:
         console.info(_RANGE_GAP)
-    elif body.get("gap"):
+    elif body["gap"]:
         _warn_of_gap(console, foreign=cursor is not None and cursor > body["newest"])
     _print_page(console, body)
     if omission:
@@ -257,7 +257,7 @@ def _show(console: Console, message: ServerSentEvent) -> None:
 
 def _is_folded(console: Console, event: "EventJson") -> bool:
     """Return whether the events of a cause stand for this event."""
-    return not console.verbose and bool(event.get("cause")) and not str(event.get("kind")).startswith("cause-")
+    return not console.verbose and bool(event.get("cause")) and not event["kind"].startswith("cause-")
 
 
 def _warn_of_gap(console: Console, *, foreign: bool) -> None:
@@ -274,12 +274,12 @@ def _role_of(kind: str, event: "EventJson") -> str:
 
 
 def _event_lines(console: Console, event: "EventJson") -> Iterator[str]:
-    kind = printable(str(event.get("kind")))
+    kind = printable(event["kind"])
     is_narrow = console.has_width and console.size.columns < _ALIGNED_COLUMNS
     padding = "" if is_narrow else " " * max(0, _KIND_WIDTH - len(kind))
     label = console.paint(kind, _role_of(kind, event)) + padding
-    cursor = printable(str(event.get("cursor"))).rjust(_CURSOR_WIDTH)
-    line = f"{cursor}  {_local_time(str(event.get('at')))}  {label}  {printable_line(str(event.get('message')))}"
+    cursor = printable(str(event["cursor"])).rjust(_CURSOR_WIDTH)
+    line = f"{cursor}  {_local_time(event['at'])}  {label}  {printable_line(event['message'])}"
     return wrap_lines(console, [line], indent=_CURSOR_WIDTH + 4)
 
 

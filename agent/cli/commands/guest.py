@@ -133,7 +133,7 @@ def _guest_lines(console: Console, body: "GuestDetailsJson") -> Iterator[str]:
     yield from console.table_lines(("LUN", "STATE", "PATHS", "DISK ON", "STORAGE"), rows)
     if body["volumes"]:
         yield from wrap_lines(console, ["", printable_line(f"volumes: {', '.join(body['volumes'])}")])
-    if body.get("problems") and not console.verbose:
+    if body["problems"] and not console.verbose:
         yield from ("", *brief_problem_lines(console, body["problems"]))
     elif body["findings"]:  # the status lists no problems for a node in maintenance
         yield from ("", *wrap_lines(console, console.finding_lines(body["findings"])))

@@ -65,7 +65,7 @@ def history(console: Console, key: str | None, limit: int) -> None:
         console.table(header, [row for entry in body["edits"] for row in _tsv_records(entry)])
     else:
         for entry in body["edits"]:
-            console.lines(wrap_lines(console, _edit_lines(console, entry, body.get("key"))))
+            console.lines(wrap_lines(console, _edit_lines(console, entry, body["key"])))
         if not body["edits"]:
             console.info("no changes")
         elif body["next"]:
@@ -108,7 +108,7 @@ def _latest_change_hint(console: Console) -> str:
     except PathmeshError:
         return "Run `pathmesh config history` to list the changes"
     change = format_edit(latest["edit"])
-    author = f", by {format_edit_author(latest)} at {latest['wall']}" if latest.get("author") else ""
+    author = f", by {format_edit_author(latest)} at {latest['wall']}" if latest["author"] else ""
     preview = shell_command("pathmesh", "config", "revert", change, "--dry-run")
     return f"The latest change is {change}{author}{format_reason(latest)}. To preview its revert, run `{preview}`"
 
@@ -200,24 +200,24 @@ def _fetch_history(console: Console, key: str | None, limit: int) -> "HistoryPag
 
 def _edit_lines(console: Console, entry: "EditJson", sought: str | None) -> list[str]:
     """Return the lines of one edit. The `sought` section comes first, so that it is never among the omitted lines."""
-    state = str(entry.get("state"))
+    state = entry["state"]
     words = _STATE_WORDS.get(state, state)
     if nodes := entry.get("rolled_back_on"):
         words = printable(f"rolled back on {abbreviate_list(nodes, 5)}")
     marks = [console.paint(words, _STATE_ROLES.get(state, ""))]
-    if entry.get("late"):
+    if entry["late"]:
         marks.append(console.paint("late", "warning"))
-    if entry.get("kind") != "change" and not entry.get("late"):
-        marks.append(printable(str(entry.get("kind"))))
+    if entry["kind"] != "change" and not entry["late"]:
+        marks.append(printable(entry["kind"]))
     edit, author = console.paint(format_edit(entry["edit"]), "bold"), format_edit_author(entry)
-    head = f"{edit}  {entry.get('wall') or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
-    changes = sorted(entry.get("changes") or (), key=lambda change: change["key"] != sought)
+    head = f"{edit}  {entry['wall'] or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
+    changes = sorted(entry["changes"], key=lambda change: change["key"] != sought)
     lines = [line for change in changes for line in _change_lines(change, verbose=console.verbose)]
-    if entry.get("more_keys"):
+    if entry["more_keys"]:
         lines.append(f"and {entry['more_keys']} more sections")
     if not console.verbose and len(lines) > LINES_SHOWN:
         lines[LINES_SHOWN - 1 :] = [f"and {len(lines) - LINES_SHOWN + 1} more lines (use -v to show them)"]
-    if entry.get("concurrent_with"):
+    if entry["concurrent_with"]:
         lines.append(f"concurrent with {', '.join(format_edit(other) for other in entry['concurrent_with'])}")
     return [head, *(f"    {line}" for line in lines)]
 
@@ -227,19 +227,19 @@ def _change_lines(change: "ChangeJson", *, verbose: bool) -> Iterator[str]:
 
     A member's keys are omitted unless `verbose` is set.
     """
-    key, action = printable(str(change["key"])), str(change["action"])
-    unknown = "" if change.get("before_known") else " (previous value unknown)"
-    options = [option for option in change.get("options") or () if option.get("before") or option.get("after")]
-    values = {option["option"]: option["after"] for option in options if option.get("after")}
+    key, action = printable(change["key"]), change["action"]
+    unknown = "" if change["before_known"] else " (previous value unknown)"
+    options = [option for option in change["options"] if option["before"] or option["after"]]
+    values = {option["option"]: option["after"] for option in options if option["after"]}
     if key == "trial" and values and not verbose:
         yield printable_line(f"trial started on {values['canaries']}" if "canaries" in values else f"trial {' and '.join(values)}")
         return
     if key.startswith("member/") and not verbose:
-        options = [option for option in options if option.get("option") in _MEMBER_FIELDS]
+        options = [option for option in options if option["option"] in _MEMBER_FIELDS]
     texts = [option for option in options if any("\n" in str(option.get(side) or "") for side in ("before", "after"))]
     short = [_option_text(option) for option in options if option not in texts]
-    if change.get("name") and (action == "removed" or all(option.get("option") != "alias" for option in options)):
-        key += f" ({printable_line(str(change['name']))})"
+    if change["name"] and (action == "removed" or all(option["option"] != "alias" for option in options)):
+        key += f" ({printable_line(change['name'])})"
     if action == "removed" and not texts:
         yield f"{key} removed{unknown}"
         return
@@ -260,8 +260,8 @@ def _option_text(option: "OptionChangeJson") -> str:
 
 def _tsv_records(entry: "EditJson") -> Iterator[tuple[str, ...]]:
     head = tuple(str(entry.get(name) or "") for name in ("edit", "wall", "author", "kind", "state"))
-    head += ("yes" if entry.get("late") else "no", str(entry.get("reason") or ""))
-    for change in entry.get("changes") or ():
-        for option in change.get("options") or [{"option": "", "before": None, "after": None}]:
+    head += ("yes" if entry["late"] else "no", entry["reason"])
+    for change in entry["changes"]:
+        for option in change["options"] or [{"option": "", "before": None, "after": None}]:
             parts = (str(option[part]) if option.get(part) is not None else "" for part in ("option", "before", "after"))
-            yield (*head, str(change["key"]), str(change["action"]), *parts)
+            yield (*head, change["key"], change["action"], *parts)

@@ -53,7 +53,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
             else "the newest multipath-tools (the node reported no version)"
         )
         console.info(f"Generated for {node} with {tools}. Additional settings that the node keeps locally are not included.")
-    files = body.get("files") or {}
+    files = body["files"]
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -62,8 +62,8 @@ def render(console: Console, node: str | None, diff: bool) -> None:
     elif diff and "other_node" not in body:
         if body.get("mode") == "monitor":
             console.info("This node is in monitor mode. The following shows what it would change if it managed its host.")
-        console.diff(str(body.get("diff") or ""))
-        if not body.get("diff"):
+        console.diff(body["diff"] or "")
+        if not body["diff"]:
             console.info("the files are up to date")
         console.lines([printable(line) for line in _other_changes(body)])
     else:
@@ -73,23 +73,22 @@ def render(console: Console, node: str | None, diff: bool) -> None:
         if not files:
             console.info("no files are needed, because the configuration is empty")
     if console.output != "json":
-        for problem in body.get("skipped") or ():
+        for problem in body["skipped"]:
             console.problem({"severity": "warning", **problem})
 
 
 def _other_changes(body: "OwnRenderJson") -> Iterator[str]:
     """Yield the changes that an apply would make to this host apart from its files."""
-    allow, maps = body.get("allow_list", {}), body.get("maps", {})
-    yield from (f"allow-list: + {wwid}" for wwid in allow.get("append") or ())
-    yield from (f"allow-list: - {wwid}" for wwid in allow.get("disable") or ())
-    yield from (f"allow-list: {entry.get('message')}" for entry in allow.get("deferred") or ())
-    renamed = maps.get("renamed") or {}
-    yield from (f"map {wwid}: renamed from {entry.get('from')} to {entry.get('to')}" for wwid, entry in sorted(renamed.items()))
-    yield from (f"map {wwid}: created" for wwid in maps.get("made") or ())
-    yield from (f"map {wwid}: removed when no longer in use" for wwid in maps.get("released") or ())
-    if maps.get("known") is False:
+    allow, maps = body["allow_list"], body["maps"]
+    yield from (f"allow-list: + {wwid}" for wwid in allow["append"])
+    yield from (f"allow-list: - {wwid}" for wwid in allow["disable"])
+    yield from (f"allow-list: {entry['message']}" for entry in allow["deferred"])
+    yield from (f"map {wwid}: renamed from {entry['from']} to {entry['to']}" for wwid, entry in sorted(maps["renamed"].items()))
+    yield from (f"map {wwid}: created" for wwid in maps["made"])
+    yield from (f"map {wwid}: removed when no longer in use" for wwid in maps["released"])
+    if not maps["known"]:
         yield "maps: the effect is unknown, because multipathd is not responding"
-    yield from (f"rejected ({entry.get('code')}): {entry.get('message')}" for entry in body.get("refused") or ())
+    yield from (f"rejected ({entry['code']}): {entry['message']}" for entry in body["refused"])
 
 
 @click.command(cls=Command)
@@ -127,41 +126,41 @@ def apply(console: Console, now: bool, force: bool, allow_removals: bool) -> Non
     elif console.output == "tsv":
         names = ("state", "desired", "applied", "at")
         row = [str(state.get(name) or "") for name in names]
-        console.table((*names, "errors"), [[*row, ",".join(str(e.get("code")) for e in state.get("errors") or ())]])
+        console.table((*names, "errors"), [[*row, ",".join(e["code"] for e in state["errors"])]])
     else:
         console.lines(_apply_lines(console, state))
     for change in withheld:
         console.warn(f"not applied: {change}")
-    if now and (withheld or state.get("state") == "failed"):
+    if now and (withheld or state["state"] == "failed"):
         exit_with(EXIT_FAILED)
 
 
 def _warn_of_damage(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> bool:
     """Print a warning for each map that the apply is waiting for, and return whether there is one."""
-    risks = [problem for problem in _errors_and_notes(state) if problem.get("code") == MAP_AT_RISK]
+    risks = [problem for problem in _errors_and_notes(state) if problem["code"] == MAP_AT_RISK]
     for risk in risks:
-        console.warn(f"{str(risk.get('message')).removesuffix('.')}. Applying anyway because of --force.")
+        console.warn(f"{risk['message'].removesuffix('.')}. Applying anyway because of --force.")
     return bool(risks)
 
 
 def _errors_and_notes(state: "ApplyJson | ApplyOutcomeJson") -> "list[ReportedFaultJson]":
-    return [*(state.get("errors") or ()), *(state.get("notes") or ())]
+    return [*state["errors"], *state["notes"]]
 
 
 def _apply_lines(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> list[str]:
-    name = str(state.get("state", "unknown"))
+    name = state["state"]
     rows: list[list[TableCell]] = [
         ["state", state_cell(name)],
-        ["desired", short_digest(state.get("desired"))],
-        ["applied", short_digest(state.get("applied"))],
-        ["at", format_value(state.get("at"))],
+        ["desired", short_digest(state["desired"])],
+        ["applied", short_digest(state["applied"])],
+        ["at", format_value(state["at"])],
     ]
     lines = console.table_lines(("", ""), rows)
     for error in _errors_and_notes(state):
-        count = f" ({error['count']} times since {error.get('since')})" if error.get("count", 1) > 1 else ""
-        is_note = error.get("severity") == "info" or error in (state.get("notes") or ())
-        code = console.paint(printable_line(str(error.get("code", "error"))), "dim" if is_note else "failed")
-        lines.append(f"{code}: {printable_line(str(error.get('message', '')))}{count}")
-        if error.get("hint"):
-            lines.append(f"  step: {printable_line(str(error['hint']))}")
+        count = f" ({error['count']} times since {error['since']})" if error["count"] > 1 else ""
+        is_note = error.get("severity") == "info" or error in state["notes"]
+        code = console.paint(printable_line(error["code"]), "dim" if is_note else "failed")
+        lines.append(f"{code}: {printable_line(error['message'])}{count}")
+        if error["hint"]:
+            lines.append(f"  step: {printable_line(error['hint'])}")
     return lines

@@ -49,7 +49,7 @@ from store.errors import PathmeshError, abbreviate_list
 if TYPE_CHECKING:
     from agent.responses.config import LunConfigJson, LunConfigsJson
     from agent.responses.luns import ScanJson
-    from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+    from agent.responses.status import ClusterStatusJson, LunDetailsJson, SubsystemDetailsJson
     from agent.responses.writes import WriteJson
 
 _MIN_VENDOR_WWID_CHARS = 16
@@ -113,9 +113,9 @@ def list_luns(console: Console, state: str | None, node: str | None, lun: str | 
     )
 
 
-def _subsystems(selection: StatusFilter, status: Mapping[str, Any]) -> dict[str, Any]:
+def _subsystems(selection: StatusFilter, status: "ClusterStatusJson") -> dict[str, object]:
     """Return the JSON field that lists the selected NVMe subsystems. It is absent in a cluster that has none."""
-    return {"subsystems": selection.filter_subsystems(status)} if status.get("subsystems") else {}
+    return {"subsystems": selection.filter_subsystems(status)} if status["subsystems"] else {}
 
 
 def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool) -> dict[str, Any]:
@@ -126,7 +126,7 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
     health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
     luns: list[dict[str, Any]] = []
     ranks = {}
-    states = StateLabels(status.get("findings", ()), selection.node)
+    states = StateLabels(status["findings"], selection.node)
     sections: Sequence[Mapping[str, Any]] = _with_unconfigured(body, health_by_wwid) if show_all else body["wwids"]
     for section in sections:
         health = health_by_wwid.get(section["wwid"], {"wwid": section["wwid"], "state": "unknown", "nodes": {}})
@@ -151,7 +151,7 @@ def _with_unconfigured(body: "LunConfigsJson", health_by_wwid: Mapping[str, Any]
     """Return the sections of the configured LUNs, and an empty one for each LUN that is only monitored."""
     sections: dict[str, dict[str, Any]] = {section["wwid"]: {**section, "configured": True} for section in body["wwids"]}
     for wwid, health in health_by_wwid.items():
-        sections.setdefault(wwid, {"wwid": wwid, "options": {}, "configured": False, "map_name": health.get("alias")})
+        sections.setdefault(wwid, {"wwid": wwid, "options": {}, "configured": False, "map_name": health["alias"]})
     return list(sections.values())
 
 
@@ -227,15 +227,16 @@ def show(console: Console, wwid: str, users: bool) -> None:
     section: LunConfigJson | None
     found, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     if found is not None and "nqn" in found:
-        show_subsystem(console, found, found.get("namespace") or wwid)
+        show_subsystem(console, found, found["namespace"] or wwid)
         return
     # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias.
     health = found if found is not None and "wwid" in found else None
     wwid = health["wwid"] if health is not None else wwid
     section, section_error = _get_or_not_found(console, section_path(WWIDS_ROUTE, wwid))
-    if section is not None and section.get("wwid", wwid) != wwid:
+    if section is not None and section["wwid"] != wwid:
         wwid = section["wwid"]
-        health, _ = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
+        found, _ = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
+        health = found if found is not None and "consumers" in found else None  # not an NVMe subsystem
     error = health_error or section_error
     if health is None and section is None and error is not None:
         if console.output not in ("json", "tsv"):
@@ -389,14 +390,14 @@ def scan(console: Console) -> None:
         return
     rows: list[list[TableCell]] = []
     for entry in body["luns"]:
-        nodes = entry.get("nodes") or {}
+        nodes = entry["nodes"]
         paths = [f"{name}:{report['paths']}" for name, report in sorted(nodes.items())]
         rows.append(
             [
-                str(entry["wwid"]),
-                format_value(str(entry.get("vendor") or "").strip()),
-                format_value(str(entry.get("product") or "").strip()),
-                format_size(entry.get("size_bytes")),
+                entry["wwid"],
+                format_value(str(entry["vendor"] or "").strip()),
+                format_value(str(entry["product"] or "").strip()),
+                format_size(entry["size_bytes"]),
                 FormattedValue(", ".join(paths), ",".join(paths)),
                 "retired" if entry.get("retired") else "local" if entry.get("local") else "",
             ]
@@ -452,7 +453,7 @@ def _resolve_aliases(client: AgentClient, write: WriteOptions, names: Sequence[s
                 f"{name} is the alias of {' and '.join(matches)}", code="ambiguous-alias", hint="Specify the LUN by its WWID"
             )
         wwids.append(matches[0] if matches else name)
-    return wwids, resolve_digest(write, lambda: str(body["digest"]))
+    return wwids, resolve_digest(write, lambda: body["digest"])
 
 
 def _is_disabled(options: Mapping[str, str]) -> bool:

@@ -61,12 +61,12 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
         return
     rows = [
         [
-            str(entry["node"]),
+            entry["node"],
             str(len(entry["paths"])),
             path_list(console, answer, entry["paths"]),
-            path_list(console, answer, entry.get("given_up")),
+            path_list(console, answer, entry["given_up"]),
         ]
-        for entry in answer.get("accepted") or ()
+        for entry in answer["accepted"]
     ]
     namespaces = answer.get("namespaces") or ()
     console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
@@ -75,16 +75,16 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
             console.info(f"{lost['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
         if lost["remaining"]:
             console.info(f"{lost['node']} has lost {lost['remaining']} more namespaces. Run the command again to accept them.")
-    for entry in answer.get("accepted") or ():
+    for entry in answer["accepted"]:
         if entry.get("warning"):
             console.warn(f"{entry['node']}: {entry['warning']}")
         if entry.get("still_expected"):
             console.info(f"The LUN is still expected on {entry['node']}, so it is still reported as missing. {entry.get('hint')}")
-    for skipped in answer.get("left_out") or ():
+    for skipped in answer["left_out"]:
         console.info(f"{skipped['node']}: skipped ({skipped['code']})")
     if write.dry_run:
         console.info("dry run: nothing was written")
-    elif answer.get("edit") is None:
+    elif answer["edit"] is None:
         console.info("nothing to change")
 
 
@@ -158,7 +158,7 @@ def confirm_disk(console: Console, wwid: str, write: WriteOptions) -> None:
     question = "If these are different disks, using the LUN corrupts data. Confirm that they are one disk?"
     if written := confirm_and_write(console, path, write, question, shown=answer["shown"]):
         answer = written
-        console.info(f"Confirmed that {answer.get('alias') or answer['wwid']} is one disk.")
+        console.info(f"Confirmed that {answer['alias'] or answer['wwid']} is one disk.")
     if console.output == "json":
         console.json(answer)
 
@@ -186,7 +186,7 @@ def accept_size(console: Console, wwid: str, write: WriteOptions) -> None:
     question = "Any data beyond the new size is lost. Accept the new size?"
     if written := confirm_and_write(console, path, write, question, size_bytes=answer["size_bytes"]):
         answer = written
-        console.info(f"Accepted {format_size(answer['size_bytes'])} as the size of {answer.get('alias') or answer['wwid']}.")
+        console.info(f"Accepted {format_size(answer['size_bytes'])} as the size of {answer['alias'] or answer['wwid']}.")
         if larger := [node for node, size in answer["map_sizes"].items() if size > answer["size_bytes"]]:
             console.info(
                 f"The map still has the former size on {', '.join(larger)}. Rescan its paths there and resize it; `pathmesh status` shows"
@@ -196,12 +196,12 @@ def accept_size(console: Console, wwid: str, write: WriteOptions) -> None:
         console.json(answer)
 
 
-def preview_write(console: Console, path: str, write: WriteOptions, **content: Any) -> Any:
+def preview_write(console: Console, path: str, write: WriteOptions, **content: object) -> Any:
     """Send a dry run of a write, and return the response."""
     return write.as_dry_run().send(checked_client(console, write), "POST", path, **content)
 
 
-def confirm_and_write(console: Console, path: str, write: WriteOptions, question: str, **shown: Any) -> Any:
+def confirm_and_write(console: Console, path: str, write: WriteOptions, question: str, **shown: object) -> Any:
     """Ask for confirmation on a terminal, and write. Return the response, or None in a dry run.
 
     `shown` is a field of the preview. It is sent back with the write, so that the agent accepts only what the user has seen.

@@ -89,13 +89,11 @@ def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> "MatrixJs
     """Fetch all pages of the matrix and join them."""
     client = console.client()
     document: MatrixJson = client.get("/v1/matrix", query)
-    resources = list(document.get("resources") or ())
-    cursor = document.get("next")
-    while cursor:
-        page: MatrixJson = client.get("/v1/matrix", {**query, "cursor": str(cursor)})
-        resources.extend(page.get("resources") or ())
-        cursor = page.get("next")
-    return {**document, "resources": resources, "next": None}
+    while cursor := document["next"]:
+        page: MatrixJson = client.get("/v1/matrix", {**query, "cursor": cursor})
+        document["resources"] += page["resources"]
+        document["next"] = page["next"]
+    return document
 
 
 def _show(console: Console, data: _MatrixData) -> None:
@@ -114,10 +112,10 @@ def _tsv_records(resources: "list[RowJson]", aliases: Mapping[str, str]) -> list
     rows: list[tuple[str, ...]] = []
     for resource in resources:
         head = [str(resource.get(field)) for field in ("kind", "id", "state")]
-        alias = aliases.get(resource["id"], "") if resource.get("kind") == "multipath.map" else ""
-        for name, cell in sorted((resource.get("nodes") or {}).items()):
+        alias = aliases.get(resource["id"], "") if resource["kind"] == "multipath.map" else ""
+        for name, cell in sorted(resource["nodes"].items()):
             paths = cell.get("paths", {})
             numbers = ("" if paths.get(n) is None else str(paths[n]) for n in ("usable", "expected"))
-            codes = (",".join(map(str, listed or ())) for listed in (cell.get("reasons"), cell.get("flags")))
-            rows.append((*head, name, str(cell.get("state")), str(cell.get("redundancy") or ""), *numbers, *codes, alias))
+            codes = (",".join(map(str, listed or ())) for listed in (cell["reasons"], cell.get("flags")))
+            rows.append((*head, name, cell["state"], str(cell.get("redundancy") or ""), *numbers, *codes, alias))
     return rows

@@ -88,12 +88,12 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
     if console.output == "json":
         console.json(answer)
         return
-    for token in answer.get("tokens") or ():
+    for token in answer["tokens"]:
         console.info(
             f"A join token of this node (role {token['role']}) is valid until {token['expires']}. "
             f"To revoke it, run `{shell_command('pathmesh', 'token', 'revoke', token['id'])}`."
         )
-    if answer.get("other_admins"):
+    if answer["other_admins"]:
         console.info(
             f"Other admin nodes may have valid tokens too. Run `pathmesh token ls` on {abbreviate_list(answer['other_admins'], 20)}."
         )
@@ -129,7 +129,7 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
             console.info(f"once confirmed, {pending['key']} {outcome}")
     confirmation: RecordedJson | None = None
     if confirm:
-        confirmation = write.send(console.client(), "POST", REVOKED_EDITS_ROUTE, digest=resolve_digest(write, lambda: str(body["digest"])))
+        confirmation = write.send(console.client(), "POST", REVOKED_EDITS_ROUTE, digest=resolve_digest(write, lambda: body["digest"]))
     if console.output == "json":
         console.json({**body, **(confirmation or {})})
     elif confirmation is not None:

@@ -57,20 +57,20 @@ def list_members(console: Console, node: str | None) -> None:
         return
     rows: list[list[TableCell]] = []
     for entry in body["members"]:
-        state, liveness = str(entry.get("state", "unknown")), format_value(entry.get("liveness"))
-        window = entry.get("maintenance")
-        by = f" by {format_author(author, window.get('person'))}" if window and (author := window.get("author")) else ""
+        state, liveness = entry["state"], format_value(entry["liveness"])
+        window = entry["maintenance"]
+        by = f" by {format_author(author, window['person'])}" if window and (author := window["author"]) else ""
         label = FormattedValue(f"{state} (maintenance{by})", state) if window else state
-        actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
+        actor, age = entry["actor"], entry["age_seconds"]
         rows.append(
             [
-                str(entry["name"]),
-                format_value(entry.get("role")),
+                entry["name"],
+                format_value(entry["role"]),
                 ColouredCell(label, state),
                 state_cell(liveness),
                 short_digest(actor, 8),
                 format_age(age),
-                format_value(entry.get("endpoints")),
+                format_value(entry["endpoints"]),
             ]
         )
     header = (_NODE_COLUMN, "ROLE", "STATE", "LIVENESS", FormattedValue("ID", "actor"), "AGE", "ENDPOINTS")
@@ -95,7 +95,7 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
             raise PathmeshError(f"no node named {name!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         if console.output == "json":
             console.json({"retired": name, "evicted": False, "dry_run": True})
-        console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
+        console.info(f"dry run: {name} ({target['role']}, {target['state']}) would be removed, nothing was written")
         return
     query = {"reason": write.reason}
     with succeed_if_exists(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
@@ -124,23 +124,23 @@ def reach(console: Console) -> None:
     if console.output == "json":
         console.json(body)
         return
-    names = [str(entry["node"]) for entry in body["nodes"]]
+    names = [entry["node"] for entry in body["nodes"]]
     if console.output == "tsv":
-        pairs = [(str(entry["node"]), other, str(link)) for entry in body["nodes"] for other, link in (entry.get("sees") or {}).items()]
+        pairs = [(entry["node"], other, str(link)) for entry in body["nodes"] for other, link in entry["sees"].items()]
         console.table(("node", "other", "sees"), pairs)
         return
     rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
-        sees = {name: str((entry.get("sees") or {}).get(name, "unknown")) for name in names}
+        sees = {name: str(entry["sees"].get(name, "unknown")) for name in names}
         if console.verbose or len(names) <= MAX_REACH_COLUMNS or any(link not in ("ok", "self") for link in sees.values()):
             columns = names if len(names) <= MAX_REACH_COLUMNS else []
             cells: list[TableCell] = [
                 ColouredCell("-" if sees[name] == "self" else sees[name], _REACH_ROLES.get(sees[name], "unknown")) for name in columns
             ]
-            rows.append([str(entry["node"]), *cells, *([] if columns else [_broken_links(sees)])])
+            rows.append([entry["node"], *cells, *([] if columns else [_broken_links(sees)])])
     header = ("NODE", *names) if len(names) <= MAX_REACH_COLUMNS else ("NODE", "DOES NOT SEE")
     console.table(header, rows, empty="all nodes see each other")
-    for line in body.get("problems") or ():
+    for line in body["problems"]:
         console.info(str(line))
     for failure in body.get("failures") or ():
         console.info(f"{failure['message']}. {failure['hint']}.")
@@ -172,15 +172,15 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     if console.output == "json":
         console.json(answer)
         return
-    for warning in answer.get("warnings") or ():
+    for warning in answer["warnings"]:
         console.warn(warning)
     if write.dry_run:
         console.info(f"dry run: {answer['left']} would leave, nothing was written")
         return
-    purged = answer.get("purged")
+    purged = answer["purged"]
     for error in purged["errors"] if purged else ():
         console.problem({"severity": "warning", **error})
-    known_by = answer.get("known_by") or []
+    known_by = answer["known_by"]
     step = "Stop its agent now"
     if purged and (purged["errors"] or purged["state"] in ("pending", "teardown")):
         step = "Keep its agent running until `pathmesh apply` reports no postponed removal, and stop it then"
@@ -222,7 +222,7 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
         return
     console.table(
         (_NODE_COLUMN, FormattedValue("HIGHEST LEVEL", "speaks")),
-        [[str(entry["name"]), format_value(entry.get("level"))] for entry in body["members"]],
+        [[entry["name"], format_value(entry["level"])] for entry in body["members"]],
     )
     if wanted is not None:
         console.info(
@@ -237,19 +237,19 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
 
 def _print_level_changes(console: Console, body: "RaisedLevelJson") -> None:
     """Print the changes that a feature level causes, one line per LUN."""
-    changes = body.get("changes", {})
-    for lun in changes.get("luns") or ():
-        console.info(f"{lun.get('alias') or lun['wwid']}: {', '.join(map(_describe_change, lun['settings']))}")
-    if changes.get("more_luns"):
+    changes = body["changes"]
+    for lun in changes["luns"]:
+        console.info(f"{lun['alias'] or lun['wwid']}: {', '.join(map(_describe_change, lun['settings']))}")
+    if changes["more_luns"]:
         console.info(f"and {changes['more_luns']} more LUNs")
-    for section in changes.get("sections") or ():
+    for section in changes["sections"]:
         console.info(f"{section} has a conflict in which the value takes precedence over the removal")
-    for problem in changes.get("warnings") or ():
+    for problem in changes["warnings"]:
         console.problem(problem)
 
 
 def _describe_change(setting: "SettingChangeJson") -> str:
-    now = setting.get("now")
+    now = setting["now"]
     return f"{setting['option']} {setting['then']}" + ("" if now is None else f" instead of {now or 'none'}")
 
 
@@ -288,9 +288,9 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
     elif console.output == "tsv":
         console.records(("id", "expires", "token"), [answer])
     else:
-        console.lines([str(answer["token"])])
-        command = shell_command("pathmesh", "token", "revoke", answer.get("id"))
-        console.info(f"The token is valid until {answer.get('expires')}. To revoke it, run: {command}")
+        console.lines([answer["token"]])
+        command = shell_command("pathmesh", "token", "revoke", answer["id"])
+        console.info(f"The token is valid until {answer['expires']}. To revoke it, run: {command}")
 
 
 @token.command("ls")

@@ -75,9 +75,9 @@ def maintenance(console: Console, name: str, state: str, expires: float | None, 
 def _outcome(answer: "MaintenanceChangeJson", name: str, state: str, *, dry_run: bool) -> str:
     if dry_run:
         return f"dry run: maintenance of {name} would be {state}, nothing was written"
-    if answer.get("edit") is None:
+    if answer["edit"] is None:
         return f"{name} is {'already in maintenance' if state == 'on' else 'not in maintenance'}: nothing to change"
-    until = window["expires"] if (window := answer.get("maintenance")) else None
+    until = window["expires"] if (window := answer["maintenance"]) else None
     return f"maintenance of {name} is {state}{f' until {until}' if until else ''}"
 
 

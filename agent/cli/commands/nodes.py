@@ -7,7 +7,7 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.screens.filters import NODE_STATES, StatusFilter, apply_state
+from agent.cli.screens.filters import NODE_STATES, StatusFilter
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.selection import find_lun, lun_option
@@ -87,16 +87,16 @@ def list_nodes(console: Console, state: str | None, node: str | None, lun: str |
 def _list_rows(body: "NodesJson") -> list[list[TableCell]]:
     rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
-        state = str(entry.get("state", "unknown"))
+        state = entry["state"]
         rows.append(
             [
-                str(entry["node"]),
-                ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
-                format_value(entry.get("role")),
-                state_cell(format_value(apply_state(entry))),
-                format_value(entry.get("daemon")),
-                format_value(entry.get("tools_version")),
-                format_age(entry.get("age_seconds")),
+                entry["node"],
+                ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry["maintenance"] else state, state),
+                format_value(entry["role"]),
+                state_cell(entry["apply"]["state"]),
+                format_value(entry["daemon"]),
+                format_value(entry["tools_version"]),
+                format_age(entry["age_seconds"]),
             ]
         )
     return rows
@@ -128,8 +128,8 @@ def maps(console: Console, name: str | None) -> None:
 
 def _tsv_records(body: "MapListJson") -> Iterator[tuple[str, ...]]:
     for entry in body["maps"]:
-        head = (str(body["node"]), str(entry["wwid"]), str(entry.get("alias") or ""), str(entry.get("state", "unknown")))
-        for group in entry.get("path_groups") or ():
-            for path in group.get("paths") or ():
+        head = (body["node"], entry["wwid"], str(entry["alias"] or ""), entry["state"])
+        for group in entry["path_groups"]:
+            for path in group["paths"]:
                 fields = (str(path.get(name) or "") for name in ("id", "dev", "class", "chk", "dm"))
-                yield (*head, str(group.get("group")), *fields)
+                yield (*head, str(group["group"]), *fields)

@@ -90,7 +90,7 @@ def check(console: Console, source: str) -> None:
     text = read_document(source)
     with errors_with_filename(source):
         body: OverridesCheckJson = console.client().request("POST", f"{OVERRIDES_ROUTE}/check", body=text).json()
-    problems = body.get("problems") or []
+    problems = body["problems"]
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -98,7 +98,7 @@ def check(console: Console, source: str) -> None:
     else:
         for problem in problems:
             console.problem(locate_in_file(problem, source))
-    refused = any((problem.get("severity") or "error") == "error" for problem in problems)
+    refused = any(problem["severity"] == "error" for problem in problems)
     if refused:
         exit_with(EXIT_FAILED)
     console.info("the overrides are valid (see the messages above)" if problems else "the overrides are valid")

@@ -3,7 +3,7 @@
 import re
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,6 +18,10 @@ from agent.cli.screens.watch import poll_and_show, watch_options
 from agent.cli.selection import is_node, lun_ids, lun_option, unknown_name_error, with_name
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
+
+if TYPE_CHECKING:
+    from agent.cli.screens.documents import ShownStatus
+
 
 _PROBLEM_ID = re.compile(r"[0-9a-f]{8}")
 
@@ -60,7 +64,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
         node, lun = with_name(console, name, node, lun)
     selection = StatusFilter(state, node, lun_ids(console, lun))
 
-    def fetch() -> Any:
+    def fetch() -> "ShownStatus":
         document = fetch_status(console)
         selection.require_known_node(document["nodes"])
         if selection.node is not None:  # the problems as they are on that node

@@ -3,6 +3,7 @@
 The storages determine which nodes are expected to see a LUN.
 """
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -76,7 +77,7 @@ def list_storages(console: Console, node: str | None, lun: str | None) -> None:
         storages = [entry for entry in storages if selection.includes(entry["nodes"], (used["wwid"] for used in entry["luns"]))]
         selected_ids = {entry["id"] for entry in storages}
         body["storages"] = [section for section in body["storages"] if section["id"] in selected_ids]
-    proxmox = [entry for entry in storages if entry.get("owner") == "proxmox"]
+    proxmox = [entry for entry in storages if entry["owner"] == "proxmox"]
     if console.output == "json":
         console.json({**body, "proxmox": proxmox})
         return
@@ -87,9 +88,9 @@ def list_storages(console: Console, node: str | None, lun: str | None) -> None:
         options.pop("type", None)
         rows.append([section["id"], section["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
     for entry in proxmox:
-        luns = format_value([str(used["wwid"]) for used in entry["luns"]])
+        luns = format_value([used["wwid"] for used in entry["luns"]])
         owner = FormattedValue(f"managed by Proxmox VE, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
-        rows.append([str(entry["id"]), str(entry["type"]), format_value(entry["nodes"]), MISSING, owner])
+        rows.append([entry["id"], entry["type"], format_value(entry["nodes"]), MISSING, owner])
     empty = "no storage matches the filter" if selection.is_active else "no storage is configured"
     console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty=empty)
 
@@ -208,7 +209,7 @@ def status(console: Console, storage_id: str | None) -> None:
         rows = [_summary_row(entry) for entry in entries]
         console.table(("STORAGE", "TYPE", "STATE", "NODES", "BASE", "LUNS"), rows, empty="no storage is configured")
     else:
-        nodes = entries[0].get("status") or {}
+        nodes = entries[0]["status"]
         rows = [_node_row(name, nodes[name]) for name in sorted(nodes)]
         header = (
             "NODE",
@@ -221,39 +222,39 @@ def status(console: Console, storage_id: str | None) -> None:
         )
         console.table(header, [row[: len(header)] for row in rows], empty=f"{storage_id} is not used on any node")
         for name, node_status in sorted(nodes.items()):
-            if active := node_status.get("vg", {}).get("active_names"):
+            if "vg" in node_status and (active := node_status["vg"]["active_names"]):
                 console.info(f"active on {name}: {format_value(active)}")
     for entry in entries:
-        for problem in entry.get("problems") or ():
+        for problem in entry["problems"]:
             console.problem(problem)
-        for finding in entry.get("findings") or () if storage_id is not None else ():
+        for finding in entry["findings"] if storage_id is not None else ():
             console.problem({**finding, "message": f"{format_value(finding['nodes'])}: {finding['message']}"})
 
 
 def _summary_row(entry: "StorageJson") -> list[TableCell]:
-    states = [str(lun.get("state")) for lun in entry.get("luns") or ()]
-    state = format_value(entry.get("state"))
+    states = [lun["state"] for lun in entry["luns"]]
+    state = format_value(entry["state"])
     return [
-        str(entry["id"]),
-        str(entry["type"]),
-        state_cell(state) if entry.get("enabled", True) else ColouredCell("disabled", "dim"),
-        "all" if entry.get("nodes") is None else format_value(entry["nodes"]),
-        format_value(entry.get("base")),
+        entry["id"],
+        entry["type"],
+        state_cell(state) if entry["enabled"] else ColouredCell("disabled", "dim"),
+        "all" if entry["nodes"] is None else format_value(entry["nodes"]),
+        format_value(entry["base"]),
         format_counts({state: states.count(state) for state in states}, LUN_SEVERITY),
     ]
 
 
 def _node_row(name: str, node_status: "StorageStatusJson") -> list[TableCell]:
-    group, sessions = node_status.get("vg", {}), node_status.get("sessions", {})
-    reasons, portals = [str(reason) for reason in node_status.get("reasons") or ()], sessions.get("missing") or ()
+    group, reasons = node_status.get("vg"), node_status["reasons"]
+    portals = node_status["sessions"]["missing"] if "sessions" in node_status else ()
     explanation = FormattedValue(
         format_value(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
     )
-    state, size = str(node_status.get("state")), group.get("size_bytes")
-    if not size:
+    state = node_status["state"]
+    if group is None or not group["size_bytes"]:
         return [name, state_cell(state), MISSING, MISSING, MISSING, explanation, MISSING]
-    free, active, count = (group.get(field) for field in ("free_bytes", "active_volumes", "volumes"))
-    sizes = format_size(size), FormattedValue("0 B", 0) if free == 0 else format_size(free)
+    free, active, count = group["free_bytes"], group["active_volumes"], group["volumes"]
+    sizes = format_size(group["size_bytes"]), FormattedValue("0 B", 0) if free == 0 else format_size(free)
     return [name, state_cell(state), *sizes, FormattedValue(f"{active} of {count}", active), explanation, format_value(count)]
 
 
@@ -283,11 +284,11 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
         return
     rows: list[list[TableCell]] = [
         [
-            str(entry["volid"]),
-            format_value(entry.get("alias")),
-            format_size(entry.get("size_bytes")),
-            state_cell(str(entry["state"])),
-            format_value(entry.get("used_by")),
+            entry["volid"],
+            format_value(entry["alias"]),
+            format_size(entry["size_bytes"]),
+            state_cell(entry["state"]),
+            format_value(entry["used_by"]),
             format_value(
                 [f"{name} {use}" for name, other in sorted(entry["nodes"].items()) if name != body["node"] for use in other["used_by"]]
             ),
@@ -339,7 +340,7 @@ def activate(
             console.info(f"active on {other['node']}{when}: {abbreviate_list(other['volumes'], _MAX_LISTED)}")
         console.info(f"{_volumes_phrase(body)} {'ready to be activated' if dry_run else 'active'} on {body['node']}")
         return
-    console.table(("VOLUME", "DEVICE"), [[str(v["volid"]), str(v["path"])] for v in body["volumes"]], empty=f"{storage_id} has no volumes")
+    console.table(("VOLUME", "DEVICE"), [[v["volid"], v["path"]] for v in body["volumes"]], empty=f"{storage_id} has no volumes")
 
 
 @storage.command("deactivate")
@@ -360,7 +361,7 @@ def deactivate(console: Console, storage_id: str, volumes: tuple[str, ...]) -> N
 
 def _volumes_phrase(body: "LogicalVolumesJson") -> str:
     """Return the subject and verb of a sentence about the logical volumes in a response."""
-    group, volumes = body["vg"], [str(name) for name in body.get("volumes") or ()]
+    group, volumes = body["vg"], body["volumes"]
     if not volumes:
         return f"the volume group {group} is"
     return f"{group}/{volumes[0]} is" if len(volumes) == 1 else f"{len(volumes)} volumes of {group} are"
@@ -402,11 +403,11 @@ def create_vg(
     else:
         outcome = "can be created" if dry_run else "was created"
         console.info(f"the volume group {answer['vg']} {outcome} on {answer['path']}")
-        for warning in answer.get("warnings") or ():
+        for warning in answer["warnings"]:
             console.problem(warning)
 
 
-def _run_action(console: Console, storage_id: str, verb: str, body: Any, *, dry_run: bool = False) -> Any:
+def _run_action(console: Console, storage_id: str, verb: str, body: Mapping[str, object], *, dry_run: bool = False) -> Any:
     """Ask the agent to run a storage action, with a long timeout because LVM can be slow."""
     client, query = console.client(ACTION_TIMEOUT_SECONDS), {"dry_run": "true" if dry_run else None}
     return client.request("POST", f"/v1/storages/{percent_encode(storage_id)}/{verb}", query=query, body=body).json()

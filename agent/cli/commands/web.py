@@ -36,7 +36,7 @@ def web_login(console: Console, local: bool) -> None:
     if console.output == "json":
         console.json(body)
         return
-    url = str(body["url"])
+    url = body["url"]
     if console.output == "tsv":
         console.table(("url", "expires_seconds"), [[url, str(body["expires_seconds"])]])
         return

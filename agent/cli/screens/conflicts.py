@@ -20,19 +20,19 @@ _NOT_IN_EFFECT = "  (not in effect)"
 def conflict_lines(console: Console, conflict: "ConflictJson") -> Iterator[str]:
     """Yield the lines that describe one conflict."""
     key = conflict["key"]
-    alias = conflict.get("alias")
+    alias = conflict["alias"]
     yield console.paint(printable(f"LUN {alias} ({key})" if alias else key), "bold")
     explanation = ""
     if is_trial := key == TRIAL_KEY:
         explanation = _TRIAL_OPEN if conflict.get("trial_open", True) else _TRIALS_ENDED
     for number, sibling in enumerate(conflict["siblings"], start=1):
-        is_applied = sibling.get("winner") and not is_trial
+        is_applied = sibling["winner"] and not is_trial
         applied = console.paint("  applied", "healthy") if is_applied else ""
         author = format_edit_author(sibling)
-        yield f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{format_reason(sibling)}{applied}"
-        for line in _side_lines(console, conflict, sibling.get("value")):
+        yield f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling['wall'] or '?'}{format_reason(sibling)}{applied}"
+        for line in _side_lines(console, conflict, sibling["value"]):
             yield f"       {line}"
-        if is_applied and conflict.get("why_applied"):
+        if is_applied and conflict["why_applied"]:
             why = printable_line(conflict["why_applied"])
             explanation = f"  All nodes use version {number} until you resolve the conflict, because {why}."
     if explanation:
@@ -41,7 +41,7 @@ def conflict_lines(console: Console, conflict: "ConflictJson") -> Iterator[str]:
 
 
 def _steps(conflict: "ConflictJson") -> Iterator[str]:
-    name = conflict.get("alias") or conflict["key"]
+    name = conflict["alias"] or conflict["key"]
     take = shell_command("pathmesh", "resolve", name, "--take", "N")
     merge = conflict.get("merge")
     if merge is not None and merge["refusal"] is None:

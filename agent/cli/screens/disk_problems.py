@@ -11,7 +11,7 @@ from store.codes.finding_json import FindingJson
 from store.errors import amount
 
 if TYPE_CHECKING:
-    from agent.responses.problems import ProblemDetailsJson
+    from agent.responses.problems import ProblemDetailsJson, ProblemsJson
 
 
 def problems_of(console: Console, resource: str, findings: Sequence[FindingJson]) -> "list[ProblemDetailsJson]":
@@ -19,8 +19,8 @@ def problems_of(console: Console, resource: str, findings: Sequence[FindingJson]
     if not findings:
         return []
     try:
-        listed = console.get("/v1/problems")["problems"]
-        own = [problem for problem in listed if resource in problem["ids"]]
+        listed: ProblemsJson = console.get("/v1/problems")
+        own = [problem for problem in listed["problems"] if resource in problem["ids"]]
         # The listed form takes precedence, because only its step points to `pathmesh status ID`.
         return [console.get(f"/v1/problems/{problem['id']}") | problem for problem in own]
     except ApiError as error:

@@ -63,28 +63,28 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
         health = {**health, "findings": [finding for finding in health["findings"] if finding["code"] != LOCAL_VALUE]}
     name = options.get("alias") or wwid
     configured = "configured" if section is not None else "not configured"
-    state = StateLabels(health.get("findings") or ()).of(health) if health is not None else ColouredCell("unknown", "unknown")
-    alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
+    state = StateLabels(health["findings"]).of(health) if health is not None else ColouredCell("unknown", "unknown")
+    alias = printable_line(str(options.get("alias") or (health and health["alias"]) or ""))
     console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(*state)}, {configured}"])
-    if health is not None and not console.verbose and (problems := problems_of(console, wwid, health.get("findings") or ())):
+    if health is not None and not console.verbose and (problems := problems_of(console, wwid, health["findings"])):
         console.lines(_problem_screen(console, name, options, health, problems))
         return
     if health is not None:
         console.lines(_fact_lines(console, _facts(health, name)))
-    console.lines(value_lines(console, options, health.get("values") if health is not None else None))
+    console.lines(value_lines(console, options, health["values"] if health is not None else None))
     if health is None:
         return
-    findings = health.get("findings") or ()
-    if health.get("nodes"):
-        reported_codes = {str(finding.get("code")) for finding in findings}
+    findings = health["findings"]
+    if health["nodes"]:
+        reported_codes = {finding["code"] for finding in findings}
         console.lines(["", *_node_table(console, health["nodes"]), *_path_lines(health["nodes"], labeller_of(health))])
         console.lines(wrap_lines(console, _guest_lines(health["nodes"])))
         console.lines(wrap_lines(console, _flag_lines(health["nodes"], reported_codes)))
     if findings:
         console.lines(["", *wrap_lines(console, console.finding_lines(findings))])
-    if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
+    if impact := describe_impact(health["affects"], ALL_GUESTS):
         console.lines(wrap_lines(console, [printable_line(impact)]))
-    console.lines([*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())])
+    console.lines([*no_map_lines(console, health["no_map"]), *absence_lines(console, health["not_visible"])])
 
 
 def _problem_screen(
@@ -99,17 +99,17 @@ def _problem_screen(
         facts["array"] += f", {facts.pop('size')}"
     else:
         del facts["array"]
-    facts.pop(f"{health.get('state')} since", None)  # each problem shows its duration
-    if settings := value_summary(options, health.get("values")):
+    facts.pop(f"{health['state']} since", None)  # each problem shows its duration
+    if settings := value_summary(options, health["values"]):
         facts["options"] = settings
-    cells, findings = health.get("nodes") or {}, health["findings"]
+    cells, findings = health["nodes"], health["findings"]
     above = [*_fact_lines(console, facts), *(["", *_node_table(console, cells)] if cells else [])]
     others = [*console.finding_lines(unlisted_findings(findings, problems))]
     others += filter(None, _flag_lines(cells, {finding["code"] for finding in findings}))
-    if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
+    if impact := describe_impact(health["affects"], ALL_GUESTS):
         others.append(printable_line(impact))
     below = ["", *brief_problem_lines(console, problems), *wrap_lines(console, others)]
-    below += [*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())]
+    below += [*no_map_lines(console, health["no_map"]), *absence_lines(console, health["not_visible"])]
     room = SCREEN_LINES - 1 - len(above) - len(below)
     return [*above, *fitted_path_lines(console, _paths_by_title(cells, labeller_of(health)), room), *below]
 
@@ -132,17 +132,17 @@ def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") ->
     facts = ("state", "vendor", "product", "size_bytes", "device", "expected_nodes", "expected_source")
     for name in facts:
         yield "lun", "", name, format_value(health.get(name))
-    for consumer in health.get("consumers") or ():
-        yield "lun", "", "used_by", str(consumer.get("storage"))
-    for node, cell in sorted((health.get("nodes") or {}).items()):
-        paths = cell.get("paths", {})
-        yield "node", node, "state", format_value(cell.get("state"))
-        yield "node", node, "redundancy", format_value(cell.get("redundancy"))
+    for consumer in health["consumers"]:
+        yield "lun", "", "used_by", consumer["storage"]
+    for node, cell in sorted(health["nodes"].items()):
+        paths = cell["paths"]
+        yield "node", node, "state", format_value(cell["state"])
+        yield "node", node, "redundancy", format_value(cell["redundancy"])
         for name in ("usable", "expected"):
             yield "node", node, f"{name}_paths", format_value(paths.get(name))
         for name in ("queueing", "age_seconds", "reasons"):
             yield "node", node, name, format_value(cell.get(name))
-        for flag in cell.get("flags") or ():
+        for flag in cell["flags"]:
             yield "node", node, "flag", flag
         for kind, path in _bad_paths(cell):
             yield "node", node, f"{kind}_path", path
@@ -150,21 +150,21 @@ def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") ->
             yield from (("node", node, "guest", guest_label(guest)) for guest in guests["running"])
             yield "node", node, "guests_omitted", str(guests["omitted"])
             yield "node", node, "guests_complete", format_value(guests["complete"])
-    yield from value_records(health.get("values", ()))
+    yield from value_records(health["values"])
 
 
 def _facts(health: "LunDetailsJson", name: str) -> dict[str, str]:
     users_command = shell_command("pathmesh", "lun", "show", name, "--users")
-    source = format_value(health.get("expected_source"))
+    source = format_value(health["expected_source"])
     facts = {
         "array": format_array(health) or "-",
-        "size": format_size(health.get("size_bytes")),
-        "device": format_value(health.get("device")),
-        "expected on": f"{format_value(health.get('expected_nodes'))} ({_EXPECTED_SOURCES.get(source, source)})",
+        "size": format_size(health["size_bytes"]),
+        "device": format_value(health["device"]),
+        "expected on": f"{format_value(health['expected_nodes'])} ({_EXPECTED_SOURCES.get(source, source)})",
         "used by": _users(health) or f"no known storage or guest. For volumes and mounts, run `{users_command}`",
     }
-    if health.get("since"):
-        facts[f"{health.get('state')} since"] = f"{'before ' if health.get('since_before') else ''}{health['since']}"
+    if health["since"]:
+        facts[f"{health['state']} since"] = f"{'before ' if health['since_before'] else ''}{health['since']}"
     return facts
 
 
@@ -175,14 +175,14 @@ def _fact_lines(console: Console, facts: Mapping[str, str]) -> list[str]:
 
 def _users(health: "LunDetailsJson") -> str:
     """Return the storages and the running guests of a LUN. The lines below the node table list all guests."""
-    storages = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
+    storages = ", ".join(f"{c['storage']} ({c['type']})" for c in health["consumers"])
     users = [storages] if storages else []
     in_use, unknown = [], []
-    for node, cell in sorted((health.get("nodes") or {}).items()):
+    for node, cell in sorted(health["nodes"].items()):
         guests = cell.get("guests")
         if guests and (guests["running"] or guests["omitted"]):
             in_use.append(f"{describe_guests(guests)} on {node}")
-        elif cell.get("state") == "unknown" or (guests and not guests["complete"]):
+        elif cell["state"] == "unknown" or (guests and not guests["complete"]):
             unknown.append(node)
     users += in_use[:_USER_NODES_SHOWN]
     if further := len(in_use[_USER_NODES_SHOWN:]):
@@ -200,8 +200,8 @@ def _place_of_paths(node: str, cell: "CellJson") -> str:
 def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
     """Yield the kind of problem and the identity of each path that has one."""
     paths_by_kind = {
-        "missing": cell.get("missing_paths"),
-        "failed": cell.get("failed_paths"),
+        "missing": cell["missing_paths"],
+        "failed": cell["failed_paths"],
         "blocked": cell.get("blocked_paths"),
         "flapping": cell.get("flapping_paths"),
         "slow": cell.get("slow_paths"),
@@ -232,7 +232,7 @@ def _flag_lines(cells: "Mapping[str, CellJson]", reported_codes: Collection[str]
     """Return a line per flag with the nodes that report it. Flags in `reported_codes` are already shown as findings and are omitted."""
     nodes_by_flag: dict[str, list[str]] = {}
     for name, cell in sorted(cells.items()):
-        for flag in cell.get("flags") or ():
+        for flag in cell["flags"]:
             if flag not in reported_codes:
                 nodes_by_flag.setdefault(str(flag), []).append(name)
     lines = [
@@ -244,17 +244,17 @@ def _flag_lines(cells: "Mapping[str, CellJson]", reported_codes: Collection[str]
 def _node_table(console: Console, cells: "Mapping[str, CellJson]") -> list[str]:
     rows: list[list[TableCell]] = []
     for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
-        state = str(cell.get("state", "unknown"))
-        redundancy = format_value(None if state == "unknown" else cell.get("redundancy"))  # a last report proves no redundancy
+        state = cell["state"]
+        redundancy = format_value(None if state == "unknown" else cell["redundancy"])  # a last report proves no redundancy
         rows.append(
             [
                 name,
                 ColouredCell(format_cell_state(cell), state),
                 state_cell(redundancy),
                 format_paths(cell) or "-",
-                format_value(cell.get("queueing")),
+                format_value(cell["queueing"]),
                 format_age(cell.get("age_seconds")),
-                ", ".join(cell.get("reasons") or ()) or "-",
+                ", ".join(cell["reasons"]) or "-",
             ]
         )
     header = ("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "LAST REPORT", "PROBLEMS")

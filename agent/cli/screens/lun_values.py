@@ -44,11 +44,9 @@ def value_lines(console: Console, options: Mapping[str, str], values: "Sequence[
     return lines
 
 
-def value_summary(options: Mapping[str, str], values: "Sequence[LunValueJson] | None") -> str:
+def value_summary(options: Mapping[str, str], values: "Sequence[LunValueJson]") -> str:
     """Return one line for the screen of a LUN with problems: `no-path-retry` and the LUN's own options, except for its alias."""
     own = {name: value for name, value in options.items() if name != "alias"}
-    if values is None:
-        return _assignments(own)
     parts = []
     for name in sorted({*own, "no-path-retry"}):
         nodes_by_value: dict[str, list[str]] = defaultdict(list)

@@ -45,7 +45,7 @@ def matrix_screen(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[
     """Return the lines of the matrix. To fit into `max_lines`, the notes are dropped first, then the last rows."""
     if not rows:
         return [NO_RESOURCES_MESSAGE]
-    rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural_key(_name(row, aliases))))
+    rows = sorted(rows, key=lambda row: (lun_rank(row), row["kind"], _natural_key(_name(row, aliases))))
     width = console.size.columns
     (header, *body), footer = (_full_table(console, rows, aliases), []) if console.verbose else _fitted_table(console, rows, aliases, width)
     footer, notes = list(wrap_lines(console, footer)), list(wrap_lines(console, _notes(rows, aliases)))
@@ -62,10 +62,10 @@ def _full_table(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[st
     nodes = list(_rank_nodes(rows))
     table: list[list[TableCell]] = [
         [
-            str(row.get("kind")),
+            row["kind"],
             row["id"],
             aliases.get(row["id"], MISSING),
-            state_cell(row.get("state", "unknown")),
+            state_cell(row["state"]),
             *(_full_cell(row["nodes"].get(n)) for n in nodes),
         ]
         for row in rows
@@ -80,7 +80,7 @@ def _fitted_table(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[
     header = ["RESOURCE", "STATE"]
     columns = [
         [ColouredCell(name if len(name) <= longest else "", "") for name in names],
-        [state_cell(row.get("state", "unknown")) for row in rows],
+        [state_cell(row["state"]) for row in rows],
     ]
     available = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
     has_problems, max_title = _rank_nodes(rows), max(available, 8)
@@ -96,7 +96,7 @@ def _fitted_table(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
     hidden = list(has_problems.values())[len(columns) - 2 :]
     footer = [f"{more_nodes_line(len(hidden), sum(hidden))}: use -v to show all, or --node NODE"] if hidden else []
-    states = {row["nodes"][node].get("state") for node in list(has_problems)[: len(columns) - 2] for row in rows if node in row["nodes"]}
+    states = {row["nodes"][node]["state"] for node in list(has_problems)[: len(columns) - 2] for row in rows if node in row["nodes"]}
     legend = [f"{abbreviation}={state}" for state, abbreviation in _ABBREVIATIONS.items() if state in states]
     legend += [meaning for sign, meaning in _LEGEND.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
     if legend:
@@ -114,9 +114,9 @@ def _rank_nodes(rows: "Sequence[RowJson]") -> dict[str, bool]:
     fewest = dict.fromkeys(counts, float("inf"))
     for row in rows:
         for node, cell in row["nodes"].items():
-            if cell.get("state") not in _OK_STATES or on_last_path(cell):
+            if cell["state"] not in _OK_STATES or on_last_path(cell):
                 fewest[node] = min(fewest[node], cell_rank(cell)[0])
-                counts[node][severity_rank(cell.get("state"), CELL_SEVERITY)] += 1
+                counts[node][severity_rank(cell["state"], CELL_SEVERITY)] += 1
             elif _marks(cell):
                 counts[node][marked] += 1
     order = sorted(
@@ -131,7 +131,7 @@ def _natural_key(name: str) -> str:
 
 
 def _name(row: "RowJson", aliases: Mapping[str, str]) -> str:
-    kind, name = str(row.get("kind")), str(row["id"])
+    kind, name = row["kind"], row["id"]
     title = _TITLES.get(kind, f"{kind} ")
     return title + name if title else aliases.get(name, name)
 
@@ -142,20 +142,20 @@ def _width(title: str, column: Sequence[ColouredCell]) -> int:
 
 def _short_cell(cell: "ResourceCellJson | None") -> ColouredCell:
     """Return the compact form of a cell. A healthy cell shows only its paths. Any other state is named, since colours may be off."""
-    state = "absent" if cell is None else cell.get("state", "absent")
+    state = "absent" if cell is None else cell["state"]
     if cell is None or state == "absent":
         return ColouredCell("-", "dim")
     text = (format_paths(cell) or "ok") if state == "healthy" else f"{_ABBREVIATIONS.get(state, state)} {format_paths(cell)}".rstrip()
     if on_last_path(cell):
         text += "*"
-    elif isinstance(cell.get("last"), Mapping):
+    elif "last" in cell:
         previous = str(cell["last"].get("state"))
         text += f"({'ok' if previous == 'healthy' else _ABBREVIATIONS.get(previous, previous)})"
     return ColouredCell(text + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
 
 
 def _full_cell(cell: "ResourceCellJson | None") -> TableCell:
-    state = "absent" if cell is None else cell.get("state", "absent")
+    state = "absent" if cell is None else cell["state"]
     if cell is None or state == "absent":
         return ColouredCell("-", "dim")
     words = [state, format_paths(cell)]
@@ -163,18 +163,18 @@ def _full_cell(cell: "ResourceCellJson | None") -> TableCell:
         words.append("single")
     if _marks(cell):
         words.append("!")
-    if isinstance(cell.get("last"), Mapping):
+    if "last" in cell:
         words.append(f"(was {cell['last'].get('state')})")
     return ColouredCell(" ".join(word for word in words if word), state)
 
 
 def _flags(cell: "ResourceCellJson") -> list[str]:
-    return [str(flag) for flag in cell.get("flags") or ()]
+    return list(cell.get("flags", ()))
 
 
 def _marks(cell: "ResourceCellJson") -> list[str]:
     """Return the codes that a `!` stands for: the cell's flags, and problems with the disk that its path counts do not show."""
-    return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _DISK_CODES), *_flags(cell)]))
+    return list(dict.fromkeys([*(str(reason) for reason in cell["reasons"] if reason in _DISK_CODES), *_flags(cell)]))
 
 
 def _notes(rows: "Sequence[RowJson]", aliases: Mapping[str, str]) -> list[str]:

@@ -27,8 +27,8 @@ _IO_HEADER = ("IO/S", "LATENCY", "ERRORS", "TIMEOUTS")
 def maps_screen(console: Console, body: "MapListJson") -> Iterator[str]:
     """Yield the lines for a node's maps."""
     if body["maps"]:
-        age = "" if body.get("age_seconds") is None else f", reported {format_age(body['age_seconds'])} ago"
-        yield f"Maps on {printable(str(body['node']))}{age}"
+        age = "" if body["age_seconds"] is None else f", reported {format_age(body['age_seconds'])} ago"
+        yield f"Maps on {printable(body['node'])}{age}"
     label = labeller_of(body)
     for entry in body["maps"]:
         yield from wrap_lines(console, ["", _title(console, entry)])
@@ -40,7 +40,7 @@ def maps_screen(console: Console, body: "MapListJson") -> Iterator[str]:
             yield from console.wrapped_table(header, rows, optional=_optional_columns(header, rows), indent="  ")
         for kind, paths in (("slow path", entry.get("slow_paths")), ("erring path", entry.get("erring_paths"))):
             yield from (f"  {console.paint(kind, 'degraded')} {printable(label(str(path)))}" for path in paths or ())
-        for path in entry.get("missing_paths") or ():
+        for path in entry["missing_paths"]:
             yield f"  {console.paint('lost path', 'failed')} {printable(label(str(path)))}"
 
 
@@ -55,36 +55,36 @@ def _optional_columns(header: Sequence[str], rows: Sequence[Sequence[TableCell]]
 def _title(console: Console, entry: "NodeMapJson") -> str:
     array = format_array(entry)
     words = [
-        console.paint(printable(str(entry.get("alias") or entry["wwid"])), "bold"),
-        console.paint(printable(format_cell_state(entry)), str(entry.get("state", "unknown"))),
-        *([printable(str(entry["wwid"]))] if entry.get("alias") else []),
+        console.paint(printable(str(entry["alias"] or entry["wwid"])), "bold"),
+        console.paint(printable(format_cell_state(entry)), entry["state"]),
+        *([printable(entry["wwid"])] if entry["alias"] else []),
         *([printable(array)] if array else []),
-        *([format_size(entry["size_bytes"])] if entry.get("size_bytes") else []),
+        *([format_size(entry["size_bytes"])] if entry["size_bytes"] else []),
     ]
     return "  ".join(words)
 
 
 def _path_rows(entry: "NodeMapJson", label: Labeller) -> Iterator[list[TableCell]]:
     has_io = _has_io(entry)
-    for group in entry.get("path_groups") or ():
-        for path in group.get("paths") or ():
-            state = "blocked" if path.get("dev_state") == "blocked" else path.get("access_state") or path.get("class")
+    for group in entry["path_groups"]:
+        for path in group["paths"]:
+            state = "blocked" if path.get("dev_state") == "blocked" else path.get("access_state") or path["class"]
             yield [
-                f"{group.get('group')}{' (active)' if group.get('active') else ''}",
+                f"{group['group']}{' (active)' if group.get('active') else ''}",
                 format_value(path.get("priority")),
-                format_value(path.get("dev")),
+                format_value(path["dev"]),
                 ColouredCell(format_value(state), _PATH_ROLES.get(str(state), "unknown")),
                 format_value(path.get("chk")),
                 format_value(path.get("dm")),
                 *(_io_cells(path.get("io")) if has_io else ()),
-                label(format_value(path.get("id"))),
+                label(format_value(path["id"])),
                 _describe_disk(path),
             ]
 
 
 def _has_io(entry: "NodeMapJson") -> bool:
     """Return whether a map has I/O figures and is not idle. Only the agent's own node has figures."""
-    paths = (path for group in entry.get("path_groups") or () for path in group.get("paths") or ())
+    paths = (path for group in entry["path_groups"] for path in group["paths"])
     return any(path["io"]["requests_per_second"] for path in paths if "io" in path)
 
 
@@ -95,8 +95,8 @@ def _io_cells(io: "PathIoJson | None") -> list[str]:
     return [
         f"{io['requests_per_second']:.1f}",
         "-" if latency is None else f"{latency * 1000:.1f} ms",
-        format_value(io.get("errors")),
-        format_value(io.get("timeouts")),
+        format_value(io["errors"]),
+        format_value(io["timeouts"]),
     ]
 
 

@@ -44,7 +44,7 @@ def san_screen(console: Console, body: "SanJson") -> Iterator[str]:
 
 def _name(part: "SanPartJson") -> str:
     """Return the name in the form that other commands accept."""
-    return f"{part['node']}/{part['name']}" if part["node"] else str(part["name"])
+    return f"{part['node']}/{part['name']}" if part["node"] else part["name"]
 
 
 def _table(console: Console, header: Sequence[str], parts: "Sequence[SanPartJson]", width: int) -> list[str]:
@@ -61,7 +61,7 @@ def _table(console: Console, header: Sequence[str], parts: "Sequence[SanPartJson
 def _cell(part: "SanPartJson", title: str) -> TableCell:
     match title:
         case "STATE":
-            state = str(part["state"])
+            state = part["state"]
             return ColouredCell(f"{state} (maintenance)" if part["maintenance"] else state, _ROLES.get(state, state))
         case "PATHS":
             return f"{part['paths'] - part['paths_down']}/{part['paths']}" if part["paths_down"] else str(part["paths"])

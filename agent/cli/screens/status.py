@@ -1,9 +1,9 @@
 """The output of `pathmesh status`: the cluster on one screen, with problems first."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterator, Sequence
+from typing import TYPE_CHECKING
 
-from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
+from agent.cli.screens.filters import NO_FILTER, StatusFilter, is_node_healthy
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import last_path_nodes
@@ -32,6 +32,7 @@ from store.codes.cluster import CONFLICTS
 from store.errors import amount
 
 if TYPE_CHECKING:
+    from agent.cli.screens.documents import ShownLun, ShownStatus
     from agent.responses.status import NodeJson
     from store.codes.finding_json import FindingJson
 
@@ -53,7 +54,7 @@ def show_status(console: Console) -> None:
         show_filtered_status(console, NO_FILTER, fetch_status(console))
 
 
-def show_filtered_status(console: Console, selection: StatusFilter, status: Mapping[str, Any]) -> None:
+def show_filtered_status(console: Console, selection: StatusFilter, status: "ShownStatus") -> None:
     """Print the filtered status in the selected output format."""
     if console.output == "json":
         console.json(selection.filter_status(status))
@@ -63,7 +64,7 @@ def show_filtered_status(console: Console, selection: StatusFilter, status: Mapp
         console.lines(status_screen(console, selection, status))
 
 
-def status_screen(console: Console, selection: StatusFilter, status: Mapping[str, Any], max_lines: int | None = None) -> Iterator[str]:
+def status_screen(console: Console, selection: StatusFilter, status: "ShownStatus", max_lines: int | None = None) -> Iterator[str]:
     """Yield the lines of the status screen: problems, nodes, then LUNs.
 
     The problems get at most a third of `max_lines` and the nodes a quarter, so that the worst LUNs stay visible.
@@ -73,16 +74,16 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
     if max_lines is not None and not console.verbose and len(problems) > (kept := max(max_lines // 3, 3)) + 1:
         problems[kept:] = [f"  and {len(problems) - kept} more lines: run `pathmesh status` without --watch"]
     problems += _conflict_section(console, document)
-    nodes = _node_section(console, document.get("nodes") or [], has_problems=bool(problems), max_lines=max_lines)
-    drift = wrap_lines(console, _drift_section(console, document.get("drift") or ()))
+    nodes = _node_section(console, document["nodes"], has_problems=bool(problems), max_lines=max_lines)
+    drift = wrap_lines(console, _drift_section(console, document["drift"]))
     above = [*wrap_lines(console, _header_lines(console, status, selection)), *problems, *drift, ""]
     below = list(lun_section(console, document, selection, (max_lines or SCREEN_LINES) - len(above) - len(nodes) - 1))
-    states = StateLabels(document.get("findings") or ())
-    below += wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ()), states))
+    states = StateLabels(document["findings"])
+    below += wrap_lines(console, nvme_status_lines(console, document["subsystems"], len(status["nodes"]), states))
     is_plain = max_lines is None and not console.verbose and not selection.is_active
-    if is_plain and document.get("problems") and len(above) + len(nodes) + 1 + len(below) > SCREEN_LINES:
+    if is_plain and document["problems"] and len(above) + len(nodes) + 1 + len(below) > SCREEN_LINES:
         # The header counts the nodes, and the rows of the LUNs name those with unhealthy maps.
-        unusual = [node for node in document.get("nodes") or () if not _is_running_normally(node)]
+        unusual = [node for node in document["nodes"] if not _is_running_normally(node)]
         nodes = _node_section(console, unusual, has_problems=True, max_lines=None) if unusual else []
     yield from above
     yield from [*nodes, ""] if nodes else ()
@@ -92,7 +93,7 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
 def _is_running_normally(node: "NodeJson") -> bool:
     """Return whether a node's row shows nothing unusual, apart from its maps."""
     without_maps: NodeJson = {**node, "cells": {}}
-    return is_node_healthy(without_maps) and node.get("daemon") in (None, "running") and not node.get("maintenance")
+    return is_node_healthy(without_maps) and node["daemon"] == "running" and not node["maintenance"]
 
 
 def _node_section(console: Console, nodes: "Sequence[NodeJson]", *, has_problems: bool, max_lines: int | None) -> list[str]:
@@ -110,43 +111,43 @@ def _node_section(console: Console, nodes: "Sequence[NodeJson]", *, has_problems
 
 
 def _worst_first(node: "NodeJson") -> tuple[bool, int]:
-    maps = (severity_rank(state, CELL_SEVERITY) for state, count in (node.get("cells") or {}).items() if count)
+    maps = (severity_rank(state, CELL_SEVERITY) for state, count in node["cells"].items() if count)
     return is_node_healthy(node), min(maps, default=len(CELL_SEVERITY))
 
 
-def _header_lines(console: Console, document: Mapping[str, Any], selection: StatusFilter) -> Iterator[str]:
-    state = str(document.get("cluster_state", "unknown"))
-    nodes = document.get("nodes") or []
-    online = sum(node.get("state") == "online" for node in nodes)
-    config = document.get("config") or {}
-    cluster = printable(str(document.get("cluster", "")))
+def _header_lines(console: Console, document: "ShownStatus", selection: StatusFilter) -> Iterator[str]:
+    state = document["cluster_state"]
+    nodes = document["nodes"]
+    online = sum(node["state"] == "online" for node in nodes)
+    config = document["config"]
+    cluster = printable(document["cluster"])
     # With --node, the problems have only the guests of that node.
-    harm = "" if selection.node else describe_lost_disks(document.get("problems") or ())
+    harm = "" if selection.node else describe_lost_disks(document["problems"])
     verdict = console.paint(harm, "failed") if harm else console.paint("partly down" if state == "partial" else state, state)
-    severities = [problem["severity"] for problem in document.get("problems") or ()]
-    if config.get("conflicts") and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
+    severities = [problem["severity"] for problem in document["problems"]]
+    if config["conflicts"] and state in ("healthy", "unused"):  # the state describes only the LUNs and the nodes
         verdict = console.paint(amount(config["conflicts"], "open conflict"), "warning")
     elif state == "healthy" and "error" in severities:
         verdict = console.paint(amount(severities.count("error"), "error"), "failed")
     elif state == "healthy" and "warning" in severities:
         verdict = console.paint(f"healthy, but with {amount(severities.count('warning'), 'warning')}", "warning")
     if state == "degraded" and not harm and not selection.is_active:
-        verdict += _last_path_warning(console, document.get("luns") or ())
+        verdict += _last_path_warning(console, document["luns"])
     yield f"cluster {console.paint(cluster, 'bold')}  {verdict}"
-    seen_from, version = printable(str(document.get("node", ""))), short_digest(config.get("digest"))
+    seen_from, version = printable(document["node"]), short_digest(config["digest"])
     yield f"{online} of {len(nodes)} nodes online, seen from {seen_from}; configuration version {version}"
     yield from map(printable_line, _silence_lines(console, document))
     if console.verbose:
-        yield f"changes: {format_value(config.get('edits'))}; generated at {document.get('generated', '')}"
+        yield f"changes: {format_value(config['edits'])}; generated at {document['generated']}"
 
 
-def _last_path_warning(console: Console, luns: Sequence[Mapping[str, Any]]) -> str:
+def _last_path_warning(console: Console, luns: "Sequence[ShownLun]") -> str:
     """Return the end of the first line, such as `; 12 LUNs with one path left`, or an empty text."""
     count = sum(bool(nodes) for nodes in map(once_per_group(last_path_nodes), luns))
     return "; " + console.paint(f"{amount(count, 'LUN')} with {LAST_PATH_LABEL}", "single") if count else ""
 
 
-def _silence_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+def _silence_lines(console: Console, document: "ShownStatus") -> Iterator[str]:
     """Yield the open trials and maintenance windows, and the counts of acceptances."""
     for trial in document.get("trials") or ():
         yield f"trial open on {', '.join(trial['canaries'])} since {trial['started']}: see `pathmesh config rollout`"
@@ -162,30 +163,30 @@ def _silence_lines(console: Console, document: Mapping[str, Any]) -> Iterator[st
 def _node_table(console: Console, nodes: "Collection[NodeJson]") -> list[str]:
     rows: list[list[TableCell]] = []
     for node in nodes:
-        state = str(node.get("state", "unknown"))
-        apply = apply_state(node) or "-"
-        before = node.get("last", {}).get("apply")
-        label = f"{state} (maintenance)" if node.get("maintenance") else state
+        state = node["state"]
+        apply = node["apply"]["state"]
+        before = node["last"]["apply"] if "last" in node else None
+        label = f"{state} (maintenance)" if node["maintenance"] else state
         rows.append(
             [
-                str(node.get("node", "")),
+                node["node"],
                 ColouredCell(label, state),
-                format_value(node.get("role")),
+                format_value(node["role"]),
                 ColouredCell(f"{apply} (was {before})" if before else apply, apply),
-                format_value(node.get("daemon")),
-                format_value(node.get("tools_version")),
-                format_counts(node.get("cells") or {}, CELL_SEVERITY),
-                format_age(node.get("age_seconds")),
+                format_value(node["daemon"]),
+                format_value(node["tools_version"]),
+                format_counts(node["cells"], CELL_SEVERITY),
+                format_age(node["age_seconds"]),
             ]
         )
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "MAPS", "LAST REPORT")
     return fitted_table(console, header, rows, optional=("MAPS", "MULTIPATHD", "LAST REPORT", "ROLE", "TOOLS"))
 
 
-def _conflict_section(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+def _conflict_section(console: Console, document: "ShownStatus") -> Iterator[str]:
     """Yield the conflicts, unless they are among the problems. A filter by node omits them there."""
-    count = (document.get("config") or {}).get("conflicts") or 0
-    if count and all(problem["code"] != CONFLICTS for problem in document.get("problems") or ()):
+    count = document["config"]["conflicts"]
+    if count and all(problem["code"] != CONFLICTS for problem in document["problems"]):
         yield ""
         noun = "conflict is" if count == 1 else "conflicts are"
         yield f"{console.paint('CONFLICTS', 'bold')}  {count} {noun} open: run `pathmesh conflicts`"
@@ -199,50 +200,50 @@ def _drift_section(console: Console, drift: "Sequence[FindingJson]") -> Iterator
     if console.verbose:
         yield from console.finding_lines(drift, indent="  ")
         return
-    yield f"  {printable_line(str(drift[0].get('message')))}"
+    yield f"  {printable_line(drift[0]['message'])}"
     if len(drift) > 1:
         yield f"  and {len(drift) - 1} more: run `pathmesh status -v` to list them"
 
 
-def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+def _problem_section(console: Console, document: "ShownStatus") -> Iterator[str]:
     """Yield the PROBLEMS section: the grouped problems, then the nodes' messages that need no action."""
-    findings = document.get("findings") or ()
-    messages = list(_node_messages(console, document, {(item.get("code"), node) for item in findings for node in item.get("nodes") or ()}))
+    findings = document["findings"]
+    messages = list(_node_messages(console, document, {(item["code"], node) for item in findings for node in item["nodes"]}))
     lines = [*problem_lines(console, document["problems"], document["generated"]), *messages]
     if lines:
         yield from ("", console.paint("PROBLEMS", "bold"), *lines)
 
 
-def _node_messages(console: Console, document: Mapping[str, Any], reported: Collection[tuple[Any, str]]) -> Iterator[str]:
+def _node_messages(console: Console, document: "ShownStatus", reported: Collection[tuple[str, str]]) -> Iterator[str]:
     """Yield the nodes' apply errors and notes that are not findings and so need no action. `reported` has the findings' codes and nodes."""
-    for node in document.get("nodes") or ():
-        name = str(node.get("node", ""))
-        for error in (node.get("apply") or {}).get("errors") or ():
-            if (error.get("code"), name) not in reported:
+    for node in document["nodes"]:
+        name = node["node"]
+        for error in node["apply"]["errors"]:
+            if (error["code"], name) not in reported:
                 yield from console.finding_lines([error], node=name, indent="  ")
-        for note in node.get("notes") or ():
+        for note in node["notes"]:
             # The table of all codes takes long to load, and most nodes have no note.
             from store.codes.finding import decode_note
             from store.codes.table import describe_code, hint_for
 
-            if (decode_note(str(note)).code, name) not in reported:
-                yield f"  note: {printable(name)}: {printable_line(describe_code(str(note)))}"
-                if hint := hint_for(str(note)):
+            if (decode_note(note).code, name) not in reported:
+                yield f"  note: {printable(name)}: {printable_line(describe_code(note))}"
+                if hint := hint_for(note):
                     yield f"    step: {hint}"
 
 
-def _tsv_records(document: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
-    config = document.get("config") or {}
-    yield "cluster", str(document.get("cluster", "")), str(document.get("cluster_state", "")), str(config.get("digest", ""))
-    for node in document.get("nodes") or ():
-        yield "node", str(node.get("node")), str(node.get("state")), format_value((node.get("apply") or {}).get("state"))
-        for error in (node.get("apply") or {}).get("errors") or ():
-            yield "apply-error", str(node.get("node")), str(error.get("code")), str(error.get("message", ""))
-    for lun in document.get("luns") or ():
-        bad = sorted(f"{name}={cell.get('state')}" for name, cell in (lun.get("nodes") or {}).items() if cell.get("state") != "healthy")
-        yield "lun", str(lun.get("wwid")), str(lun.get("state")), ",".join(bad)
-    yield from nvme_status_records(document.get("subsystems") or ())
-    if config.get("conflicts"):
+def _tsv_records(document: "ShownStatus") -> Iterator[tuple[str, str, str, str]]:
+    config = document["config"]
+    yield "cluster", document["cluster"], document["cluster_state"], config["digest"]
+    for node in document["nodes"]:
+        yield "node", node["node"], node["state"], format_value(node["apply"]["state"])
+        for error in node["apply"]["errors"]:
+            yield "apply-error", node["node"], error["code"], error["message"]
+    for lun in document["luns"]:
+        bad = sorted(f"{name}={cell['state']}" for name, cell in lun["nodes"].items() if cell["state"] != "healthy")
+        yield "lun", lun["wwid"], lun["state"], ",".join(bad)
+    yield from nvme_status_records(document["subsystems"])
+    if config["conflicts"]:
         yield "conflicts", "config", "open", str(config["conflicts"])
-    for problem in config.get("problems") or ():
-        yield "problem", str(problem.get("key", "")), str(problem.get("severity") or "error"), str(problem.get("message", ""))
+    for problem in config["problems"]:
+        yield "problem", problem["key"], problem["severity"], problem["message"]

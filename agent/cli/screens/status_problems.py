@@ -48,7 +48,7 @@ def brief_problem_lines(console: Console, problems: "Sequence[ClusterProblemJson
 
 def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[str]:
     """Yield one problem with its symptoms, its paths and their reasons."""
-    if requested := problem.get("requested"):
+    if requested := problem["requested"]:
         yield from (printable_line(requested["remark"]), "")
     yield from _one_problem(console, problem, time.time(), _NAMES_SHOWN_IN_FULL)
     yield f"{_INDENT}Began {'before ' if problem['since_before'] else 'at '}{printable(problem['since'])}"
@@ -65,7 +65,7 @@ def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[s
 
 
 def _connect_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Iterator[str]:
-    caveats = {(path["node"], command): path.get("caveats", {}).get(command) for path in paths for command in path.get("commands", ())}
+    caveats = {(path["node"], command): path["caveats"].get(command) for path in paths for command in path["commands"]}
     if caveats:
         yield from ("", console.paint("TO CONNECT", "bold"))
     for (node, command), caveat in caveats.items():
@@ -78,12 +78,12 @@ def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Itera
     """Yield each reason once, with its paths and its evidence."""
     alike: dict[tuple[str, tuple[str, ...]], dict[str, dict[str, None]]] = {}
     for path in paths:
-        if why := path.get("why"):
-            title = why if path.get("reason") else f"either {why}"
-            alike.setdefault((title, tuple(path.get("evidence", ()))), {}).setdefault(path["node"], {})[path["name"]] = None
+        if why := path["why"]:
+            title = why if path["reason"] else f"either {why}"
+            alike.setdefault((title, tuple(path["evidence"])), {}).setdefault(path["node"], {})[path["name"]] = None
     if alike:
         yield from ("", console.paint("REASONS", "bold"))
-    explained = {(path["node"], path["name"]) for path in paths if path.get("why")}
+    explained = {(path["node"], path["name"]) for path in paths if path["why"]}
     explained_nodes = {node for node, _ in explained}
     has_other_paths = any(path["node"] in explained_nodes and (path["node"], path["name"]) not in explained for path in paths)
     for (title, evidence), by_node in alike.items():

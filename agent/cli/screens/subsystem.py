@@ -36,8 +36,8 @@ def show_subsystem(console: Console, subsystem: "SubsystemDetailsJson", requeste
 
 def _full_screen(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator[str]:
     facts = [["array", format_value(subsystem["product"])], ["serial", format_value(subsystem["serial"])]]
-    if subsystem.get("since"):
-        facts.append([f"{subsystem['state']} since", f"{'before ' if subsystem.get('since_before') else ''}{subsystem['since']}"])
+    if subsystem["since"]:
+        facts.append([f"{subsystem['state']} since", f"{'before ' if subsystem['since_before'] else ''}{subsystem['since']}"])
     yield from _head_lines(console, subsystem, facts)
     label = labeller_of(subsystem)
     controllers = [[name, label(path), status] for name, cell in sorted_cells(subsystem) for path, status in controllers_of(cell)]
@@ -122,9 +122,9 @@ def _omission_lines(subsystem: "SubsystemJson") -> Iterator[str]:
 
 
 def _closing_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator[str]:
-    if impact := describe_impact(subsystem.get("affects") or (), ALL_GUESTS):
+    if impact := describe_impact(subsystem["affects"], ALL_GUESTS):
         yield from wrap_lines(console, [printable_line(impact)])
-    yield from absence_lines(console, subsystem.get("not_visible") or (), with_wwids=True)
+    yield from absence_lines(console, subsystem["not_visible"], with_wwids=True)
 
 
 def _path_states(cell: "NamespaceCellJson") -> str:

@@ -140,7 +140,7 @@ def _print_changes(console: Console, polls: Iterable[tuple[_Result, str]], show:
             previous = content
 
 
-def _without_times(value: Any) -> Any:
+def _without_times(value: object) -> object:
     """Return a document without the fields that change through the passage of time alone."""
     if isinstance(value, dict):
         return {name: _without_times(item) for name, item in value.items() if name not in _TIME_FIELDS}

@@ -158,14 +158,14 @@ class Console:
             else:
                 _echo(line, color=True)
 
-    def problem_lines(self, problem: Mapping[str, Any], text: str, *, indent: str = "") -> Iterator[str]:
+    def problem_lines(self, problem: Mapping[str, object], text: str, *, indent: str = "") -> Iterator[str]:
         """Yield the result lines for a problem: its coloured severity followed by `text`, then its hint if it has one."""
         severity = str(problem.get("severity") or "error")
         yield f"{indent}{self.paint(severity, severity)}{text}"
         if hint := printable_line(str(problem.get("hint") or "")):
             yield f"{indent}  step: {hint}"
 
-    def finding_lines(self, findings: Iterable[Mapping[str, Any]], *, node: str = "", indent: str = "") -> Iterator[str]:
+    def finding_lines(self, findings: Iterable[Mapping[str, object]], *, node: str = "", indent: str = "") -> Iterator[str]:
         """Yield `severity: [node: ]code: message` and the hint for each finding."""
         for finding in findings:
             code, message = (printable_line(str(finding.get(name) or "")) for name in ("code", "message"))
@@ -185,7 +185,7 @@ class Console:
             role = {"+": "healthy", "-": "failed", "@": "dim"}.get(line[:1], "")
             _echo(self.paint(printable(line.expandtabs()), role) if self.use_color else line, color=True)
 
-    def json(self, body: Any) -> None:
+    def json(self, body: object) -> None:
         """Print a JSON body: indented on a terminal, on one line elsewhere."""
         if sys.stdout.isatty():
             _echo(json.dumps(body, indent=2, ensure_ascii=False))
@@ -227,7 +227,7 @@ class Console:
         elif empty:
             self.info(empty)
 
-    def records(self, fields: Sequence[str], entries: Iterable[Mapping[str, Any]]) -> None:
+    def records(self, fields: Sequence[str], entries: Iterable[Mapping[str, object]]) -> None:
         """Print these fields of each JSON object as one row. An absent field is empty."""
         self.table(fields, [[str(entry.get(name) or "") for name in fields] for entry in entries])
 
@@ -244,7 +244,7 @@ class Console:
         if not self.quiet:
             self.message(printable_line(self.pastable(message)))
 
-    def problem(self, problem: Mapping[str, Any]) -> None:
+    def problem(self, problem: Mapping[str, object]) -> None:
         """Print a problem from the API: severity, key, option and message, then the hint on a separate line."""
         head, hint = map(self.pastable, problem_text(problem))
         severity = str(problem.get("severity") or "error")
@@ -262,7 +262,7 @@ class Console:
             self.warn("no other node has this change yet, because none is reachable. They receive it when they reconnect.")
         self._has_warned_unreplicated = True
 
-    def print_warnings(self, problems: Iterable[Mapping[str, Any]]) -> None:
+    def print_warnings(self, problems: Iterable[Mapping[str, object]]) -> None:
         """Print the problems of an accepted write: warnings before notes, and one line per kind."""
         for problem in group_problems(({"severity": "warning", **warning} for warning in problems), verbose=self.verbose):
             self.problem(problem)
@@ -291,7 +291,7 @@ def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bo
     click.echo(message, nl=nl, err=err, color=color)
 
 
-def _text_problems(error: PathmeshError) -> list[dict[str, Any]]:
+def _text_problems(error: PathmeshError) -> list[dict[str, object]]:
     """Return the issues of a locally parsed text in the API's format for problems."""
     return [{"message": str(issue), "line": issue.line, "column": issue.column} for issue in getattr(error, "issues", ())]
 

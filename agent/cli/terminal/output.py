@@ -2,10 +2,15 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from store.errors import amount, format_author, redact_tokens
 from store.text_decoding import escape_undecoded_bytes, is_visible_char
+
+if TYPE_CHECKING:
+    from agent.responses.config import SiblingJson
+    from agent.responses.history import EditJson, RolloutJson
+    from agent.responses.tasks import TaskJson
 
 
 class ColouredCell(NamedTuple):
@@ -133,9 +138,9 @@ def _csv_field(text: str) -> str:
     return text
 
 
-def format_size(size: Any) -> str:
+def format_size(size: int | None) -> str:
     """Format a size in bytes with a binary unit and at most one decimal, or as `-` if it is unknown."""
-    if not isinstance(size, int) or size <= 0:
+    if size is None or size <= 0:
         return MISSING
     value = float(size)
     for unit in ("B", "KiB", "MiB", "GiB", "TiB"):
@@ -145,24 +150,24 @@ def format_size(size: Any) -> str:
     return FormattedValue(f"{value:.1f}".removesuffix(".0") + " PiB", size)
 
 
-def format_array(entry: Mapping[str, Any]) -> str:
+def format_array(entry: Mapping[str, object]) -> str:
     """Return the vendor and product of a LUN, or an empty string if both are unknown."""
     return " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry.get(name))
 
 
-def format_reason(edit: Mapping[str, Any]) -> str:
+def format_reason(edit: "EditJson | RolloutJson | SiblingJson | TaskJson") -> str:
     """Return `: "reason"` for an edit, or an empty string if it has no reason."""
-    return f': "{printable_line(str(edit["reason"]))}"' if edit.get("reason") else ""
+    return f': "{printable_line(edit["reason"])}"' if edit["reason"] else ""
 
 
-def format_edit_author(edit: Mapping[str, Any]) -> str:
+def format_edit_author(edit: "EditJson | RolloutJson | SiblingJson") -> str:
     """Return the node and the user who made an edit."""
-    return printable(format_author(edit.get("author") or "?", edit.get("person")))
+    return printable(format_author(edit["author"] or "?", edit["person"]))
 
 
-def format_age(seconds: Any) -> str:
+def format_age(seconds: float | None) -> str:
     """Format an age in seconds with a suitable unit, or as `-` if it is unknown."""
-    if not isinstance(seconds, int | float):
+    if seconds is None:
         return MISSING
     if seconds < 10:
         return FormattedValue(f"{seconds:.1f} s", seconds)
@@ -172,12 +177,12 @@ def format_age(seconds: Any) -> str:
     return FormattedValue(f"{int(seconds)} s", seconds)
 
 
-def severity_rank(state: Any, order: Sequence[str]) -> int:
+def severity_rank(state: str, order: Sequence[str]) -> int:
     """Return the rank of a state in `order`. An unknown state from a newer agent ranks first, because it might be serious."""
     return order.index(state) if state in order else -1
 
 
-def format_counts(counts: Mapping[str, Any], order: Sequence[str]) -> str:
+def format_counts(counts: Mapping[str, int], order: Sequence[str]) -> str:
     """Format counts by state as `1 degraded, 3 healthy`: worst first, without zeros."""
     nonzero = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity_rank(item[0], order))
     text = ", ".join(f"{n} {'down on some nodes' if state == 'partial' else state}" for state, n in nonzero)
@@ -189,12 +194,12 @@ def more_nodes_line(count: int, unhealthy: int) -> str:
     return f"and {amount(count, 'more node')}" + (f", {unhealthy} with problems" if unhealthy else "")
 
 
-def short_digest(digest: Any, length: int = 12) -> str:
+def short_digest(digest: str | None, length: int = 12) -> str:
     """Return the first characters of a digest or key, or `-` if there is none."""
-    return FormattedValue(str(digest)[:length], digest) if digest else MISSING
+    return FormattedValue(digest[:length], digest) if digest else MISSING
 
 
-def format_value(value: Any) -> str:
+def format_value(value: object) -> str:
     """Format a JSON value for a table cell. An empty value becomes `-`, and lists are joined with commas."""
     if value is None or value == "":
         return MISSING

@@ -1,13 +1,12 @@
 """The text of problems in the API's JSON format, and their grouping by kind, so that thousands of one kind cannot hide another kind."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from agent.cli.terminal.output import printable_line
 from agent.cluster.diagnosis.grouped.text import with_section
 from store.errors import abbreviate_list
 
-ProblemJson = Mapping[str, Any]
+ProblemJson = Mapping[str, object]
 
 _MAX_LISTED = 5
 _ORDER = {"error": 0, "warning": 1, "info": 2}
@@ -35,11 +34,8 @@ def _merge(group: Sequence[ProblemJson]) -> ProblemJson:
     The affected entries are listed, because a completed write cannot be repeated to see them.
     """
     first, names = group[0], list(dict.fromkeys(str(problem["key"]).removeprefix("wwid/") for problem in group if problem.get("key")))
-    if len(names) > 1 and first["code"] in _PLURAL_MESSAGES:
-        message = (
-            f"{len(names)} {_PLURAL_MESSAGES[first['code']]}: {abbreviate_list(names, _MAX_LISTED)} "
-            f"(--verbose shows all). For example: {first.get('message')}"
-        )
+    if len(names) > 1 and (plural := _PLURAL_MESSAGES.get(str(first["code"]))):
+        message = f"{len(names)} {plural}: {abbreviate_list(names, _MAX_LISTED)} (--verbose shows all). For example: {first.get('message')}"
         return {**first, "key": None, "option": None, "message": message}
     others = f": {abbreviate_list(names[1:], _MAX_LISTED)}" if len(names) > 1 else ""
     return {**first, "message": f"{first.get('message')} (and {len(group) - 1} similar{others}; --verbose shows all)"}

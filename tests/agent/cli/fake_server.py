@@ -49,7 +49,7 @@ def _options_check(document: dict[str, dict[str, str]]) -> None:
 def _completed(method: str, path: str, answer: Any) -> Any:
     """Add the required fields of the route's response that an answer omits."""
     for operation in OPERATIONS:
-        if operation.method == method and path != "/v1/dump" and re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", operation.path), path):
+        if operation.method == method and path != "/v1/dump" and re.fullmatch(re.sub(r"\{[^}]+\}", "[^/]+", operation.path), path):
             return complete(reduce(operator.or_, response_types(operation)), answer)
     return answer
 
@@ -391,7 +391,7 @@ class Handler(BaseHTTPRequestHandler):
             raise Refused(404, "unknown-member", f"no member {rest[0]}")
         if "dry_run" not in query:
             self.fake.members.remove(rest[0])
-        return {"retired": rest[0]}
+        return {"retired": rest[0], **({"tokens": []} if "evict" in query else {})}
 
     def _get_nodes(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
         if not rest:

@@ -21,10 +21,12 @@ from agent.cli.screens.lun import _node_table
 from agent.cli.screens.status_luns import format_paths
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.problems import problem_text
+from agent.responses.cells import CellJson
 from scripts.cluster.patience import patient
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
 from tests.agent.cli.screens.statuses import sample_status
+from tests.support.responses import complete
 
 Run = Callable[..., Result]
 
@@ -392,11 +394,10 @@ def test_lun_show_as_tsv_of_a_lun_that_no_node_sees(run: Run, fake_agent: Any) -
 
 @pytest.mark.parametrize(
     ("command", "column"),
-    [("lun ls", 1), ("lun ls", 6), ("node ls", 5), ("node ls", 3), ("storage ls", 3), ("storage status", 4), ("lun scan", 1)],
+    [("lun ls", 1), ("lun ls", 6), ("node ls", 5), ("storage ls", 3), ("storage status", 4), ("lun scan", 1)],
 )
 def test_missing_values_are_empty_in_tsv(run: Run, fake_agent: Any, command: str, column: int) -> None:
     fake_agent.document = {f"wwid/{LUN_B}": {}, "storage/san": {"type": "multipath"}}
-    fake_agent.status["nodes"][1]["apply"] = None
     storage: dict[str, Any] = {"id": "san", "type": "multipath", "nodes": None, "base": None, "state": "unused", "luns": [], "problems": []}
     scanned: dict[str, Any] = {"luns": [{"wwid": LUN_B, "vendor": " ", "product": None, "size_bytes": None, "nodes": {}}]}
     fake_agent.answers = {"/v1/storages": {"storages": [storage]}, "/v1/luns/scan": scanned}
@@ -428,7 +429,7 @@ def test_a_problem_names_its_location_once(key: str, option: str, message: str, 
 
 
 def test_a_path_count_that_is_being_learned_is_marked() -> None:
-    cell = {"state": "healthy", "paths": {"usable": 2, "visible": 2, "expected": None}}
+    cell = complete(CellJson, {"state": "healthy", "paths": {"usable": 2, "visible": 2, "expected": None}})
     assert (format_paths(cell), format_paths(cell | {"reasons": ["paths-not-learned"]})) == ("2", "2/?")
 
 
@@ -443,7 +444,7 @@ def test_an_unknown_state_shows_the_last_state_and_no_paths(run: Run, fake_agent
 
 def test_a_last_report_shows_no_redundancy() -> None:
     cells = {"n1": {"state": "healthy", "redundancy": "full"}, "n2": {"state": "unknown", "redundancy": "full"}}
-    assert [line.split()[0] for line in _node_table(Console(), cells) if "full" in line] == ["n1"]
+    assert [line.split()[0] for line in _node_table(Console(), complete(dict[str, CellJson], cells)) if "full" in line] == ["n1"]
 
 
 def test_the_problems_of_storages_are_messages(run: Run) -> None:

@@ -149,7 +149,7 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
 
 
 def test_thousands_of_luns_leave_their_count_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
-    luns = [{"wwid": f"36001405{number:025x}", "becomes": "removed"} for number in range(4000)]
+    luns = [{"wwid": f"36001405{number:025x}", "alias": None, "becomes": "removed"} for number in range(4000)]
     print_affected_luns(Console(), {"luns": luns})
     reported = capsys.readouterr().err
     assert reported.startswith("removes 4000 LUNs: ") and reported.endswith(" more\n") and len(reported) < 4000

@@ -5,6 +5,7 @@ import pytest
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import _header_lines
 from agent.cli.terminal.console import Console
+from tests.agent.cli.screens.statuses import sample_status
 from tests.agent.cluster.problems.site import running_site
 
 
@@ -42,6 +43,6 @@ def test_a_conflict_is_a_problem_until_it_is_merged():
 
 @pytest.mark.parametrize(("state", "is_replaced"), [("healthy", True), ("unused", True), ("degraded", False), ("failed", False)])
 def test_a_conflict_replaces_only_a_good_verdict(state, is_replaced):
-    document = {"cluster": "san", "cluster_state": state, "config": {"conflicts": 1}}
+    document = sample_status(cluster="san", cluster_state=state, config={"conflicts": 1})
     first = next(_header_lines(Console(), document, NO_FILTER))
     assert ("conflict" in first, state in first) == (is_replaced, not is_replaced)

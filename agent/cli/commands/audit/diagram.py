@@ -35,7 +35,7 @@ def san_svg(san: SanJson) -> str:
     wires: dict[str, list[_Wire]] = defaultdict(list)
     for link in san["links"]:
         if link["host_port"] or link["array_port"]:
-            state = "degraded" if link["state"] == "up" and link["paths_down"] > link.get("dead_lun_paths", 0) else link["state"]
+            state = "degraded" if link["state"] == "up" and link["paths_down"] > link["dead_lun_paths"] else link["state"]
             wires[link["node"]].append(_Wire(link["host_port"] or f"?{link['node']}", link["array_port"] or "?", state))
     if not wires:
         return ""

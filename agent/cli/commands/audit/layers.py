@@ -34,7 +34,7 @@ class Stack(NamedTuple):
 def stacks(report: AuditReportJson, max_names: int) -> Iterator[Stack]:
     """Yield the stacks, the worst first."""
     listed: set[tuple[str, ...]] = set()
-    for stack in report.get("layers", ()):
+    for stack in report["layers"]:
         rows, repeated = list[Row](), list[str]()
         for layer in stack["layers"]:
             keys = {(*stack["nodes"], layer["kind"], layer["evidence"], name) for name in layer["names"]}

@@ -111,10 +111,10 @@ def examined(report: AuditReportJson) -> str:
 def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
     """Return the open or the accepted warnings: first the errors, then what is broken now, then the weaknesses."""
     warnings = [(check, warning) for check in report["checks"] for warning in check["warnings"] if bool(warning["accepted"]) == accepted]
-    warnings.sort(key=lambda item: (item[1].get("severity") != "error", not item[1].get("broken")))
+    warnings.sort(key=lambda item: (item[1]["severity"] != "error", not item[1]["broken"]))
     grouped: dict[tuple[str, str, str], list[AuditWarningJson]] = {}
     for check, warning in warnings:
-        if warning.get("problems") and not accepted:
+        if warning["problems"] and not accepted:
             continue
         label = "accepted" if accepted else warning["severity"]
         grouped.setdefault((label, warning["title"], check["code"]), []).append(warning)
@@ -130,7 +130,7 @@ def other_problems(report: AuditReportJson) -> list[Fault]:
 def _problems(report: AuditReportJson) -> Iterator[Fault]:
     repeating: dict[str, list[AuditWarningJson]] = {}
     for warning in (warning for check in report["checks"] for warning in check["warnings"] if not warning["accepted"]):
-        for name in warning.get("problems", ()):
+        for name in warning["problems"]:
             repeating.setdefault(name, []).append(warning)
     for problem in report.get("problems", ()):
         codes = ", ".join(problem["codes"]) or problem["code"]
@@ -141,7 +141,7 @@ def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[t
     """Return the labelled texts of a problem. The check that has found it may know its consequence."""
     texts = [(label, names) for label, _, names in (line.partition(": ") for line in impact_lines(problem, _MAX_LISTED_GUESTS))]
     warnings = (warning for check in report["checks"] if check["code"] == problem["code"] for warning in check["warnings"])
-    consequences = dict.fromkeys(warning["consequence"] for warning in warnings if problem["id"] in warning.get("problems", ()))
+    consequences = dict.fromkeys(warning["consequence"] for warning in warnings if problem["id"] in warning["problems"])
     texts += [("Consequence", consequence) for consequence in consequences]
     has_agent = report["cluster"] is not None  # only an agent knows the start, and accepts the ID
     texts += [("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}")] if has_agent else []
@@ -183,7 +183,7 @@ def cannot_see(report: AuditReportJson, *, with_codes: bool) -> Iterator[str]:
         yield ". ".join([gap.text + named(gap.checks), *gap.steps]) + "."
     if checks := cluster_checks(report):
         yield f"{amount(len(checks), 'check')} that only `pathmesh audit` with the agents of a cluster can make{named(checks)}."
-    yield from (spot["text"] for spot in report.get("cannot_see", ()))
+    yield from (spot["text"] for spot in report["cannot_see"])
 
 
 def _by_reason(report: AuditReportJson, is_shown: Callable[[AuditGapJson], bool], *, folded: bool) -> list[Gap]:
@@ -224,12 +224,12 @@ def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
 def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditNoteJson]]:
     """Yield the notes that need attention, or those that describe a sound setup."""
     for check in report["checks"]:
-        yield from ((check, note) for note in check["notes"] if note.get("detail", False) == detail)
+        yield from ((check, note) for note in check["notes"] if note["detail"] == detail)
 
 
 def is_not_applicable(check: AuditCheckJson) -> bool:
     """Return whether a check is known to have had no object."""
-    return check["status"] == "passed" and check.get("examined") == 0
+    return check["status"] == "passed" and check["examined"] == 0
 
 
 def passed(report: AuditReportJson) -> list[AuditCheckJson]:

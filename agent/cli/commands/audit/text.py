@@ -92,7 +92,7 @@ def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
 
 def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     """Yield the layers without their steps, which the findings above have."""
-    if not report.get("layers"):
+    if not report["layers"]:
         return
     yield f"{layers.TITLE}:"
     for stack in layers.stacks(report, _MAX_LISTED_LAYERS):
@@ -168,7 +168,7 @@ def records(report: AuditReportJson) -> Iterator[list[str]]:
             yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap.get("cure", ""), ""]
         for note in check["notes"]:
             yield [code, "note", "", *_place(note), note["text"], "", "", ""]
-    for spot in report.get("cannot_see", ()):
+    for spot in report["cannot_see"]:
         yield ["cannot-see", "note", "", "", "", spot["text"], "", "", ""]
 
 

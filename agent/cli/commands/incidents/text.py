@@ -43,7 +43,7 @@ _ESTIMATED = (
 def print_incidents(console: Console, body: "IncidentsJson", max_periods: int = _MAX_PERIODS) -> None:
     """Print one row for each incident, and the latest unobserved periods."""
     _print_table(console, _HEADER, [_row(incident) for incident in body["incidents"]], body)
-    if console.output == "table" and any(incident.get("estimated") for incident in body["incidents"]):
+    if console.output == "table" and any(incident["estimated"] for incident in body["incidents"]):
         _explain_estimates(console)
     _print_caveats(console, body, max_periods)
 
@@ -54,12 +54,12 @@ def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
     shows_open_time = console.output == "tsv"  # scripts keep their columns
     for total in totals:
         name = f"guest {_guest(total['id'], total['name'])}" if total["kind"] == "guest" else total["name"]
-        times = [_total_time(total, total.get("down_seconds")), _total_time(total, total.get("stopped_seconds"))]
+        times = [_total_time(total, total["down_seconds"]), _total_time(total, total["stopped_seconds"])]
         counts = [str(total["incidents"]), str(total["planned"]), str(total["failures"])]
         rows.append([name, *counts, *([_duration(total["seconds"])] if shows_open_time else times)])
     time_columns = ("TOTAL TIME",) if shows_open_time else ("PATHS DOWN", "I/O STOPPED")
     _print_table(console, ("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", *time_columns), rows, body)
-    if not shows_open_time and any(total.get("estimated") for total in totals):
+    if not shows_open_time and any(total["estimated"] for total in totals):
         _explain_estimates(console)
     if body["incomplete_guests"]:
         console.info(f"{amount(body['incomplete_guests'], 'incident')} may have affected further guests")
@@ -94,7 +94,7 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
     if mounts := [f"{mount['path']} on {mount['node']}" for mount in incident.get("mounts", ())]:
         facts["Mounts:"] = abbreviate_list(mounts, len(mounts) if verbose else _MAX_NAMES)
     yield from format_table(("", ""), facts.items(), color=False)
-    if why := incident.get("hint") or incident.get("reason"):  # the next step begins with the reason
+    if why := incident["hint"] or incident["reason"]:  # the next step begins with the reason
         yield from ("", printable_line(f"{why}."))
     before = incident["before"] if verbose else list(_with_folded_labels(incident["before"]))
     for title, steps in (("Changes and tasks shortly before:", before), ("Course:", incident["course"])):
@@ -105,7 +105,7 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
         yield f"  ({amount(incident['omitted_steps'], 'step')} in the middle omitted)"
     yield ""
     yield from _stopped_lines(incident, most)
-    yield from (printable_line(f"{step}.") for step in incident.get("follow_up", ()))
+    yield from (printable_line(f"{step}.") for step in incident["follow_up"])
 
 
 def _with_folded_labels(steps: "Sequence[IncidentStepJson]") -> "Iterator[IncidentStepJson]":
@@ -222,7 +222,7 @@ def _total_time(total: "IncidentTotalJson", seconds: int | None) -> str:
     if seconds is None:
         return "not recorded"
     if not seconds:
-        return "none seen" if total.get("partly_observed") else "-"
+        return "none seen" if total["partly_observed"] else "-"
     return _bounded(total, seconds)
 
 

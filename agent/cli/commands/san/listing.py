@@ -56,4 +56,4 @@ def _is_selected(console: Console, selection: StatusFilter, part: "SanPartJson")
     if part["node"] and selection.luns is None:  # a host port belongs to its node even if it has no path
         return part["node"] == selection.node
     users: PartLunsJson = console.get("/v1/san/luns", {"part": part["id"]})
-    return selection.includes(users["nodes"], [*users["luns"], *users.get("subsystems", ())])
+    return selection.includes(users["nodes"], [*users["luns"], *users["subsystems"]])

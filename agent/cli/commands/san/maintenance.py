@@ -66,7 +66,7 @@ def part_maintenance(console: Console, part: str, state: str, expires: float | N
     else:
         if "check" in answer and not console.quiet:
             _show_check(console, answer["check"], part)
-    for warning in answer.get("warnings", ()):
+    for warning in answer["warnings"]:
         console.warn(warning)
     if console.output == "json":
         console.json(answer)

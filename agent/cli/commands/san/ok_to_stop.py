@@ -124,7 +124,7 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     if console.output == "json":
         console.json(body)
         return
-    rows = [[str(loss["name"]), str(loss["node"]), describe_guests(loss["guests"])] for loss in body["would_lose"]]
+    rows = [[loss["name"], loss["node"], describe_guests(loss["guests"])] for loss in body["would_lose"]]
     if console.output == "tsv":
         console.table(("ANSWER", "LUN", "NODE", "GUESTS"), [[body["answer"], *row] for row in rows or [["", "", ""]]])
         return
@@ -140,6 +140,6 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     lines += [f"{console.paint('warning', 'warning')}: {printable_line(warning)}" for warning in body["warnings"]]
     lines += [f"to do: {printable_line(step)}" for step in body.get("steps", ())]
     if body["answer"] == "yes":
-        lines += [f"not checked: {printable_line(omission['message'])}" for omission in body.get("not_checked", ())]
+        lines += [f"not checked: {printable_line(omission['message'])}" for omission in body["not_checked"]]
         lines.append("The array's own check passed." if body.get("check") == "passed" else printable_line(body["scope"]))
     console.lines(wrap_lines(console, map(without_wait_option, lines) if body.get("timed_out") else lines))

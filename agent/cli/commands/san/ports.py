@@ -60,7 +60,7 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
     if not ports or not given:
         raise CliUsageError("specify at least one port, and --name, --controller, --fabric or --array")
     answer: LabelChangeJson = write.send(checked_client(console, write), "POST", LABELS_ROUTE, ports=list(ports), **given)
-    for warning in answer.get("warnings", ()):
+    for warning in answer["warnings"]:
         console.warn(warning)
     if console.output == "json":
         console.json(answer)

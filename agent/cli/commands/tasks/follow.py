@@ -93,7 +93,7 @@ def succeeded(task: "TaskJson") -> bool:
 
     A finished resize or retirement has a hint only if it has not, for example because the LUN was added again and must not be unmapped.
     """
-    if task["state"] == "done" and task.get("hint") and task["operation"] != "rescan":
+    if task["state"] == "done" and task["hint"] and task["operation"] != "rescan":
         return False
     awaited = [node for node in task["nodes"] if not node["ignored"]]
     return task["state"] in ("done", "running", "waiting") and bool(awaited) and all(node["state"] == "done" for node in awaited)

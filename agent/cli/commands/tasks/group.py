@@ -155,7 +155,7 @@ def cancel(console: Console, task_id: str, reason: str | None, dry_run: bool) ->
         console.info(f"deleted the invalid task {answer['id']}")
     else:
         console.info(f"cancelled task {answer['id']}" + (f". {answer['task']['hint']}" if answer["task"]["hint"] else ""))
-    if console.output != "json" and (unreached := answer.get("unreached_nodes")):
+    if console.output != "json" and (unreached := answer["unreached_nodes"]):
         console.warn(f"the cancellation has not reached {', '.join(unreached)}, where the task may continue until it arrives")
 
 

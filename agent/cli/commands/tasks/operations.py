@@ -170,7 +170,7 @@ def _confirm(plan: "PlanJson", *, yes: bool, with_volumes: bool, lose_queued_wri
         )
     may_ask = not yes and is_interactive()
     if plan["inactive_volumes"] and not with_volumes:
-        contents = list((plan.get("contents") or {}).values())
+        contents = list(plan["contents"].values())
         if count := len(plan["inactive_volumes"]) - len(contents):
             contents.insert(0, amount(count, "inactive logical volume"))
         volumes = printable_line(abbreviate_list(contents, 3))
@@ -185,7 +185,7 @@ def _confirm(plan: "PlanJson", *, yes: bool, with_volumes: bool, lose_queued_wri
         raise UsageError(message, code="confirmation-required", hint="Add --yes")
 
 
-def _send(console: Console, write: WriteOptions, operation: str, **content: Any) -> "TaskCreationJson":
+def _send(console: Console, write: WriteOptions, operation: str, **content: object) -> "TaskCreationJson":
     answer: TaskCreationJson = write.send(console.client(REQUEST_TIMEOUT_SECONDS), "POST", f"{TASKS_ROUTE}/{operation}", **content)
     return answer
 

@@ -38,7 +38,7 @@ def state_cell(state: str) -> ColouredCell:
 
 def lun_title(subject: "TaskJson | PlanJson") -> str:
     """Return the name and the WWID of the LUN of a task or a plan."""
-    name, wwid = subject.get("name"), subject.get("wwid") or ""
+    name, wwid = subject["name"], subject["wwid"] or ""
     return printable(f"{name} ({wwid})" if name and name != wwid else wwid)
 
 
@@ -122,7 +122,7 @@ def plan_lines(title: str, plan: "PlanJson") -> Iterator[str]:
         yield from (f"    {printable_line(action)}" for action in actions)
     if users := [f"  {printable(node['node'])}: {printable_line(user)}" for node in plan["nodes"] for user in node["users"]]:
         yield from ("These users of the LUN will get I/O errors:", *users)
-    contents = plan.get("contents") or {}
+    contents = plan["contents"]
     if volumes := [volume for volume in plan["inactive_volumes"] if volume not in contents]:
         yield "These inactive logical volumes are on the LUN, and may be the disks of stopped guests:"
         yield from (f"  {printable(volume)}" for volume in volumes)

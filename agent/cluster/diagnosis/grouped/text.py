@@ -17,14 +17,12 @@ def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
     The guests without a disk have a line of their own.
     """
     guests, unknown = problem["guests"], problem["guests_unknown"]
-    total, without_disk = len(guests) + problem["more_guests"], problem.get("guests_without_disk", 0)
+    total, without_disk = len(guests) + problem["more_guests"], problem["guests_without_disk"]
     lines = []
     if without_disk:
-        lines.append(
-            _guest_line(" without a disk", [guest for guest in guests if guest.get("harm") == "no-disk"], without_disk, max_listed)
-        )
+        lines.append(_guest_line(" without a disk", [guest for guest in guests if guest["harm"] == "no-disk"], without_disk, max_listed))
     if total > without_disk:
-        others = [guest for guest in guests if guest.get("harm") != "no-disk"]
+        others = [guest for guest in guests if guest["harm"] != "no-disk"]
         lines.append(_guest_line(_describe_others(problem, total - without_disk), others, total - without_disk, max_listed))
     if unknown and lines:
         lines[-1] += f"; others may be affected on {abbreviate_list(unknown, max_listed)}"
@@ -37,10 +35,10 @@ def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
 
 def describe_lost_disks(problems: "Sequence[ProblemImpactJson]") -> str:
     """Return a text such as `4 guests have no disk`, or an empty one. A guest that several problems affect counts once."""
-    counts = [count for problem in problems if (count := problem.get("guests_without_disk", 0))]
+    counts = [count for problem in problems if (count := problem["guests_without_disk"])]
     if not counts:
         return ""
-    listed = [(guest["node"], guest_label(guest)) for problem in problems for guest in problem["guests"] if guest.get("harm") == "no-disk"]
+    listed = [(guest["node"], guest_label(guest)) for problem in problems for guest in problem["guests"] if guest["harm"] == "no-disk"]
     total = max(len(set(listed)), *counts)
     is_exact = len(counts) == 1 or len(listed) == sum(counts)  # the guests that two problems omit may be the same
     return f"{'' if is_exact else 'at least '}{total} {'guest has' if total == 1 else 'guests have'} no disk"
@@ -48,11 +46,11 @@ def describe_lost_disks(problems: "Sequence[ProblemImpactJson]") -> str:
 
 def _describe_others(problem: "ProblemImpactJson", count: int) -> str:
     """Return the words that set these guests apart from those without a disk, or from current ones."""
-    if any(guest.get("harm") == "unknown" for guest in problem["guests"]):
+    if any(guest["harm"] == "unknown" for guest in problem["guests"]):
         return " at the last report"
-    if not problem.get("nodes_without_disk"):
+    if not problem["nodes_without_disk"]:
         return ""
-    return " with fewer paths" if problem.get("guests_with_fewer_paths") == count else " also affected"
+    return " with fewer paths" if problem["guests_with_fewer_paths"] == count else " also affected"
 
 
 def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, max_listed: int) -> str:

@@ -71,14 +71,14 @@ def report_json(
         },
         "checks": [_check_json(outcome, evidence) for outcome in outcomes],
         "unused_acceptances": [],
+        "layers": layers_json(outcomes, evidence),
+        "cannot_see": blind_spots_json(evidence, has_guests=examined["guests"] > 0),
     }
     if strict_node:
         report["strict"] = {"node": strict_node, "not_checked": blocking}
     if with_inventory:
         nodes = [node_json(evidence, san, node) for node in evidence.nodes]
         report["inventory"] = {"nodes": nodes, "luns": luns_json(evidence, san), "san": san_json(san, ())}
-    report["layers"] = layers_json(outcomes, evidence)
-    report["cannot_see"] = blind_spots_json(evidence, has_guests=examined["guests"] > 0)
     return report
 
 

@@ -18,7 +18,7 @@ QUOTED = EDIT.replace(":", "%3A")
 
 def change(key: str, action: str, *options: tuple[str, str | None, str | None], known: bool = True) -> dict[str, Any]:
     listed = [{"option": name, "before": before, "after": after} for name, before, after in options]
-    return {"key": key, "action": action, "state": "applied", "winner": True, "before_known": known, "options": listed}
+    return {"key": key, "name": None, "action": action, "state": "applied", "winner": True, "before_known": known, "options": listed}
 
 
 def entry(number: int = 17, *changes: dict[str, Any], **more: Any) -> dict[str, Any]:
@@ -26,6 +26,7 @@ def entry(number: int = 17, *changes: dict[str, Any], **more: Any) -> dict[str, 
         "edit": f"{ACTOR}:{number}",
         "kind": "change",
         "author": "n1",
+        "person": None,
         "wall": "2026-07-03T12:00:00Z",
         "reason": "release 12",
         "state": "applied",

@@ -2,6 +2,8 @@
 
 from agent.cli.commands.host import _apply_lines, _other_changes
 from agent.cli.terminal.console import Console
+from agent.responses.host import ApplyJson
+from tests.support.responses import complete
 
 
 def test_every_planned_apply_action_has_a_line() -> None:
@@ -24,5 +26,5 @@ def test_every_planned_apply_action_has_a_line() -> None:
 
 def test_apply_prints_the_note_that_it_waits_for() -> None:
     note = {"code": "prune-deferred", "message": "a LUN would be removed", "hint": "run `pathmesh apply --now`", "severity": "info"}
-    lines = _apply_lines(Console(), {"state": "pending", "errors": [], "notes": [note]})
+    lines = _apply_lines(Console(), complete(ApplyJson, {"state": "pending", "notes": [note]}))
     assert lines[-2:] == ["prune-deferred: a LUN would be removed", "  step: run `pathmesh apply --now`"]

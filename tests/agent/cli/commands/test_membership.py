@@ -29,7 +29,7 @@ LEVEL = {"level": 1, "highest": 1, "members": [{"name": "n1", "level": 2}, {"nam
 
 
 def test_maintenance_begins_and_ends(run: Run, fake_agent: Any) -> None:
-    found = {"reason": "HBA", "since": "2026-07-03T12:46:00Z", "expires": "2026-07-03T14:46:00Z"}
+    found = {"reason": "HBA", "since": "2026-07-03T12:46:00Z", "expires": "2026-07-03T14:46:00Z", "author": "n1", "person": None}
     answers(fake_agent, "/v1/members/n2/maintenance", {"name": "n2", "maintenance": found, "edit": "aa:1", "dry_run": False})
     result = run("node", "maintenance", "n2", "on", "--expires", "2h", "--reason", "HBA")
     assert (result.exit_code, result.stderr) == (0, "maintenance of n2 is on until 2026-07-03T14:46:00Z\n")

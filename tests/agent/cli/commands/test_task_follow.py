@@ -9,6 +9,8 @@ from agent.cli.commands.tasks.follow import GRACE_SECONDS, RECONNECT_SECONDS, di
 from agent.cli.commands.tasks.screens import show_task
 from agent.cli.errors import AgentUnreachable
 from agent.cli.terminal.console import Console
+from agent.responses.tasks import TaskJson
+from tests.support.responses import complete
 
 LIMIT = 600.0
 
@@ -19,7 +21,7 @@ def task(*states: str, state: str = "waiting", message: str = "") -> dict[str, A
         {"node": f"n{number}", "state": text.rstrip("*"), "ignored": text.endswith("*"), "step": "", "code": "", "message": message}
         for number, text in enumerate(states, 1)
     ]
-    return {"id": "0123abcd", "state": state, "nodes": nodes}
+    return complete(TaskJson, {"id": "0123abcd", "state": state, "nodes": nodes})
 
 
 def wait(report_at: Callable[[float], dict[str, Any]]) -> tuple[float, bool]:

@@ -13,7 +13,7 @@ URL = "http://127.0.0.1:7981/login#abc"
 
 @pytest.fixture
 def linked(fake_agent: Any) -> Any:
-    fake_agent.answers |= {"/v1/web/links": {"url": URL, "expires_seconds": 300}, "/v1/whoami": {"node": "n1"}}
+    fake_agent.answers |= {"/v1/web/links": {"url": URL, "local_url": URL, "expires_seconds": 300}, "/v1/whoami": {"node": "n1"}}
     return fake_agent
 
 
@@ -26,7 +26,7 @@ def test_standard_output_contains_only_the_link(run: Run, linked: Any) -> None:
 
 
 def test_machine_readable_output(run: Run, linked: Any) -> None:
-    assert json.loads(run("web-login", "--json").stdout) == {"url": URL, "expires_seconds": 300}
+    assert json.loads(run("web-login", "--json").stdout) == {"url": URL, "local_url": URL, "expires_seconds": 300}
     assert run("web-login", "-o", "tsv").stdout == f"url\texpires_seconds\n{URL}\t300\n"
 
 

@@ -6,6 +6,7 @@ from agent.cli.screens import status as status_screen
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.terminal.console import Console
 from agent.cluster.diagnosis.grouping import group_findings
+from agent.responses.cells import RowJson
 from agent.responses.status import StatusJson
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
@@ -52,7 +53,7 @@ def failed_port(*, aliases: bool = True) -> dict[str, Any]:
 def lun(name: str, state: str, usable: int, expected: int = 4, **cell: Any) -> dict[str, Any]:
     well = {"state": "healthy", "paths": {"usable": 2, "expected": 2}}
     nodes = {"n1": well, "n2": {"state": state, "paths": {"usable": usable, "expected": expected}, **cell}}
-    return {"kind": "multipath.map", "id": name, "wwid": name, "state": state, "nodes": nodes}
+    return complete(RowJson, {"kind": "multipath.map", "id": name, "wwid": name, "state": state, "nodes": nodes})
 
 
 def status(luns: list[dict[str, Any]]) -> list[str]:

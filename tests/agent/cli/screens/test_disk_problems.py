@@ -10,9 +10,11 @@ from agent.cli.screens.nvme import nvme_status_lines
 from agent.cli.screens.state_labels import StateLabels
 from agent.cli.screens.subsystem import show_subsystem
 from agent.cli.terminal.console import Console
+from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+from tests.support.responses import complete
 
 NQN, STEP = "nqn.a", "Restore the link"
-FINDINGS = [{"code": code, "severity": "error", "message": "down", "hint": STEP} for code in ("all-paths-failed", "io-hangs")]
+FINDINGS = [{"code": code, "severity": "error", "ids": [], "message": "down", "hint": STEP} for code in ("all-paths-failed", "io-hangs")]
 UNLISTED = {"code": "merged-luns", "severity": "error", "message": "two disks", "hint": "Stop the guests"}
 PROBLEM = {"id": "0000000a", "severity": "error", "message": "Port A is down.", "hint": STEP, "ids": ["3600a", NQN]}
 PROBLEM |= {"since": "2027-01-01T00:00:00Z", "since_before": False}
@@ -45,13 +47,13 @@ def subsystem(findings=FINDINGS):
     nodes["n4"] = node("unknown", "live")
     namespaces = [namespace(1, "healthy", n1="healthy"), namespace(2, "failed", n1="failed"), namespace(3, "failed", n1="failed")]
     namespaces += [namespace(4, "failed", n2="failed"), namespace(5, "partial", n2="failed")]
-    return {"nqn": NQN, "state": "failed", "product": "", "serial": "", "nodes": nodes, "namespaces": namespaces, "findings": findings}
+    return complete(SubsystemDetailsJson, {"nqn": NQN, "state": "failed", "nodes": nodes, "namespaces": namespaces, "findings": findings})
 
 
 def lun(findings=FINDINGS):
     cells = {"n1": {"state": "degraded", "failed_paths": ["fc:a"]}, "n2": {"state": "failed", "missing_paths": ["fc:b"]}}
     cells["n1"]["flags"] = ["single-failure-domain"]
-    return {"wwid": "3600a", "state": "partial", "nodes": cells, "findings": findings}
+    return complete(LunDetailsJson, {"wwid": "3600a", "state": "partial", "nodes": cells, "findings": findings})
 
 
 @pytest.fixture(params=["map", "subsystem"])
@@ -162,7 +164,9 @@ def test_the_table_of_nodes_fits_the_terminal(capsys, monkeypatch, columns, has_
     monkeypatch.setenv("COLUMNS", str(columns))
     cell = {"state": "degraded", "redundancy": "single", "paths": {"usable": 1, "expected": 4}, "queueing": "retry", "age_seconds": 1}
     cell["reasons"] = ["path-failed", "path-lost", "single-path"]
-    show_lun(console_with(PROBLEM), "3600a", None, {"state": "degraded", "nodes": {"n3": cell}, "findings": FINDINGS})
+    show_lun(
+        console_with(PROBLEM), "3600a", None, complete(LunDetailsJson, {"state": "degraded", "nodes": {"n3": cell}, "findings": FINDINGS})
+    )
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) <= columns and "path-failed, path-lost, single-path" in text and "one path left" in text
     assert ("REDUNDANCY" in text) == has_redundancy

@@ -10,7 +10,9 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
+from agent.responses.cells import MapListJson
 from tests.agent.cli.screens.statuses import PORT, failed_port, sample_status
+from tests.support.responses import complete
 
 
 @pytest.fixture(autouse=True)
@@ -115,7 +117,7 @@ def test_node_maps_shows_priorities_and_the_active_group() -> None:
         {"group": 2, "active": True, "paths": [path | {"id": "fc:a>c", "dev": "sdc", "priority": 50}]},
     ]
     entry = {"wwid": "36a", "alias": "vm-01", "state": "degraded", "path_groups": groups, "missing_paths": ["fc:a>d"]}
-    assert list(maps_screen(Console(), {"node": "n2", "age_seconds": 0.4, "maps": [entry]})) == [
+    assert list(maps_screen(Console(), complete(MapListJson, {"node": "n2", "age_seconds": 0.4, "maps": [entry]}))) == [
         "Maps on n2, reported 0.4 s ago",
         "",
         "vm-01  degraded  36a",

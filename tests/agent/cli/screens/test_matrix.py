@@ -7,6 +7,8 @@ import pytest
 
 from agent.cli.screens.matrix import matrix_screen
 from agent.cli.terminal.console import Console
+from agent.responses.cells import RowJson
+from tests.support.responses import complete
 
 
 @pytest.fixture(autouse=True)
@@ -16,7 +18,7 @@ def narrow_screen(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def row(name: str, state: str = "healthy", prefix: str = "n", **cells: str) -> dict[str, Any]:
     nodes = {f"{prefix}{n}": {"state": cells.get(f"n{n}", "healthy"), "paths": {"usable": 2, "expected": 2}} for n in range(1, 17)}
-    return {"kind": "multipath.map", "id": name, "state": state, "nodes": nodes}
+    return complete(RowJson, {"kind": "multipath.map", "id": name, "state": state, "nodes": nodes})
 
 
 def test_the_worst_come_first_and_the_others_are_counted() -> None:

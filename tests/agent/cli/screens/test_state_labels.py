@@ -8,6 +8,7 @@ from agent.cli.screens.status import _header_lines
 from agent.cli.terminal.console import Console
 from agent.cluster.diagnosis.grouping import group_findings
 from store.codes.finding import Source, finding
+from tests.agent.cli.screens.statuses import sample_status
 
 FINDINGS = [
     {"code": "mounted-beside-writer", "severity": "warning", "ids": ["a", "b"], "nodes": ["n1"]},
@@ -36,7 +37,7 @@ def test_a_row_with_healthy_paths_names_its_worst_problem(row, label):
     [(["info"], "healthy"), (["warning"], "healthy, but with 1 warning"), (["error"], "1 error"), (["error", "warning"], "1 error")],
 )
 def test_the_headline_is_not_just_healthy_beside_a_problem(severities, verdict):
-    status = {"cluster": "san", "cluster_state": "healthy", "problems": [{"severity": severity, "guests": []} for severity in severities]}
+    status = sample_status(cluster="san", cluster_state="healthy", problems=[{"severity": severity} for severity in severities])
     assert next(_header_lines(Console(), status, NO_FILTER)) == f"cluster san  {verdict}"
 
 

@@ -4,6 +4,8 @@ import pytest
 
 from agent.cli.screens.status_problems import details_lines
 from agent.cli.terminal.console import Console
+from agent.responses.problems import ProblemDetailsJson
+from tests.support.responses import complete
 
 FAILED = {"node": "n1", "state": "failed", "name": "a", "luns": 1, "reason": "tcp-dropped", "why": "TCP is dropped", "evidence": []}
 FLAPPING = {**FAILED, "state": "flapping", "name": "b", "reason": None, "why": ""}
@@ -13,4 +15,5 @@ NO_IMPACT = {"guests": [], "more_guests": 0, "guests_unknown": [], "storages": [
 
 @pytest.mark.parametrize(("paths", "is_named"), [([FAILED], False), ([FAILED, FLAPPING], True)])
 def test_a_reason_names_its_path_if_the_node_has_another(paths, is_named):
-    assert ("    Path: a" in details_lines(Console(), {**PROBLEM, **NO_IMPACT, "paths": paths})) == is_named
+    problem = complete(ProblemDetailsJson, {**PROBLEM, **NO_IMPACT, "paths": paths})
+    assert ("    Path: a" in details_lines(Console(), problem)) == is_named

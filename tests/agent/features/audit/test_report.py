@@ -188,7 +188,8 @@ def test_strict_fails_if_the_logins_cannot_be_read():
 
 def test_the_diagram_folds_many_equal_nodes_but_not_one_that_differs():
     names = [f"<n{number}>" for number in range(MAX_DRAWN_NODES + 2)]
-    links = [{"node": name, "host_port": f"{name}/p", "array_port": "a", "state": "up", "paths_down": 0} for name in names]
+    links = [{"node": name, "host_port": f"{name}/p", "array_port": "a", "state": "up"} for name in names]
+    links = [link | {"paths_down": 0, "dead_lun_paths": 0} for link in links]
     links[3]["paths_down"] = 1
     links[4] |= {"paths_down": 1, "dead_lun_paths": 1}
     svg = san_svg({"parts": [], "links": links})
