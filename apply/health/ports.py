@@ -164,8 +164,9 @@ class PortCollector:
             host, array = self._ends(nvme_identity(dataclasses.replace(address, host_traddr=source)).text())
             initiators[host] = source
             sources[array].append(host)
+        former_sources = {port.id: port.via for port in self._facts.array_ports}
         for port, ends in sources.items():
-            arrays[port] = replace(arrays.get(port, ArrayPort(port)), via=ends[0] if len({*ends}) == 1 else AMBIGUOUS)
+            arrays[port] = replace(arrays.get(port, ArrayPort(port)), via=_chosen_source(ends, former_sources.get(port, "")))
         # A disk in use without a map may be the only user of a host port.
         initiators |= {self._host_port(PathKind.ISCSI, address): address for address in iscsi.host_addresses(self._root)}
         sas_ports = self._sas_ports()
@@ -321,6 +322,14 @@ def _array_ports(sightings: Iterable[_Sighting], ends: PathEnds) -> dict[str, Ar
 def _agreed(values: Iterable[str]) -> str:
     distinct = {*values} - {""}
     return AMBIGUOUS if len(distinct) > 1 else next(iter(distinct), "")
+
+
+def _chosen_source(host_ports: Collection[str], before: str) -> str:
+    """Return the host port of all connections to one array port. That of a reconnecting controller is empty (`nvme_tcp_get_address`).
+
+    Such a controller contradicts no other, unless the connections were already known to use several host ports.
+    """
+    return AMBIGUOUS if before == AMBIGUOUS and "" in host_ports else _agreed(host_ports)
 
 
 def _with_remembered(current: Mapping[str, _Port], before: Iterable[_Port], wanted: set[str]) -> tuple[_Port, ...]:

@@ -139,6 +139,28 @@ async def test_an_nvme_connection_without_a_host_address_names_its_source(host: 
     assert facts.host_ports[1] == HostPort(source, interface="eth2")
 
 
+@pytest.mark.parametrize(
+    ("polls", "expected"),
+    [
+        ([("11", "")], "11"),
+        ([("11", "11"), ("", "")], "11"),
+        ([("11", "12")], None),
+        ([("11", "12"), ("11", "")], None),
+        ([("11", "12"), ("11", "11")], "11"),
+    ],
+)
+async def test_a_reconnecting_nvme_controller_is_no_second_source(
+    host: PortHost, polls: list[tuple[str, str]], expected: str | None
+) -> None:
+    for sources in polls:
+        for number, source in enumerate(sources):
+            host.write(f"class/nvme/nvme{number}/transport", "tcp")
+            host.write(f"class/nvme/nvme{number}/address", "traddr=10.0.2.1,trsvcid=4420" + (source and f",src_addr=10.0.2.{source}"))
+        host.collector.expire()
+        [port] = (await host.poll({})).array_ports
+    assert port.via == (path_ends(f"nvme:tcp:10.0.2.{expected}>10.0.2.1:4420")[0] if expected else AMBIGUOUS)
+
+
 async def test_the_cell_of_a_host_with_too_many_ports_fits_into_a_message(host: PortHost) -> None:
     paths = [(f"sd{n}", f"iscsi:10.0.1.11>10.0.{n}.1:3260,1,iqn.{'x' * 219}") for n in range(200)]
     facts = await host.poll({"a": lun(*paths, vendor="v" * 256)})
