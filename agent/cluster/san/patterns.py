@@ -155,7 +155,8 @@ def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFact
 def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     """Return the patterns of a native NVMe subsystem's namespaces by WWID, and whether the cell lists all of them.
 
-    A subsystem that has no namespace left is listed under its own name, so that its links are known.
+    A subsystem that has no namespace left is listed under its own name, so that its links are known. If it has lost no namespace but all
+    its controllers, it is left out: it may have been deleted on the array, and no disk depends on it.
     """
     detail, known = cell.read(SubsystemDetail), cell.state in _KNOWN_STATES or PATHS_SETTLING in cell.reasons
     lost = [SanPath(*path_ends(identity), PathState.LOST) for identity in detail.missing_paths[:_MAX_PATHS]]
@@ -192,7 +193,8 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     for gone in (detail.lost_namespaces or ())[: limit("nvme_namespaces")]:
         all_lost = pattern(SanPath(*path_ends(controller.id), PathState.LOST) for controller in controllers)
         patterns.setdefault(gone.wwid, all_lost._replace(is_unmapped=bool(live), is_withdrawn=gone.is_withdrawn is True))
-    if all(item.is_unmapped for item in patterns.values()):
+    is_abandoned = cell.state == "degraded" and detail.namespace_count == 0 and not patterns and not detail.paths["usable"]
+    if all(item.is_unmapped for item in patterns.values()) and not is_abandoned:
         paths = (SanPath(*path_ends(controller.id), _controller_state(controller)) for controller in controllers)
         connections = pattern(paths, InUse.NO if detail.namespace_count == 0 else InUse.UNKNOWN)
         patterns[cell.id] = connections._replace(is_stand_in=bool(patterns))

@@ -5,6 +5,8 @@ persistent loss on a controller has one path fewer. The array causes that, not t
 
 A connecting or resetting controller keeps its previous class for a while, like a path that is being checked, but only while other
 controllers carry the I/O. The kernel keeps the last ANA state of such a controller, so that state is ignored.
+
+A subsystem without a present or lost namespace has no block device, so the loss of all its controllers is only a warning.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -91,7 +93,7 @@ def observe_nvme(
     """Diagnose every subsystem. `now` is in monotonic seconds and `wall` in unix seconds.
 
     `baselines` has the learned controllers by NQN, and the learned namespaces (see `apply.health.nvme.namespaces`). A subsystem
-    that has learned controllers but is absent has failed: the kernel removes a subsystem after giving up on all of its connections.
+    that has learned controllers but is absent has lost them: the kernel removes a subsystem after giving up on all of its connections.
     `standby` are the NQNs of the active/standby targets.
     """
     memory: dict[NvmeKey, PathMemory] = {}
@@ -107,7 +109,8 @@ def observe_nvme(
             if not controllers.identities and not lost.namespaces:
                 continue
             cell = _missing_subsystem_cell(nqn, controllers, wall)
-        cells.append(_with_lost_namespaces(cell, lost))
+        has_disks = bool(lost.namespaces or (subsystem and subsystem.namespaces))
+        cells.append(_with_lost_namespaces(cell, lost) if has_disks else _without_outage(cell))
     return NvmeObserved(cells, memory)
 
 
@@ -164,6 +167,15 @@ def _missing_subsystem_cell(nqn: str, baseline: Baseline, wall: float) -> Cell:
     expected = PathExpectation(len(baseline.identities), baseline.source, frozenset(baseline.identities))
     detail = _detail(gone, {}, {}, expected, MapDiagnosis(MapHealth.FAILED, (), Redundancy.NONE), baseline)
     return Cell(NVME_SUBSYSTEM, nqn, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), detail.to_plain(), {}, wall)
+
+
+def _without_outage(cell: Cell) -> Cell:
+    """Return the cell of a subsystem without namespaces. No I/O can fail or wait there."""
+    if cell.state != MapHealth.FAILED:
+        return cell
+    flags = [flag for flag in cell.detail["flags"] if flag != IO_HANGS]
+    detail = {**cell.detail, "flags": flags, "queueing": "none", "namespace_count": 0}
+    return msgspec.structs.replace(cell, state=MapHealth.DEGRADED.value, reasons=(CONTROLLER_LOST,), detail=detail)
 
 
 def _with_lost_namespaces(cell: Cell, losses: SubsystemLosses) -> Cell:

@@ -108,7 +108,7 @@ class SubsystemObserver:
         reported = self._holddown.get(cell.id)
         if cell.state == "healthy" or reported is None:
             return cell
-        has_lost_last_path = reported.state == "degraded" and cell.state == "failed"
+        has_lost_last_path = reported.state == "degraded" and (cell.state == "failed" or not cell.detail["path_list"])
         if reported.state not in ("healthy", "unexpected") and not has_lost_last_path:
             return cell
         return replace(cell, state="unexpected", reasons=(DETACHING,), detail={**cell.detail, "flags": []})

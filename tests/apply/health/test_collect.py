@@ -402,9 +402,9 @@ async def test_native_nvme_is_learned_lost_and_accepted_like_a_lun() -> None:
     found = (await node.poll())[nqn]
     assert (found.state, found.reasons, found.detail["missing_paths"]) == ("degraded", ("controller-lost",), [two.id])
     there.clear()
-    assert (await node.poll())[nqn].state == "failed"
+    assert (await node.poll())[nqn].state == "degraded"
     there.append(Subsystem(nqn, "M", "S", "1", "numa", (one, two), ()))
-    assert [(await node.poll())[nqn].state for _ in range(2)] == ["failed", "healthy"], "better is shown at the second poll"
+    assert [(await node.poll())[nqn].state for _ in range(2)] == ["degraded", "healthy"], "better is shown at the second poll"
     there.clear()
     await node.poll()
     node.context["acceptances"] = {nqn: Acceptance("dot1", ())}

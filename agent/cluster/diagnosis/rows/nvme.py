@@ -38,6 +38,11 @@ _RECONNECT = Advice.of(
 )
 _SUBSYSTEM_LOST = Advice.of(_RECONNECT, "If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`")
 """The loss of all controllers is an error, which `pathmesh accept` refuses."""
+_NO_NAMESPACE_LEFT = Advice.of(
+    "The subsystem has no namespace on NODE. If it is no longer needed, run `nvme disconnect -n LUN` there, "
+    "and then `pathmesh lun accept LUN --node NODE`",
+    _RECONNECT,
+)
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
 _CHECK_ARRAY_THEN_RECONNECT = f"{_CHECK_ARRAY}. If it is, restore the lost connections"
 _CHECK_ARRAY_OR_ACCEPT = Advice.of(_CHECK_ARRAY, Step("If it was detached on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT))
@@ -154,6 +159,9 @@ def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:
 
 def _controller_hint(detail: SubsystemDetail) -> Hint:
     """Recommend an acceptance only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
+    is_empty = detail.namespace_count == 0 and not detail.lost_namespaces
+    if is_empty and detail.path_list and not detail.paths["usable"]:
+        return _NO_NAMESPACE_LEFT
     if not detail.missing_paths:
         return _RECONNECT
     if not detail.path_list:

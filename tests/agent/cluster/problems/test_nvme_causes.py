@@ -3,7 +3,7 @@
 import pytest
 
 from agent.cluster.view.san.index import SanIndex
-from tests.agent.cluster.problems.nvme_site import CONNECTING, running_nvme_site, wwid
+from tests.agent.cluster.problems.nvme_site import CONNECTING, GIVEN_UP, NQN, running_nvme_site, wwid
 
 pytestmark = pytest.mark.slow
 
@@ -43,3 +43,16 @@ def test_a_problem_names_the_namespaces_that_each_node_has_lost():
         site.set(20)
         messages = " ".join(problem["message"] for problem in site.problems())
         assert [messages.count(name) for name in (" on n1", wwid(1), " on n2", wwid(4), wwid(5))] == [1, 1, 1, 1, 0]
+
+
+def test_the_controllers_of_a_subsystem_without_namespaces_are_a_warning_that_its_step_ends():
+    with running_nvme_site(0) as site:
+        site.set(40, nodes=["n1"], CT0=CONNECTING, CT1=CONNECTING)
+        [problem] = site.problems()
+        assert problem["severity"] == "warning" and f"`nvme disconnect -n {NQN}`" in problem["hint"], problem
+
+        site.set(20, nodes=["n1"], CT0=GIVEN_UP, CT1=GIVEN_UP)
+        assert {problem["severity"] for problem in site.problems()} == {"warning"}
+        site.n1.run("lun", "accept", NQN, "--node", "n1")
+        site.set(20)
+        assert not site.problems()

@@ -18,7 +18,7 @@ CORRECTED = {
     "map-not-collected": ((b'-collected"]]', b'-collected"],"healthy"]'),),
     "map-daemon-down": ((b'null,["daemon-down"]]', b'null,["daemon-down"],"healthy"]'),),
     "map-iscsi": ((b',"merged-luns"', b""), (b'"merged-luns",', b"")),
-    "nvme-missing": ((b'"missing"', b'"failed"'), (b'"not-visible"', b'"controller-lost","all-paths-failed"')),
+    "nvme-missing": ((b'"missing"', b'"degraded"'), (b'"not-visible"', b'"controller-lost"')),
 }
 """Corrections of bugs in the released version, by file.
 

@@ -111,7 +111,7 @@ def test_io_waits_for_a_namespace_that_outlasts_its_controllers(host: SubsystemH
     host.namespace(host.subsystem(), 0, 1, {})
     [cell] = diagnose(*host.sysfs.scan().subsystems, learned=(ONE, TWO))
     assert cell.state == "failed" and "io-hangs" in cell.detail["flags"]
-    [gone] = observe_nvme([], {NQN: Baseline((ONE, TWO))}, {}, 0.0, 1e9).cells
+    [gone] = observe_nvme([], {NQN: Baseline((ONE, TWO)), f"namespaces/{NQN}": Baseline(("eui.1 #1",))}, {}, 0.0, 1e9).cells
     assert gone.state == "failed" and not gone.detail["flags"]
 
 
@@ -147,11 +147,13 @@ def test_discovery_numbers_and_firmware_do_not_change_the_cell() -> None:
     assert content_hash(diagnose(one)[0]) == content_hash(diagnose(renamed)[0])
 
 
-def test_a_subsystem_that_the_kernel_gave_up_has_failed_until_that_is_accepted() -> None:
+def test_a_subsystem_that_the_kernel_gave_up_is_reported_until_that_is_accepted() -> None:
     observed = observe_nvme([], {NQN: Baseline((ONE, TWO)), "3624a": Baseline(("x",))}, {}, 0.0, 1e9)
     [cell] = observed.cells
-    assert (cell.id, cell.state, cell.detail["missing_paths"]) == (NQN, "failed", [ONE, TWO])
-    assert cell.reasons == ("controller-lost", "all-paths-failed")
+    assert (cell.id, cell.state, cell.detail["missing_paths"]) == (NQN, "degraded", [ONE, TWO])
+    assert cell.reasons == ("controller-lost",)
+    [cell] = observe_nvme([], {NQN: Baseline((ONE, TWO)), f"namespaces/{NQN}": Baseline(("eui.1 #1",))}, {}, 0.0, 1e9).cells
+    assert (cell.state, cell.reasons) == ("failed", ("controller-lost", "all-paths-failed", "namespace-lost"))
     assert observe_nvme([], {NQN: Baseline()}, {}, 0.0, 1e9).cells == []
 
 
@@ -189,8 +191,10 @@ def test_the_first_connection_to_a_subsystem_is_no_outage() -> None:
         assert cell.state == "pending" and "io-hangs" not in cell.detail["flags"]
 
 
-def test_a_subsystem_without_namespaces_fails_at_once_if_it_was_connected() -> None:
-    assert diagnose(subsystem("live", None), subsystem("connecting", None), step=1.0)[-1].state == "failed"
+@pytest.mark.parametrize("state", ["connecting", "dead"])
+def test_a_subsystem_without_namespaces_is_only_degraded_without_its_controllers(state: str) -> None:
+    cell = diagnose(subsystem("live", None), subsystem(state, None), step=1.0)[-1]
+    assert (cell.state, cell.reasons, cell.detail["flags"], cell.detail["queueing"]) == ("degraded", ("controller-lost",), [], "none")
 
 
 def test_a_namespace_without_paths_waits_for_a_controller_that_was_never_seen_working() -> None:
