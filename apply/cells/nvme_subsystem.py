@@ -18,6 +18,8 @@ FORMER_SUFFIX = "/former-device"
 """After a namespace's WWID, the name of a device that the kernel has removed, and that its users may still hold."""
 STANDBY_STATE = "inaccessible"
 """The ANA state of the standby paths of an active/standby target."""
+WRONG_SIZE = "wrong-size"
+"""In place of an ANA state, the mark of a path that the kernel does not use because of its size. Older versions count it as unusable."""
 
 
 class ListedController(Detail, frozen=True):

@@ -329,6 +329,14 @@ ANA_INACCESSIBLE = MAP_CODES.warning(
     "Check on the array whether the namespace was moved to another controller or has failed",
     names_path_fault=True,
 )
+PATH_SIZE_MISMATCH = MAP_CODES.warning(
+    "path-size-mismatch",
+    "an NVMe path is unused because its size differs from that of its namespace",
+    "ein NVMe-Pfad ist ungenutzt, weil seine Größe von der des Namespace abweicht",
+    "Check that all controllers of the array report the new size, because a rescan gives the namespace the size of that controller. "
+    "Then rescan the path's controller on NODE with `nvme ns-rescan`",
+    names_path_fault=True,
+)
 RECOVERING = MAP_CODES.info(
     "recovering",
     "the state has just improved, and the other problems refer to the previous state",

@@ -74,6 +74,7 @@ USUAL_CAUSES: Mapping[str, str] = {
         "The array has set the ANA state of this path to `inaccessible` or `persistent-loss`. "
         "An active/standby target reports its standby paths as `inaccessible`, and you can accept that."
     ),
+    "path-size-mismatch": "The namespace was resized, and one controller or gateway did not notify the host, or still has the old size.",
     "flapping": "The link is unreliable, or the same switch or controller was restarted several times.",
     "map-vanished": (
         "An unconfigured map was removed after its paths had failed, while a storage needed it, or without evidence that it was unused."

@@ -48,7 +48,7 @@ class SanPath(NamedTuple):
     down_again: bool = False
     """Whether the path is flapping and down. While it is up, its state is `FLAPPING`."""
     left_out: bool = False
-    """Whether the path is lost only because its device is not in the map. It carries no I/O, but shows no fault of its link."""
+    """Whether the path is lost only because its device is not in the map, or has the wrong size. That is no fault of its link."""
     is_passive: bool = False
     """Whether the path is on standby, and only the array can make it serve I/O. Its link works, but it does not replace a failed path."""
 

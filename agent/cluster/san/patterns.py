@@ -8,11 +8,10 @@ from agent.cluster.san.paths import DOWN_STATES, UP_STATES, InUse, LunAccess, Pa
 from agent.cluster.san.ports import path_ends
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
-from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
+from apply.cells.nvme_subsystem import WRONG_SIZE, ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
-from apply.health.nvme.cells import ANA_LOST
-from apply.host.kernel.nvme_records import controller_works
+from apply.host.kernel.nvme_records import ANA_LOST, controller_works
 from store.codes.maps import DETACHING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
 from store.limits import limit
@@ -213,6 +212,8 @@ def _namespace_paths(subsystem: SubsystemDetail, namespace: ListedNamespace) -> 
         ends, state, ana = path_ends(controller.id), _controller_state(controller), namespace.paths.get(controller.id)
         if subsystem.is_standby(ana):
             yield SanPath(*ends, PathState.STANDBY if state in UP_STATES else state, is_passive=True)
+        elif ana == WRONG_SIZE:
+            yield SanPath(*ends, PathState.LOST, left_out=True)
         elif ana in ANA_LOST:  # it stays failed while its controller reconnects
             yield SanPath(*ends, PathState.FAILED)
         elif state not in UP_STATES:

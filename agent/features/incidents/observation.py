@@ -46,7 +46,7 @@ from store.health.matrix import CellState, Freshness, Row
 MAX_NAMED = 3
 """A step lists this many LUNs or nodes."""
 _UNUSABLE_CODES = STOPS_IO | HANGS_IO | LACKS_DEVICE
-_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
+_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.PATH_SIZE_MISMATCH, maps.SESSION_WITHOUT_PATH}
 _PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
 """The problems that join the incident of a LUN's down paths. The additional ones can have other causes, so the diagnosis keeps them."""
 _PATH_STATES = {maps.PATH_SLOW: PathState.SICK, maps.PATH_ERRORS: PathState.SICK, maps.FLAPPING: PathState.FLAPPING}

@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from apply.cells.apply_outcome import WITHOUT_MAP, ApplyDetail, ApplyState, ReportedError
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.health.nvme.cells import ANA_LOST
+from apply.host.kernel.nvme_records import ANA_LOST
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     ANA_INACCESSIBLE,

@@ -14,7 +14,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 import msgspec
 
 from apply.cells.multipath_map import BLOCKED
-from apply.cells.nvme_subsystem import STANDBY_STATE, ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
+from apply.cells.nvme_subsystem import (
+    STANDBY_STATE,
+    WRONG_SIZE,
+    ListedController,
+    ListedNamespace,
+    LostNamespace,
+    SubsystemDetail,
+    SubsystemMeasures,
+)
 from apply.health.baseline import Baseline
 from apply.health.classify import (
     BLOCKED_SECONDS,
@@ -33,8 +41,9 @@ from apply.health.classify import (
 )
 from apply.health.identify_paths import single_failure_domain
 from apply.health.nvme.namespaces import BASELINE_PREFIX, PresentNamespace, SubsystemLosses, find_losses
+from apply.health.nvme.path_sizes import NvmeKey, disabled_paths, with_wrong_sizes
 from apply.host.identity.path_identity import with_count_suffix
-from apply.host.kernel.nvme_records import RECONNECTING_STATES, Controller, Namespace, Subsystem, controller_works
+from apply.host.kernel.nvme_records import ANA_LOST, RECONNECTING_STATES, Controller, Namespace, Subsystem, controller_works
 from apply.multipathd.topology import namespace_wwid, sanitize
 from store.codes.entry import MaybeCode
 from store.codes.maps import (
@@ -44,6 +53,7 @@ from store.codes.maps import (
     IO_HANGS,
     NAMESPACE_LOST,
     PATH_LOST,
+    PATH_SIZE_MISMATCH,
     PATH_SUSPECT,
     PATHS_NOT_LEARNED,
     SINGLE_FAILURE_DOMAIN,
@@ -54,13 +64,8 @@ from store.limits import limit
 MAX_NAMESPACES = limit("nvme_namespaces")
 MAX_LOST = limit("nvme_namespaces_in_cell")
 _LIVE = {"": PathClass.ACTIVE, "optimized": PathClass.ACTIVE, "non-optimized": PathClass.STANDBY, "change": PathClass.TRANSIENT}
-ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
 _TRANSIENT = RECONNECTING_STATES | {"new"}
 _SEVERITY = (MapHealth.HEALTHY, MapHealth.PENDING, MapHealth.DEGRADED, MapHealth.FAILED)
-
-
-NvmeKey = tuple[str, str, int]
-"""NQN, controller identity and NSID. The NSID 0 denotes the controller itself."""
 
 
 class NvmeObserved(msgspec.Struct, frozen=True):
@@ -78,6 +83,8 @@ def classify_nvme_path(controller: str, ana: str) -> tuple[PathClass, MaybeCode]
         return PathClass.FAILED, CONTROLLER_LOST
     if ana in ANA_LOST:
         return PathClass.FAILED, ANA_INACCESSIBLE
+    if ana == WRONG_SIZE:
+        return PathClass.FAILED, PATH_SIZE_MISMATCH
     cls = _LIVE.get(ana)
     return (PathClass.SUSPECT, PATH_SUSPECT) if cls is None else (cls, "")
 
@@ -222,6 +229,7 @@ def _subsystem_cell(
 ) -> Cell:
     """Build the cell of an existing subsystem from its worst diagnosis, and record its path classes in `memory`."""
     ids = controller_identities(subsystem.controllers)
+    subsystem = with_wrong_sizes(subsystem, ids, before, memory, now, has_standby=has_standby)
     remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
     awaited = _awaited_controllers(subsystem, was_connected=any(entry is not None and entry.last_class is not None for entry in remembered))
     # Only a controller that has been live has paths. Like a blocked path, it gets no time unless it was seen working.
@@ -261,6 +269,7 @@ def _subsystem_cell(
         io_waits |= diagnosis.state is MapHealth.FAILED and any(controller_works(controller.state) for controller, _ in paths)
         io_waits |= not paths  # only `delayed_removal_secs` keeps a namespace without paths, in order to queue its I/O
         states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
+        states |= {ids[name]: WRONG_SIZE for name in disabled_paths(subsystem, namespace, has_standby=has_standby)}
         state, lost_paths = diagnosis.state.value, missing or msgspec.UNSET
         namespaces.append(ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths))
     worst = max(diagnoses, key=lambda diagnosis: _SEVERITY.index(diagnosis.state))

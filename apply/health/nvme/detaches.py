@@ -23,7 +23,6 @@ from apply.health.baseline import AttachmentRecord, Baseline, LastPath, without_
 from apply.health.maps.attachments import Attachments, Watch
 from apply.health.maps.inputs import PollInputs
 from apply.health.nvme.cells import (
-    ANA_LOST,
     all_controllers,
     controller_identities,
     failing_controllers,
@@ -31,7 +30,7 @@ from apply.health.nvme.cells import (
     present_namespaces,
 )
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, expected_paths, without_namespaces
-from apply.host.kernel.nvme_records import Subsystem, controller_works
+from apply.host.kernel.nvme_records import ANA_LOST, Subsystem, controller_works
 from apply.multipathd.topology import namespace_wwid
 
 SUBSYSTEM = ""

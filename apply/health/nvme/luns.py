@@ -9,12 +9,12 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from apply.cells.multipath_map import ListedPath, MapDetail
-from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, NamespaceUsers, SubsystemDetail
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, WRONG_SIZE, ListedNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.classify import USABLE, PathClass, PathExpectation, count_paths
-from apply.health.nvme.cells import ANA_LOST, classify_nvme_path
-from apply.host.kernel.nvme_records import controller_works
+from apply.health.nvme.cells import classify_nvme_path
+from apply.host.kernel.nvme_records import ANA_LOST, controller_works
 from store.codes.entry import Code
-from store.codes.maps import ANA_INACCESSIBLE, DETACHING, NAMESPACE_LOST, NAMESPACE_REPLACED, NO_OPTIMIZED, PATH_SUSPECT
+from store.codes.maps import ANA_INACCESSIBLE, DETACHING, NAMESPACE_LOST, NAMESPACE_REPLACED, NO_OPTIMIZED, PATH_SIZE_MISMATCH, PATH_SUSPECT
 from store.codes.table import HANGS_IO, STOPS_IO, needs_action
 from store.health.cells import MULTIPATH_MAP, Cell, CellView
 from store.limits import limit
@@ -88,7 +88,7 @@ def _present_cell(cell: CellView, subsystem: SubsystemDetail, namespace: ListedN
             cls = PathClass.STANDBY
         elif controller_works(controller.state):  # the kernel keeps the last ANA state of any other controller
             cls = classify_nvme_path(controller.state, "" if ana == "none" else ana)[0]
-            is_refused |= cls not in USABLE
+            is_refused |= cls not in USABLE and ana != WRONG_SIZE
         elif ana in ANA_LOST:  # the path had already failed before its controller began to reconnect
             cls = PathClass.FAILED
         paths.append(ListedPath(controller.id, str(cls), dev_state=controller.dev_state or ""))
@@ -101,6 +101,8 @@ def _present_cell(cell: CellView, subsystem: SubsystemDetail, namespace: ListedN
             return namespace.state == "failed"
         if code in (ANA_INACCESSIBLE, PATH_SUSPECT):
             return is_refused
+        if code == PATH_SIZE_MISMATCH:
+            return WRONG_SIZE in namespace.paths.values()
         return code != NO_OPTIMIZED or PathClass.ACTIVE not in classes
 
     reasons, missing = list(filter(applies, cell.reasons)), [*subsystem.missing_paths, *(namespace.missing_paths or ())]

@@ -9,10 +9,11 @@ from apply.health.classify import PathMemory
 from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.maps.attachments import Watch
 from apply.health.maps.inputs import PollInputs
-from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
+from apply.health.nvme.cells import nvme_baselines, observe_nvme
 from apply.health.nvme.detaches import Detaches
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import BASELINE_PREFIX
+from apply.health.nvme.path_sizes import NvmeKey
 from apply.health.routine_work import Growth, next_growth
 from apply.health.saved_history import SharedHistory, histories_to_save, resumed_holds
 from apply.host.kernel.nvme_records import NvmeScan

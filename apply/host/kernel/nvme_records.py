@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 RECONNECTING_STATES = frozenset({"connecting", "resetting"})
+ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
 _FAILED_STATES = RECONNECTING_STATES | {"new", "deleting", "deleting (no IO)", "dead"}
 
 
@@ -37,6 +38,8 @@ class Namespace:
     ana: Mapping[str, str]
     dev: str = ""
     """The name of its block device on this host."""
+    other_sizes: frozenset[str] = frozenset()
+    """The names of the controllers whose path has another size than the namespace."""
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from apply.host.identity.path_identity import nvme_identity
 from apply.host.kernel import nvme
@@ -23,6 +24,13 @@ MAX_SUBSYSTEMS = limit("nvme_subsystems")
 _SUBSYSTEM = re.compile(r"nvme-subsys[0-9]+")
 _HEAD = re.compile(r"nvme[0-9]+n[0-9]+")
 _PATH = re.compile(r"nvme[0-9]+c[0-9]+n[0-9]+")
+
+
+class _Path(NamedTuple):
+    """The attributes of one path. Each is empty if the path lacks it, as without ANA."""
+
+    ana_state: str = ""
+    size: str = ""
 
 
 @dataclass(frozen=True)
@@ -66,10 +74,10 @@ class NvmeSysfs:
             raise OSError(f"{path} has no readable NQN")
         # The heads are listed before their paths and read after them, so that one that comes or goes meanwhile is left out.
         devices = _matching(path, _HEAD)
-        states = _ana_states(path, controllers)
-        heads = [_read_namespace(head, states[_instance(head)]) for head in devices]
+        paths = _read_paths(path, controllers)
+        heads = [_read_namespace(head, paths[_instance(head)]) for head in devices]
         # A namespace that cannot have several paths has no head: its block device belongs to the controller.
-        heads += [_read_namespace(device, {name: ""}) for name in controllers for device in _matching(path / name, _HEAD)]
+        heads += [_read_namespace(device, {name: _Path()}) for name in controllers for device in _matching(path / name, _HEAD)]
         return Subsystem(
             nqn,
             read_attribute(path / "model"),
@@ -86,28 +94,35 @@ class NvmeSysfs:
         return Controller(path.name, identity.text(), transport, read_attribute(path / "state"), read_number(path / "ctrl_loss_tmo"))
 
 
-def _ana_states(subsystem: Path, controllers: Iterable[str]) -> dict[str, dict[str, str]]:
-    """Return the ANA state on each controller, by the number at the end of a head's name. Without ANA, a state is empty.
+def _read_paths(subsystem: Path, controllers: Iterable[str]) -> dict[str, dict[str, _Path]]:
+    """Return the path through each controller, by the number at the end of a head's name.
 
     `nvme0c1n2` is the path to the head `nvme0n2` through the controller `nvme1`. Raises OSError.
     """
-    states: dict[str, dict[str, str]] = defaultdict(dict)
+    paths: dict[str, dict[str, _Path]] = defaultdict(dict)
     for controller in controllers:
         for device in _matching(subsystem / controller, _PATH):
-            states[_instance(device)][controller] = read_attribute(f"{device}/ana_state")
-    return states
+            paths[_instance(device)][controller] = _Path(read_attribute(f"{device}/ana_state"), read_attribute(f"{device}/size"))
+    return paths
 
 
 def _instance(device: Path) -> str:
     return device.name.rpartition("n")[2]
 
 
-def _read_namespace(device: Path, states: dict[str, str]) -> Namespace | None:
+def _read_namespace(device: Path, paths: dict[str, _Path]) -> Namespace | None:
     """Return a namespace, or None if the kernel is just removing it. The number in its device's name is not its NSID."""
     size, nsid = read_attribute(device / "size"), read_attribute(device / "nsid")
     if not nsid.isdecimal():
         return None
-    return Namespace(int(nsid), read_attribute(device / "wwid"), int(size) * SECTOR_BYTES if size.isdigit() else None, states, device.name)
+    return Namespace(
+        int(nsid),
+        read_attribute(device / "wwid"),
+        int(size) * SECTOR_BYTES if size.isdigit() else None,
+        {name: path.ana_state for name, path in paths.items()},
+        device.name,
+        frozenset(name for name, path in paths.items() if size and path.size not in ("", size)),
+    )
 
 
 def _matching(directory: Path, pattern: re.Pattern[str]) -> list[Path]:

@@ -120,6 +120,10 @@ DETAILS: Mapping[str, str] = {
         "Each node remembers the size of every configured LUN, also across reboots. It uses an accepted size once, so a LUN that grows and "
         "shrinks again raises the error again."
     ),
+    "path-size-mismatch": (
+        "The path stays live and keeps its ANA state, but carries no I/O. It is shown as `wrong-size`, and immediately stops counting for "
+        "`san ok-to-stop`. The warning follows after 10 seconds. The same applies to a standby path, which could not take over."
+    ),
     "ana-inaccessible": (
         "An acceptance covers the subsystem on all nodes, including later namespaces. It covers only `inaccessible` on a live controller, "
         "so `persistent-loss` and a lost standby controller remain problems. A namespace without an accessible path is an error, also "

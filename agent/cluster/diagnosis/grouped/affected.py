@@ -12,13 +12,13 @@ from agent.responses.problems import ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import GuestType
 from store.codes.finding import Finding, Subject
-from store.codes.maps import ANA_INACCESSIBLE, DIRECT_PATH_DOWN
+from store.codes.maps import ANA_INACCESSIBLE, DIRECT_PATH_DOWN, PATH_SIZE_MISMATCH
 from store.codes.storages import LVM_BLOCKED
 from store.codes.table import FOLLOWS_PATH_LOSS
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import Row
 
-_TAKES_PATH = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE}
+_TAKES_PATH = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE, PATH_SIZE_MISMATCH}
 
 
 def problem_impact(problem: ProblemExtent) -> ProblemImpactJson:

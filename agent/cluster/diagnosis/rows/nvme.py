@@ -7,7 +7,7 @@ from msgspec import UNSET
 
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
-from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, SubsystemDetail, SubsystemMeasures
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, WRONG_SIZE, ListedNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import PathClass
 from apply.health.nvme.luns import lists_all, omits_losses, replaced_namespaces
 from apply.host.kernel.nvme_records import controller_works
@@ -24,6 +24,7 @@ from store.codes.maps import (
     NAMESPACE_NOT_VISIBLE,
     NAMESPACE_REPLACED,
     NO_PATHS,
+    PATH_SIZE_MISMATCH,
     SIZES_DIFFER,
 )
 from store.codes.table import advice_for
@@ -64,6 +65,7 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, flags)
     of_sizes = by_code.pop(SIZES_DIFFER, None)
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
+    findings = tuple(specific for finding in findings for specific in _with_path_rescans(finding, cells))
     if of_sizes is not None:
         findings += tuple(_with_sizes(of_sizes, node, smaller.get(node, []), cells[node]) for node in of_sizes.nodes)
     counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
@@ -103,6 +105,47 @@ def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str], effectiv
     return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
 
 
+def _with_path_rescans(finding: Finding, cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
+    """Yield the finding, apart for each node on which a rescan would bring back a path that has the wrong size."""
+    if finding.code not in (PATH_SIZE_MISMATCH, ALL_PATHS_FAILED, IO_HANGS):
+        yield finding
+        return
+    others = []
+    for node in finding.nodes:
+        if hint := _path_rescan(cells[node], only_failed=finding.code != PATH_SIZE_MISMATCH):
+            yield finding._replace(advice=hint, nodes=(node,))
+        else:
+            others.append(node)
+    if others:
+        yield finding._replace(nodes=tuple(others))
+
+
+def _path_rescan(effective: EffectiveCell, *, only_failed: bool) -> str:
+    """Return the step for a node's paths with the wrong size, if it has any. Rescanning an outdated controller shrinks the device."""
+    if effective.cell is None:
+        return ""
+    devices = read_detail(effective.cell.measures, SubsystemMeasures).devs
+    nsids: dict[str, int] = {}
+    for namespace in _with_wrong_size(effective.cell.read(SubsystemDetail)):
+        if only_failed and namespace.state != CellState.FAILED:
+            continue
+        for controller, state in namespace.paths.items():
+            if state == WRONG_SIZE and controller in devices:
+                nsids.setdefault(f"/dev/{devices[controller]}", namespace.nsid)
+    if not nsids:
+        return ""
+    checks = "; ".join(shell_command("nvme", "id-ns", device, "-n", str(nsid)) for device, nsid in sorted(nsids.items()))
+    rescans = "; ".join(shell_command("nvme", "ns-rescan", device) for device in sorted(nsids))
+    return (
+        f"Check on NODE that `{checks}` shows the new size as `nsze`, and then bring the path back with `{rescans}`. "
+        "If it shows the old size, correct that on the array first, because the rescan would shrink the device"
+    )
+
+
+def _with_wrong_size(detail: SubsystemDetail) -> list[ListedNamespace]:
+    return [namespace for namespace in detail.namespaces or () if WRONG_SIZE in namespace.paths.values()]
+
+
 def lacking_namespaces(cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail]) -> dict[str, set[str]]:
     """Return the namespaces that each connected node lacks although another node has them. One that it has lost is a problem instead."""
     current = {node: detail for node, detail in details.items() if cells[node].state is not CellState.UNKNOWN}
@@ -134,6 +177,8 @@ def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
         return frozenset(replaced_namespaces(detail))
     if code == ANA_INACCESSIBLE:
         return frozenset(namespace.wwid for namespace in _inaccessible_namespaces(detail))
+    if code == PATH_SIZE_MISMATCH:
+        return frozenset(namespace.wwid for namespace in _with_wrong_size(detail))
     if code == ALL_PATHS_FAILED:
         return frozenset(namespace.wwid for namespace in detail.namespaces or () if namespace.state == CellState.FAILED)
     return frozenset()
@@ -195,7 +240,7 @@ def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
 
     def affected(namespace: ListedNamespace) -> bool:
         states = {state for controller, state in namespace.paths.items() if controller in live and not detail.is_standby(state)}
-        return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
+        return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none", WRONG_SIZE})
 
     return [namespace for namespace in detail.namespaces or () if affected(namespace)]
 
@@ -205,6 +250,11 @@ def _inaccessible(detail: SubsystemDetail, message: str) -> _Text:
     detached = any(namespace.missing_paths for namespace in namespaces)
     hint = _CHECK_ARRAY_OR_ACCEPT if detached else _CHECK_ARRAY
     return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), hint
+
+
+def _wrong_size(detail: SubsystemDetail, message: str) -> _Text:
+    names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in _with_wrong_size(detail)]
+    return _with_names(message, names), advice_for(PATH_SIZE_MISMATCH)
 
 
 def _no_path(detail: SubsystemDetail, message: str) -> _Text:
@@ -242,6 +292,7 @@ _DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
     NAMESPACE_LOST: _lost_namespaces,
     NAMESPACE_REPLACED: _replaced,
     ANA_INACCESSIBLE: _inaccessible,
+    PATH_SIZE_MISMATCH: _wrong_size,
     ALL_PATHS_FAILED: _no_path,
     NO_PATHS: _no_path,
     IO_HANGS: _waiting_io,

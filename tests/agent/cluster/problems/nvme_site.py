@@ -27,6 +27,8 @@ class NvmeSite:
         self._states = {(node.name, name): "optimized" for node in cluster.nodes for name in ADDRESSES}
         self.hidden = set()
         """The nodes and NSIDs to which the array does not present a namespace. A third item limits that to a controller."""
+        self.outdated = set()
+        """The nodes and controllers whose paths have half the size of their namespaces."""
         self._ana = {}
         for number, node in enumerate(cluster.nodes, 1):
             ports = (
@@ -77,6 +79,7 @@ class NvmeSite:
         address = f"traddr={ADDRESSES[name]},trsvcid=4420" + (f",src_addr=10.0.{index + 1}.{number}" if is_live else "")
         files = {"transport": "tcp", "address": address, "state": "live" if is_live else state, "subsysnqn": NQN}
         files |= {"hostnqn": f"nqn.2001-05.com.example:{node}", "ctrl_loss_tmo": 600, "reconnect_delay": 10}
+        files |= {f"nvme0c{index}n{nsid}/size": 2**20 if (node, name) in self.outdated else 2**21 for nsid in self._ana[node, name]}
         return files | {f"nvme0c{index}n{nsid}/ana_state": ana for nsid, ana in self._ana[node, name].items()}
 
     def problems(self):

@@ -56,3 +56,17 @@ def test_the_controllers_of_a_subsystem_without_namespaces_are_a_warning_that_it
         site.n1.run("lun", "accept", NQN, "--node", "n1")
         site.set(20)
         assert not site.problems()
+
+
+def test_a_path_with_the_old_size_is_one_problem_and_no_replacement_for_the_other():
+    with running_nvme_site(1) as site:
+        site.outdated = {("n2", "CT1")}
+        site.set(30)
+        [problem] = site.problems()
+        assert (problem["code"], problem["nodes"]) == ("path-size-mismatch", ["n2"]) and "`nvme ns-rescan /dev/nvme1`" in problem["hint"]
+        assert site.n1.run("san", "ok-to-stop", "CT0", check=False).returncode == 1
+        assert site.n1.run("accept", problem["id"], "--reason", "test", check=False).returncode != 0
+
+        site.set(30, nodes=["n2"], CT0=CONNECTING)
+        [error] = [problem for problem in site.problems() if problem["severity"] == "error"]
+        assert "`nvme ns-rescan /dev/nvme1`" in site.n1.run("status", error["id"], check=False).stdout

@@ -43,7 +43,7 @@ PROBLEMS = {
     "cannot-tell yes": """
         path-failed path-left-out path-lost path-suspect path-marginal path-slow path-errors path-phantom single-path below-min-paths
         below-expected fewer-than-peers no-optimized suspended controller-lost ana-inaccessible flapping session-without-path
-        single-failure-domain same-initiator session-missing portal-unreachable login-failed path-transitioning""",
+        single-failure-domain same-initiator session-missing portal-unreachable login-failed path-transitioning path-size-mismatch""",
     "yes no": "boot-name",
     "yes cannot-tell": "disabled-cmdline initramfs-stale copied-lun vg-on-two-luns pv-missing duplicate-vg",
 }

@@ -5,7 +5,8 @@ from pathlib import Path
 
 from apply.health.baseline import Baseline
 from apply.health.classify import PathMemory
-from apply.health.nvme.cells import NvmeKey, observe_nvme
+from apply.health.nvme.cells import observe_nvme
+from apply.health.nvme.path_sizes import NvmeKey
 from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from store.health.cells import Cell
