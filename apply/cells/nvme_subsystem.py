@@ -46,6 +46,7 @@ class ListedNamespace(Detail, frozen=True):
     """The live controllers that used to present this namespace and no longer do."""
     grown_from: int | UnsetType = UNSET
     """As in `MapDetail`."""
+    read_only: bool | UnsetType = UNSET
 
 
 class LostNamespace(Detail, frozen=True):

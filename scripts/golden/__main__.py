@@ -89,6 +89,7 @@ from scripts.golden.host.link_ages import (
 )
 from scripts.golden.host.map_settings import map_settings_files
 from scripts.golden.host.namespaces import (
+    namespace_access_files,
     namespace_device_files,
     namespace_files,
     namespace_page_files,
@@ -225,7 +226,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files, "namespace_users-1": namespace_user_files})
-            create_files(directory, {"withdrawn-1": withdrawn_files})
+            create_files(directory, {"withdrawn-1": withdrawn_files, "namespace_access-1": namespace_access_files})
             create_files(
                 directory,
                 {"namespace_devices-1": namespace_device_files, "standby-1": standby_files, "namespace_pages-1": namespace_page_files},

@@ -271,7 +271,10 @@ def _subsystem_cell(
         states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
         states |= {ids[name]: WRONG_SIZE for name in disabled_paths(subsystem, namespace, has_standby=has_standby)}
         state, lost_paths = diagnosis.state.value, missing or msgspec.UNSET
-        namespaces.append(ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths))
+        read_only = msgspec.UNSET if namespace.read_only is None else namespace.read_only
+        namespaces.append(
+            ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths, read_only=read_only)
+        )
     worst = max(diagnoses, key=lambda diagnosis: _SEVERITY.index(diagnosis.state))
     all_reasons = [reason for diagnosis in diagnoses for reason in diagnosis.reasons]
     reasons = tuple(dict.fromkeys(CONTROLLER_LOST if reason == PATH_LOST else reason for reason in all_reasons))

@@ -111,6 +111,7 @@ def _present_cell(cell: CellView, subsystem: SubsystemDetail, namespace: ListedN
     detail = MapDetail(
         product=subsystem.product,
         size_bytes=namespace.size_bytes,
+        read_only=namespace.read_only,
         paths=count_paths(classes, PathExpectation(len(paths) + len(missing), subsystem.paths["expected_source"])),
         missing_paths=missing,
         flapping_paths=subsystem.flapping_paths,

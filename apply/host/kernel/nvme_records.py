@@ -40,6 +40,8 @@ class Namespace:
     """The name of its block device on this host."""
     other_sizes: frozenset[str] = frozenset()
     """The names of the controllers whose path has another size than the namespace."""
+    read_only: bool | None = None
+    """Whether its block device refuses writes, or None if that is unknown."""
 
 
 @dataclass(frozen=True)

@@ -122,6 +122,7 @@ def _read_namespace(device: Path, paths: dict[str, _Path]) -> Namespace | None:
         {name: path.ana_state for name, path in paths.items()},
         device.name,
         frozenset(name for name, path in paths.items() if size and path.size not in ("", size)),
+        {"0": False, "1": True}.get(read_attribute(device / "ro")),
     )
 
 

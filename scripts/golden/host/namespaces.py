@@ -9,7 +9,7 @@ from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.guests import Guest, Guests
 from apply.cells.namespace_pages import with_pages
-from apply.cells.nvme_subsystem import ListedNamespace, LostNamespace, NamespaceUsers, SubsystemDetail
+from apply.cells.nvme_subsystem import WRONG_SIZE, ListedNamespace, LostNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.baseline import Baseline, encode_baseline
 from apply.health.nvme.namespaces import PresentNamespace, learn_namespaces
 from apply.health.nvme.standby import STANDBY_PREFIX
@@ -53,6 +53,16 @@ def standby_files() -> Iterator[tuple[str, bytes]]:
     detail = SubsystemDetail(
         namespaces=[ListedNamespace(1, "eui.01", 512, "healthy", {CONTROLLER: "inaccessible"})], has_standby_paths=True
     )
+    yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain()))
+
+
+def namespace_access_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a node with a read-only namespace, and with a writable one whose path has the wrong size."""
+    namespaces = [
+        ListedNamespace(1, "eui.01", 512, "healthy", {CONTROLLER: "optimized"}, read_only=True),
+        ListedNamespace(2, "eui.02", 512, "healthy", {CONTROLLER: WRONG_SIZE}, read_only=False),
+    ]
+    detail = SubsystemDetail(namespaces=namespaces)
     yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain()))
 
 

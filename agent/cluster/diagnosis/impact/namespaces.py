@@ -3,13 +3,13 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from agent.cluster.diagnosis.rows.cell_findings import escalate
+from agent.cluster.diagnosis.rows.cell_findings import escalate, write_protected
 from agent.cluster.diagnosis.rows.outside_problems import best_state_with
 from agent.cluster.diagnosis.rows.sizes import undersized
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, SubsystemDetail
 from apply.health.nvme.luns import disk_cells, omits_losses, supersedes
 from store.codes.finding import Finding
-from store.codes.maps import SIZES_DIFFER, TRUNCATED
+from store.codes.maps import MAP_READ_ONLY, SIZES_DIFFER, TRUNCATED
 from store.codes.table import RISKS_DATA
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
@@ -67,6 +67,7 @@ def namespace_rows(subsystem: Row, contributed: Sequence[Finding] = ()) -> dict[
             cells[name][node] = _effective(cell, effective)
     _add_unlisted_losses(subsystem, cells)
     rows, smaller = {}, {node for node, effective in subsystem.nodes.items() if SIZES_DIFFER in effective.reasons}
+    _mark_read_only(subsystem, cells)
     for name, on_nodes in cells.items():
         if smaller:
             sizes = {node: effective.cell.detail.get("size_bytes") for node, effective in on_nodes.items() if effective.cell is not None}
@@ -83,6 +84,15 @@ def namespace_rows(subsystem: Row, contributed: Sequence[Finding] = ()) -> dict[
             row = rows[name]
             rows[name] = Row(row.kind, name, worst([row.state, best_state_with([item], row)]), row.nodes, (*row.findings, item))
     return rows
+
+
+def _mark_read_only(subsystem: Row, cells: Mapping[str, dict[str, EffectiveCell]]) -> None:
+    """Degrade the namespaces because of which the subsystem has `MAP_READ_ONLY` on a node."""
+    protected = {node for node, effective in subsystem.nodes.items() if MAP_READ_ONLY in effective.reasons}
+    for on_nodes in cells.values() if protected else ():
+        access = {node: effective.cell.detail.get("read_only") for node, effective in on_nodes.items() if effective.cell is not None}
+        for node in protected.intersection(write_protected(access)):
+            on_nodes[node] = escalate(on_nodes[node], CellState.DEGRADED, MAP_READ_ONLY)
 
 
 def _add_unlisted_losses(subsystem: Row, cells: Mapping[str, dict[str, EffectiveCell]]) -> None:
@@ -116,7 +126,7 @@ def _merged(other: Row, namespace: Row) -> Row:
 
 def _codes_of(effective: EffectiveCell) -> set[str]:
     """Return the reasons and the flags of a namespace's cell, with the result of the comparison between the nodes."""
-    cell, compared = effective.cell, {SIZES_DIFFER}.intersection(effective.reasons)
+    cell, compared = effective.cell, {SIZES_DIFFER, MAP_READ_ONLY}.intersection(effective.reasons)
     return {*cell.reasons, *cell.detail["flags"], *compared} if cell is not None else set()
 
 

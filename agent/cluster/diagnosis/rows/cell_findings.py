@@ -41,6 +41,13 @@ def escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveCe
     return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
 
 
+def write_protected(read_only: Mapping[str, object]) -> list[str]:
+    """Return the nodes on which a disk is read-only, if another node can write to it. A value that is no boolean means unknown."""
+    if not any(value is False for value in read_only.values()):
+        return []
+    return [node for node, value in read_only.items() if value is True]
+
+
 def cell_findings(
     subject: Subject,
     name: str,

@@ -15,7 +15,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.cause_hints import FLAPPING_IP_PATH_HINT
 from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
-from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, escalate, with_monitor_hints
+from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, escalate, with_monitor_hints, write_protected
 from agent.cluster.diagnosis.rows.left_out_paths import with_left_out_steps
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
@@ -353,9 +353,7 @@ def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
 
 def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
     """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
-    if not any(detail.read_only is False for detail in details.values()):
-        return []
-    read_only = (node for node, detail in details.items() if detail.read_only)
+    read_only = write_protected({node: detail.read_only for node, detail in details.items()})
     return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 
-from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate
+from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate, write_protected
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, WRONG_SIZE, ListedNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import PathClass
@@ -20,6 +20,7 @@ from store.codes.maps import (
     CONTROLLER_LOST,
     FLAPPING,
     IO_HANGS,
+    MAP_READ_ONLY,
     NAMESPACE_LOST,
     NAMESPACE_NOT_VISIBLE,
     NAMESPACE_REPLACED,
@@ -61,13 +62,18 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     details = {node: cell.cell.read(SubsystemDetail) for node, cell in cells.items() if cell.cell is not None}
     smaller = _smaller_namespaces(cells, details, excluded)
     cells = {**cells, **{node: escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in smaller}}
+    read_only = _read_only_namespaces(cells, details, excluded)
+    cells = {**cells, **{node: escalate(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in read_only}}
     flags = {node: detail.flags for node, detail in details.items() if cells[node].state is not CellState.UNKNOWN}
     by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, flags)
     of_sizes = by_code.pop(SIZES_DIFFER, None)
+    of_access = by_code.pop(MAP_READ_ONLY, None)
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
     findings = tuple(specific for finding in findings for specific in _with_path_rescans(finding, cells))
     if of_sizes is not None:
         findings += tuple(_with_sizes(of_sizes, node, smaller.get(node, []), cells[node]) for node in of_sizes.nodes)
+    if of_access is not None:
+        findings += tuple(_with_access(of_access, node, read_only.get(node, []), cells[node]) for node in of_access.nodes)
     counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
     lacking = {node: _without_namespaces(cells[node], details[node]) for node in lacking_namespaces(cells, details)}
     return RowDiagnosis({**cells, **lacking}, findings, roll_up(counted, expectation))
@@ -93,16 +99,46 @@ def _smaller_namespaces(
     return smaller
 
 
+def _read_only_namespaces(
+    cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail], excluded: Collection[str]
+) -> dict[str, list[str]]:
+    """Return the namespaces that each node cannot write to, although another node can."""
+    access: dict[str, dict[str, object]] = defaultdict(dict)
+    for node, detail in details.items():
+        if node in excluded or cells[node].state in (CellState.UNKNOWN, CellState.PENDING):
+            continue
+        for namespace in detail.namespaces or ():
+            # The kernel learns of a change only through a working path.
+            if namespace.wwid and namespace.state != CellState.FAILED:
+                access[namespace.wwid][node] = namespace.read_only
+    protected = defaultdict(list)
+    for wwid, by_node in access.items():
+        for node in write_protected(by_node):
+            protected[node].append(wwid)
+    return protected
+
+
+def _with_access(finding: Finding, node: str, namespaces: Sequence[str], effective: EffectiveCell) -> Finding:
+    """Return the finding of one node. The kernel reads the write protection of a namespace when it scans a controller."""
+    message = _with_names("a namespace is read-only although other nodes can write to it", namespaces)
+    hint = f"Remove the write protection for this host on the array. {_rescan_step(effective)}. If it was set with `blockdev`, undo that"
+    return finding._replace(message=message, advice=hint, nodes=(node,))
+
+
 def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str], effective: EffectiveCell) -> Finding:
-    """Return the finding of one node. Only a live controller can rescan, and one may not present all namespaces."""
+    """Return the finding of one node."""
+    hint = f"{_rescan_step(effective)}. If the size stays smaller, check that all controllers of the array report the same size"
+    return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
+
+
+def _rescan_step(effective: EffectiveCell) -> str:
+    """Return the step that rescans a node's subsystem. Only a live controller can rescan, and one may not present all namespaces."""
     cell, commands = effective.cell, []
     if cell is not None:
         devices = read_detail(cell.measures, SubsystemMeasures).devs
         live = [devices[path.id] for path in cell.read(SubsystemDetail).path_list if controller_works(path.state) and path.id in devices]
         commands = [shell_command("nvme", "ns-rescan", f"/dev/{device}") for device in sorted(live)]
-    rescan = f"Run `{'; '.join(commands)}` on NODE" if commands else "Rescan the subsystem's controllers on NODE"
-    hint = f"{rescan}. If the size stays smaller, check that all controllers of the array report the same size"
-    return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
+    return f"Run `{'; '.join(commands)}` on NODE" if commands else "Rescan the subsystem's controllers on NODE"
 
 
 def _with_path_rescans(finding: Finding, cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:

@@ -302,3 +302,13 @@ def test_controllers_that_share_a_host_port_are_one_failure_domain() -> None:
 def test_an_acceptance_without_controllers_is_no_expectation() -> None:
     [cell] = observe_nvme([subsystem()], {NQN: apply_acceptance(Baseline(), Acceptance("a:1", ()), 1e9)}, {}, 0.0, 1e9).cells
     assert (cell.detail["paths"]["expected"], cell.detail["paths"]["expected_source"]) == (None, "none")
+
+
+@pytest.mark.parametrize(("text", "expected"), [("0", False), ("1", True), ("", None)])
+def test_the_cell_says_whether_a_namespace_is_read_only(host: SubsystemHost, text: str, expected: bool | None) -> None:
+    place = host.subsystem()
+    host.controller(place, 0, 0)
+    host.namespace(place, 0, 1, {0: "optimized"})
+    host.write(f"{place}/nvme0n1/ro", text)
+    [cell] = diagnose(*host.sysfs.scan().subsystems)
+    assert cell.detail["namespaces"][0].get("read_only") is expected

@@ -1,9 +1,12 @@
 """The diagnosis of native NVMe subsystems."""
 
+from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.rows.nvme import affected_namespaces, diagnose_subsystem
 from apply.cells.multipath_map import no_paths
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedController, ListedNamespace, NamespaceUsers, SubsystemDetail
@@ -88,3 +91,40 @@ def test_the_step_for_several_lost_namespaces_accepts_one_at_a_time(diagnose_row
     detail = {"paths": no_paths() | {"usable": 1}, "lost_namespaces": [{"wwid": "eui.1"}, {"wwid": "eui.2"}]}
     [found] = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "failed", (NAMESPACE_LOST,), detail)}).findings
     assert found.instructions().endswith("`pathmesh lun accept nvme-eui.1 --node n1`. Repeat that for each lost namespace")
+
+
+def _with_access(read_only: bool | None, state: str = "healthy") -> Cell:
+    """Return a subsystem with this namespace, and with one that no node can write to."""
+    first = ListedNamespace(1, "eui.1", 512, state, read_only=msgspec.UNSET if read_only is None else read_only)
+    detail = SubsystemDetail(namespaces=[first, ListedNamespace(2, "eui.2", 512, "healthy", read_only=True)], namespace_count=2)
+    return Cell(NVME_SUBSYSTEM, NQN, "healthy", (), detail.to_plain())
+
+
+def test_a_namespace_is_degraded_where_it_is_read_only_if_another_node_can_write(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": _with_access(False), "n2": _with_access(True), "n3": _with_access(None)})
+    [found] = row.findings
+    assert (found.code, found.nodes) == ("map-read-only", ("n2",)) and found.message.endswith(": eui.1") and "multipathd" not in found.hint
+    rows = namespace_rows(row)
+    assert [cell.state for cell in rows["eui.1"].nodes.values()] == ["healthy", "degraded", "healthy"]
+    assert [len(each.findings) for each in rows.values()] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("other", "state", "excluded"),
+    [
+        (_with_access(True), CellState.HEALTHY, ()),
+        (_with_access(None), CellState.HEALTHY, ()),
+        (_with_access(False, "failed"), CellState.FAILED, ()),
+        (_with_access(False), CellState.UNKNOWN, ()),
+        (_with_access(False), CellState.HEALTHY, ("n2",)),
+    ],
+)
+def test_a_read_only_namespace_is_no_problem_without_a_known_writer(other: Cell, state: CellState, excluded: tuple[str, ...]) -> None:
+    cells = {"n1": EffectiveCell(CellState.HEALTHY, (), _with_access(True)), "n2": EffectiveCell(state, (), other)}
+    assert not diagnose_subsystem(NQN, cells, Expectation(frozenset(cells), wanted=True), excluded).findings
+
+
+def test_the_released_access_of_namespaces_is_readable() -> None:
+    golden = Path(__file__).parents[4] / "data/golden/namespace_access-1/subsystem.cell"
+    namespaces = msgspec.msgpack.decode(golden.read_bytes(), type=Cell).read(SubsystemDetail).namespaces or ()
+    assert [(each.read_only, *each.paths.values()) for each in namespaces] == [(True, "optimized"), (False, "wrong-size")]
