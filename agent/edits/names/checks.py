@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.cluster.view.queries.too_old import refuse_if_too_old
-from agent.cluster.view.queries.unapplied import apply_detail
+from agent.cluster.view.queries.unapplied import apply_detail, postponed_removals
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.edits.names.guests import NodeGuests
 from agent.edits.renames import NameChange, Renames, configured_name, map_name, name_facts
@@ -83,6 +83,23 @@ class _Node:
             obstacles.insert(0, Obstacle(reason, step_for_tools((self._facts.cluster_tools or {}).get(wwid, ()))))
         return obstacles
 
+    def why_name_stays(self, rename: Rename) -> str:
+        """Return why a map would not release its name to another LUN, or an empty string."""
+        wwid = rename.wwid
+        if reason := self.obstacle(wwid):
+            return reason
+        if rename.new in ("", wwid) and self._facts.local_aliases.get(wwid) == rename.old:
+            return "the host's own multipath files have that alias"
+        if rename.new and (obstacles := self.obstacles(wwid, rename.new)):
+            return "; ".join(obstacle.reason for obstacle in obstacles)
+        if rename.is_removal and self.uses(wwid):
+            return f"it is in use ({abbreviate_list(self.uses(wwid), 3)})"
+        if obstacle := self.guest_obstacle(rename) or md_obstacle(rename, self._facts.md_listings.get(wwid, ())):
+            return obstacle.reason
+        # The node's own verdict also covers the reasons that no fact shows, such as a unit that is bound to the map.
+        postponed = postponed_removals(self._cells, self.name).get(wwid) if rename.is_removal else None
+        return f"the node reports: {postponed.message}" if postponed else ""
+
     def _filter_obstacle(self, rename: Rename) -> Obstacle | None:
         if self._facts.filters is None:
             return None
@@ -101,15 +118,8 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
     """Return the errors that forbid a write. `after` is the configuration that it would leave."""
     errors = []
     for change, node, holder in _moves(renames, cells):
-        reason = node.obstacle(holder)
         next_name = configured_name(holder, after.get(WWID_PREFIX + holder))
-        if not reason and next_name:
-            reason = "; ".join(obstacle.reason for obstacle in node.obstacles(holder, next_name))
-        if not reason and not next_name and node.uses(holder):
-            reason = f"it is in use ({abbreviate_list(node.uses(holder), 3)})"
-        if not reason and (by_guest := node.guest_obstacle(Rename(holder, change.new, next_name))):
-            reason = by_guest.reason
-        if reason:
+        if reason := node.why_name_stays(Rename(holder, change.new, next_name, is_quick=not next_name)):
             message = f"the name {change.new!r} would mean two disks: on {node.name}, the map of {holder} keeps it, because {reason}"
             hint = f"Choose another alias, or first rename or remove the old LUN and wait until {node.name} has released the name"
             errors.append(finding_at("name-still-used", WWID_PREFIX + change.wwid, message, "alias", hint))

@@ -6,9 +6,11 @@ from agent.cluster.view.reported_cells import GivenCells
 from agent.edits.names.checks import rename_errors, rename_warnings
 from agent.edits.names.guests import guest_errors, takes_a_name
 from agent.edits.renames import find_renames
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.map_names import MapNameFacts, MdListing
+from store.codes.host import PRUNE_DEFERRED
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 
 A, B = "3624a93700000000000000000000000a1", "3624a93700000000000000000000000b2"
@@ -95,3 +97,31 @@ def test_the_prediction_for_an_md_member_depends_on_the_new_name(alias, waits):
     facts = own_files(md_listings={A: [MdListing("db", 0, "/etc/mdadm.conf", ["/dev/mapper/db*"])]})
     warnings = rename_warnings(*write(DB, {"alias": alias}, map_of("db"), facts))
     assert [warning.code for warning in warnings] == (["rename-waits"] if waits else [])
+
+
+def listed_by_mdadm(pattern):
+    return own_files(md_listings={A: [MdListing("db", 0, "/etc/mdadm.conf", [pattern])]})
+
+
+def postponing(wwid):
+    return apply_cell(ApplyOutcome(ApplyState.IN_SYNC, "d", errors=(ApplyError(PRUNE_DEFERRED, "a unit is bound", wwid=wwid),)), 0.0)
+
+
+@pytest.mark.parametrize(
+    ("report", "holder", "reason"),
+    [
+        (listed_by_mdadm("/dev/mapper/db"), None, "mdadm.conf"),
+        (listed_by_mdadm("/dev/mapper/d*"), None, ""),
+        (postponing(A), None, "a unit is bound"),
+        (postponing(A), NEW, ""),
+        (postponing("another"), None, ""),
+        (own_files(local_aliases={A: "db"}), None, "own multipath files"),
+        (own_files(local_aliases={A: "db"}), {}, "own multipath files"),
+        (own_files(local_aliases={A: "db"}), NEW, ""),
+    ],
+)
+def test_no_lun_gets_the_name_that_a_node_keeps_for_another(report, holder, reason):
+    reported = GivenCells({"n1": [map_of("db"), report]})
+    after = {f"wwid/{B}": DB} | ({} if holder is None else {f"wwid/{A}": holder})
+    found = rename_errors(find_renames({}, {f"wwid/{B}": DB}, reported), reported, after)
+    assert [(error.code, reason in error.message) for error in found] == ([("name-still-used", True)] if reason else [])

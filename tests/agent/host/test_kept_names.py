@@ -285,3 +285,25 @@ def test_a_dry_run_knows_the_device_lines_of_mdadm(cluster):
     n1, n2 = cluster.nodes
     write_on_host(n2, "etc/mdadm/mdadm.conf", "DEVICE /dev/mapper/spare")
     assert "mdadm.conf" in warnings(n1, "lun", "set", "spare", "alias=books", "--dry-run")["rename-waits"]
+
+
+def test_a_map_that_mdadm_needs_is_not_retired_and_its_name_goes_to_no_other_lun(cluster):
+    n1, n2 = cluster.nodes
+    for node in cluster.nodes:
+        node.luns.write_text(re.sub(r"(volume_group|mount) = .*", "", node.luns.read_text()))
+    write_on_host(n2, "etc/mdadm/mdadm.conf", "DEVICE /dev/mapper/spare\nARRAY /dev/md0 devices=/dev/mapper/spare")
+    cluster.wait(40)
+    assert "mdadm.conf" in n1.run("lun", "show", "spare", "--users").stdout
+    refusal = n1.run("lun", "retire", "spare", "--dry-run", check=False)
+    assert refusal.returncode == 1 and "mdadm.conf" in refusal.stdout + refusal.stderr
+
+    n1.run("lun", "rm", "spare")
+    assert rollout(cluster) == {**APPLIED, "n2": ("applied", "prune-deferred")}
+    refusal = n1.run("lun", "set", "ledger", "alias=spare", check=False)
+    assert refusal.returncode == 1 and "two disks" in refusal.stderr
+
+    write_on_host(n2, "etc/mdadm/mdadm.conf", "DEVICE /dev/mapper/*")
+    n2.run("apply", "--now")
+    cluster.wait(5)
+    n1.run("lun", "set", "ledger", "alias=spare")
+    assert rollout(cluster) == APPLIED
