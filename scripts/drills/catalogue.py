@@ -9,10 +9,10 @@ from scripts.drills.faults import (
     crashes,
     damage,
     disks,
-    health_format,
     hosts,
     members,
     network,
+    previous_release,
     restores,
     trials,
     users,
@@ -20,7 +20,7 @@ from scripts.drills.faults import (
     web,
 )
 
-_MODULES = (clients, clocks, crashes, damage, disks, health_format, hosts, members, network, restores, trials, users, versions, web)
+_MODULES = (clients, clocks, crashes, damage, disks, hosts, members, network, previous_release, restores, trials, users, versions, web)
 _GROUPS = [[value for value in vars(module).values() if isinstance(value, Drill)] for module in _MODULES]
 DRILLS = {drill.name: drill for drill in sorted((drill for group in _GROUPS for drill in group), key=lambda drill: drill.number)}
 

@@ -1,289 +1,153 @@
-"""A node of an earlier release beside a node of this version, as real processes."""
+"""This version beside the previous release, and beside one that is too old, as real processes. The old code runs on today's libraries."""
 
-import contextlib
 import json
-import os
-import signal
-import sqlite3
-from unittest.mock import patch
+import time
 
 import pytest
 
-from scripts.benchmarks.load.namespaces import write_subsystem
-from scripts.cluster.nodes import Cluster, together, wait_for
+from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
-from scripts.revisions import extract_revision
-from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
-from store.codes.maps import ANA_INACCESSIBLE, NAMESPACE_LOST
-from store.replica.feature_level import STANDBY_PATHS_LEVEL
-from tests.agent.features.audit import kvm_nodes
+from scripts.cluster.upgrades import AlertInbox, HostsSnapshot, runs_old_version
+from scripts.revisions import PREVIOUS_RELEASE
+from tests.cluster.old_clusters import old_cluster, problems, wait_in_sync
+from tests.support.list_filters import assert_filters_work
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
-RELEASE = "70db8ba6"
-"""The last release below feature level 10."""
+TOO_OLD = "9425090d"
 SECONDS = 120
-NVME_PORT = "10.0.0.10:4420"
-READS = ("status -v", "lun ls", "san ls", "guest ls", "events", "incidents", "audit -v", "metrics")
+GRACE_SECONDS = 45
+"""Longer than a restart takes on a busy machine."""
+READS = {
+    **dict.fromkeys(("status", "status -v", "status --node n2", "lun ls", "lun show vm-02", "node ls", "matrix", "san ls", "events"), 0),
+    **dict.fromkeys(("incidents", "guest ls", "metrics", "config show", "storage ls"), 0),
+    **dict.fromkeys(("matrix -o tsv", "dump", "config export", "config history", "node maps"), 0),
+    **dict.fromkeys(("doctor", "doctor -o json", "doctor -o tsv", "audit", "audit -v", "audit -o json", "audit -o tsv"), 1),
+    "check": 2,
+}
+"""The exit status of each command while a port is down and a LUN is dead."""
 
 
-class MixedCluster:
-    """Two nodes in a cluster that the release has created. Only `new` has been upgraded."""
-
-    def __init__(self, cluster, code):
-        self.old, self.new = cluster.nodes
-        self._cluster, self._code = cluster, code
-
-    def start(self, old_level=STANDBY_PATHS_LEVEL - 1):
-        for node in self._cluster.nodes:
-            node.start_host()
-        with self._old_code():
-            self._cluster.start(hosts=False)
-        self.upgrade(self.new)
-        assert self.old.get("/v1/cluster/level")["members"][0] == {"name": "n1", "level": old_level}
-
-    def _old_code(self):
-        return patch.dict(os.environ, PYTHONPATH=str(self._code))
-
-    def upgrade(self, node):
-        node.stop()
-        node.start_agent()
-        together(*self._cluster.nodes)
-
-    def ask_old(self, part, settle):
-        """Return the answer of the old client and the old agent."""
-        with self._old_code():
-            return json.loads(self.old.run("san", "ok-to-stop", part, "--settle", settle, "--json", check=False).stdout)
-
-    def assert_old_node_reads_all(self):
-        with self._old_code():
-            for command in READS:
-                done = self.old.run(*command.split(), check=False)
-                assert "pathmesh: " not in done.stderr and "Traceback" not in done.stderr, (command, done.stderr)
-                assert done.stdout or command == "guest ls", command
-        assert "Traceback" not in self.old.log("agent")
+def assert_commands_work(node, page):
+    for command, status in (*READS.items(), (f"audit --html {page}", 1)):
+        done = node.run(*command.split(), check=False)
+        assert done.returncode == status and "pathmesh: " not in done.stderr and "Traceback" not in done.stderr, (command, done.stderr)
+        assert done.stdout or command == "storage ls", command
+    assert "vm-02" in page.read_text()
+    page.unlink()
 
 
-@pytest.fixture(scope="module")
-def code(request, tmp_path_factory):
-    directory = tmp_path_factory.mktemp("release") / "old"
-    try:
-        extract_revision(getattr(request, "param", RELEASE), directory)
-    except OSError as error:
-        pytest.skip(str(error))
-    return directory
+def assert_new_spellings_work(node):
+    assert_filters_work(node)
+    assert "earlier events are not shown" in node.run("events", "--since=1h", "--limit=2").stderr
+    assert json.loads(node.run("san", "ok-to-stop", "CT0", "CT1", "--wait=1s", "--settle=1m", "--json", check=False).stdout)["timed_out"]
+    node.run("config", "rollout", "--wait=2m", "--timeout=10s")
 
 
-@pytest.fixture
-def cluster(tmp_path):
-    cluster = Cluster(tmp_path, 2, settings={"multipath": {"poll_interval_ms": 2000}})
-    yield cluster
-    cluster.stop()
+def stable_audit(node):
+    """Return what scripts and stored acceptances rely on."""
+    [check] = (check for check in node.get("/v1/audit?refresh=0")["checks"] if check["code"] == "host-problem")
+    return check["status"], {(item["id"], bool(item["accepted"])) for item in check["warnings"]}
 
 
-def problems(node):
-    return [problem for problem in node.get("/v1/status")["problems"] if problem["severity"] != "info"]
+def restart(cluster, node, env=None):
+    node.stop()
+    node.start_agent(env)
+    together(*cluster.nodes)
 
 
-def failed_ports(node):
-    return [problem["id"] for problem in problems(node) if problem["nodes"] == ["n1", "n2"]]
+def map_names(node):
+    return [entry["name"] for entry in json.loads(node.ask_host("show maps json"))["maps"]]
 
 
-def wait_for_problems(node, *codes):
-    wait_for(f"{node.name} lists {codes or 'no problem'}", lambda: tuple(item["code"] for item in problems(node)) == codes, SECONDS)
+def wait_until_alerts_are_due():
+    since = time.monotonic()
+    wait_for("any alert would have been due", lambda: time.monotonic() > since + GRACE_SECONDS + 10, SECONDS)
 
 
-@pytest.mark.parametrize("code", ["2a28081c"], indirect=True)
-def test_both_versions_share_changes_and_health_and_the_newer_node_sees_the_older_one_fall_behind(cluster, code, tmp_path):
-    san = SimulatedSan(tmp_path, 2, luns=1, guests=True)
-    san.write()
-    mixed = MixedCluster(cluster, code)
-    mixed.start(STANDBY_PATHS_LEVEL)
-    add_luns(cluster, san)
-    assert "does not support --wait" in mixed.old.run("node", "maintenance", "n2", "off", "--wait", check=False).stderr
-    mixed.old.run("node", "maintenance", "n1", "on")
-    wait_for("the maintenance has arrived", lambda: mixed.new.get("/v1/members")["members"][0]["maintenance"])
-    mixed.new.run("node", "maintenance", "n1", "off", "--wait=50")
+def test_a_cluster_is_upgraded_and_downgraded_node_by_node_while_changes_go_on(tmp_path):
+    inbox = AlertInbox(tmp_path)
+    san = SimulatedSan(tmp_path, 3, luns=2)
+    with old_cluster(PREVIOUS_RELEASE, tmp_path, san, inbox.settings(GRACE_SECONDS)) as (cluster, old):
+        add_luns(cluster, san)
+        wait_for("any alert of the set-up has ended", lambda: not inbox.read() or inbox.read()[-1]["kind"] == "resolved", SECONDS)
+        of_setup = inbox.subjects()
+        steps = [(node, None) for node in cluster.nodes] + [(node, old.env) for node in cluster.nodes]
+        for number, (node, env) in enumerate(steps):
+            hosts = HostsSnapshot(cluster.nodes)
+            restart(cluster, node, env)
+            assert runs_old_version(node) == bool(env)
+            wait_in_sync(cluster)
+            hosts.assert_unchanged()
 
-    with contextlib.closing(sqlite3.connect(mixed.old.directory / "state/pathmesh.db")) as other_program:
-        other_program.execute("BEGIN IMMEDIATE")
-        mixed.new.run("lun", "set", "vm-01", "no-path-retry=7")
-        wait_for(
-            "n1 is behind", lambda: ["n1"] in [item["nodes"] for item in problems(mixed.new) if item["code"] == "node-behind"], SECONDS, 2
-        )
-    wait_for_problems(mixed.new)
-    mixed.new.run("config", "rollout", "--wait", "50")
-
-    san.fail(san.array_ports[0].name)
-    san.write()
-    wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
-    mixed.assert_old_node_reads_all()
-
-
-@pytest.mark.parametrize("code", ["9425090d"], indirect=True)
-def test_both_versions_keep_a_shared_problem_while_the_newer_agent_keeps_crashing(cluster, code, tmp_path):
-    san = SimulatedSan(tmp_path, 2, luns=1, guests=True)
-    san.write()
-    mixed = MixedCluster(cluster, code)
-    mixed.start(STANDBY_PATHS_LEVEL)
-    add_luns(cluster, san)
-    mixed.old.run("lun", "set", "vm-01", "no-path-retry=7")
-    mixed.old.run("config", "rollout", "--wait", "50")
-    mixed.new.run("lun", "set", "vm-01", "no-path-retry=8")
-    mixed.new.run("config", "rollout", "--wait", "50")
-
-    san.fail(san.array_ports[0].name)
-    san.write()
-    wait_for("both show the same problem", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) != [], SECONDS, 1)
-    before = failed_ports(mixed.new)
-
-    (tmp_path / "run").mkdir()
-    for _ in range(4):  # the first agent has no runtime directory
-        mixed.new.stop(signal_number=signal.SIGKILL)
-        mixed.new.start_agent({"RUNTIME_DIRECTORY": str(tmp_path / "run")})
-    wait_for("the crashes are reported", lambda: "agent-crashing" in [item["code"] for item in problems(mixed.new)], SECONDS, 1)
-    wait_for("both show that problem again", lambda: failed_ports(mixed.old) == failed_ports(mixed.new) == before, SECONDS, 1)
-    assert [item["nodes"] for item in problems(mixed.new) if item["code"] == "agent-crashing"] == [["n2"]]
-    assert "error" not in [item["severity"] for item in problems(mixed.old)]
-    mixed.assert_old_node_reads_all()
+            # Except after the last node, the next one has the other version.
+            other = cluster.nodes[(number + 1) % 3]
+            node.run("lun", "set", "vm-01", f"no-path-retry={20 + number}")
+            wait_for("the change is applied", lambda node=node: node.get("/v1/rollout")["done"], SECONDS, 0.5)
+            other.run("lun", "set", san.wwids["vm-02"], f"alias=step{number}")
+            other.run("config", "rollout", "--wait", "100", seconds=SECONDS)
+            assert all(f"step{number}" in map_names(each) for each in cluster.nodes)
+            wait_for("no node has a problem", lambda: not any(map(problems, cluster.nodes)), GRACE_SECONDS)
+            if number == 0:
+                wait_until_alerts_are_due()
+        assert inbox.subjects() == of_setup
+        assert not any("Traceback" in node.log("agent") for node in cluster.nodes)
 
 
-@pytest.mark.parametrize("code", ["9425090d"], indirect=True)
-def test_the_state_of_an_older_agents_guest_is_unknown_and_no_error(cluster, code):
-    for node in cluster.nodes:
-        kvm_nodes.describe(node)
-    mixed = MixedCluster(cluster, code)
-    mixed.start(STANDBY_PATHS_LEVEL)
-    mixed.new.run("lun", "add", kvm_nodes.WWID, "--alias", "pool")
-    mixed.new.run("config", "rollout", "--wait", "50")
+def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(tmp_path):
+    inbox = AlertInbox(tmp_path)
+    san = SimulatedSan(tmp_path, 2, luns=3, guests=True)
+    with old_cluster(PREVIOUS_RELEASE, tmp_path, san, inbox.settings(GRACE_SECONDS)) as (cluster, old):
+        n1 = cluster.nodes[0]
+        add_luns(cluster, san)
+        n1.run("defaults", "set", "no-path-retry=queue")  # the end of the queueing would be worth an alert
+        wait_for("the hosts queue", lambda: n1.get("/v1/rollout")["done"], 60)
+        san.fail("CT0.FC0", "vm-02")
+        san.write()
+        wait_for("both faults are alerted on both nodes", lambda: inbox.read() and len(inbox.read()[-1]["luns"]) == 6, SECONDS)
+        assert runs_old_version(n1)
+        assert_commands_work(n1, tmp_path / "new-client.html")
+        assert_new_spellings_work(n1)
+        n1.run("audit", "accept", min(stable_audit(n1)[1])[0], "--reason", "known")
+        sent = inbox.read()
+        audit = stable_audit(n1)
 
-    def states_of_shop():
-        guests = json.loads(mixed.new.run("guest", "ls", "-o", "json").stdout)["guests"]
-        return {guest["node"]: guest["state"] for guest in guests if guest["name"] == "shop"}
-
-    kvm_nodes.describe(mixed.old, "running/booted")
-    kvm_nodes.describe(mixed.new, "paused/migration", job="migration in")
-    wait_for("the guest on the older node is listed", lambda: "n1" in states_of_shop(), SECONDS, 1)
-    assert states_of_shop()["n1"] == "unknown"
-    assert problems(mixed.old) == problems(mixed.new) == []
-
-    kvm_nodes.describe(mixed.old)
-    kvm_nodes.describe(mixed.new, "paused/ioerror")
-    wait_for_problems(mixed.new, "guest-paused")
-    mixed.assert_old_node_reads_all()
-
-
-def test_an_alua_transition_on_a_newer_node_takes_the_yes_from_the_older_one(cluster, code, tmp_path):
-    san, mixed = SimulatedSan(tmp_path, 2, luns=1, guests=True), MixedCluster(cluster, code)
-    san.write()
-    mixed.start()
-    add_luns(cluster, san)
-    for controller in ("CT0", "CT1"):
-        mixed.new.run("san", "label", *(port.address for port in san.array_ports if port.owner == controller), "--controller", controller)
-    wait_for("the paths have settled", lambda: mixed.old.get("/v1/san/ok-to-stop?parts=CT1&settle=20")["answer"] == "yes", SECONDS)
-    assert mixed.ask_old("CT1", "20")["answer"] == "yes"
-
-    for link in san.links("n2"):
-        if link.array.owner == "CT0":
-            (mixed.new.host_root / "sys/block" / san.device(0, link) / "device/access_state").write_text("transitioning\n")
-    answer = mixed.ask_old("CT1", "20")
-    assert answer["answer"] == "unknown" and "on n2" in answer["reasons"][0]
-    assert "transitioning" in json.dumps(mixed.old.get(f"/v1/luns/{san.wwids['vm-01']}/paths")), "the old node has the new cell"
-    assert mixed.new.get("/v1/san/ok-to-stop?parts=CT1&settle=0")["answer"] == "unknown"
-    assert problems(mixed.old) == problems(mixed.new) == []
-
-    wait_for("the old node warns", lambda: problems(mixed.old), 60 + SECONDS)
-    assert [(item["code"], item["severity"]) for item in problems(mixed.old)] == [("path-transitioning", "warning")]
-    (mixed.new.host_root / "proc/diskstats").write_text("253 0 dm-0 9 0 0 0 9 0 0 0 4 0 0\n")
-    wait_for("the old node reports the hang", lambda: mixed.old.run("check", check=False).returncode == 2, 30 + SECONDS)
-    mixed.assert_old_node_reads_all()
+        for node in cluster.nodes:
+            restart(cluster, node)
+        wait_for("the audit has the same IDs and acceptances", lambda: stable_audit(n1) == audit, 60)
+        with old.client():
+            assert_commands_work(n1, tmp_path / "old-client.html")
+            for problem in sent[-1]["problems"]:
+                assert problem["id"] in n1.run("status", problem["id"]).stdout
+        wait_until_alerts_are_due()
+        assert inbox.subjects()[len(sent) :] == []
+        san.restore()
+        san.write()
+        wait_for("the new agents report the end", lambda: inbox.read()[-1]["kind"] == "resolved", SECONDS)
 
 
-def test_the_older_node_reads_the_new_namespaces_and_standby_paths_wait_for_its_upgrade(cluster, code):
-    mixed = MixedCluster(cluster, code)
-    for node in cluster.nodes:
-        node.luns.write_text("")
-        write_subsystem(node.host_root, 2)
-    mixed.start()
-    mixed.new.run("defaults", "set", "learn-window=0")
-    wait_for("the old node says yes", lambda: mixed.ask_old(NVME_PORT, "0")["answer"] == "yes", SECONDS)
-    report_many_namespaces(mixed)
-    end_a_mount_in_an_outage(mixed)
-    mixed.assert_old_node_reads_all()
-    accept_standby_paths(mixed)
+@pytest.mark.parametrize("way_out", ["upgrade", "retire"])
+def test_a_node_that_is_too_old_prevents_a_rename_until_it_is_upgraded_or_retired(way_out, tmp_path):
+    san = SimulatedSan(tmp_path, 2, luns=1)
+    with old_cluster(TOO_OLD, tmp_path, san) as (cluster, old):
+        new, too_old = cluster.nodes
+        with old.client():
+            add_luns(cluster, san)
+        restart(cluster, new)
+        wait_for("the node is named", lambda: problems(new) == [("node-too-old", ["n2"])], SECONDS)
+        rename = ("lun", "set", "vm-01", "alias=renamed")
+        refused = new.run(*rename, check=False)
+        assert refused.returncode == 1 and "n2 is too old" in " ".join(refused.stderr.split())
+        new.run("lun", "set", "vm-01", "no-path-retry=7")
+        new.run("config", "rollout", "--wait", "100", seconds=SECONDS)
+        assert map_names(new) == map_names(too_old) == ["vm-01"]
 
-
-def report_many_namespaces(mixed):
-    def count_of(reader, name):
-        return reader.get("/v1/status")["subsystems"][0]["nodes"][name]["namespace_count"]
-
-    write_subsystem(mixed.new.host_root, 70)
-    wait_for("the old node has the count", lambda: count_of(mixed.old, "n2") == 70, SECONDS)
-    answer = mixed.ask_old(NVME_PORT, "0")
-    assert answer["answer"] == "unknown" and any("n2 has more NVMe namespaces" in reason for reason in answer["reasons"])
-    assert mixed.old.get("/v1/audit?refresh=0")["answers"]["failover"]["answer"] != "yes"
-    question = f"/v1/san/ok-to-stop?parts={NVME_PORT}&settle=0&confirm=true"
-    assert mixed.new.get(question)["answer"] == "yes"
-
-    write_subsystem(mixed.old.host_root, 65)
-    wait_for("the new node has the count", lambda: count_of(mixed.new, "n1") == 65, SECONDS)
-    answer = mixed.new.get(question)
-    assert answer["answer"] == "unknown" and any("n1 has more NVMe" in text and "Upgrade" in text for text in answer["reasons"])
-    assert problems(mixed.old) == problems(mixed.new) == []
-
-
-def end_a_mount_in_an_outage(mixed):
-    root, source = mixed.new.host_root, "dev/disk/by-label/books"
-    table = root / "proc/self/mountinfo"
-    for name in ("etc/fstab", source, "proc/self/mountinfo"):
-        (root / name).parent.mkdir(parents=True, exist_ok=True)
-    (root / source).symlink_to(root / "dev/nvme0n70")
-    table.write_text("70 1 259:70 / /srv/books rw - ext4 /dev/nvme0n70 rw")
-    (root / "etc/fstab").write_text(f"/{source} /srv/books ext4 _netdev")
-    wait_for("the agent knows the mount", lambda: "/srv/books" in json.dumps(mixed.new.get("/v1/audit?refresh=1")), SECONDS)
-
-    write_subsystem(root, 69)
-    wait_for("the old node shows the loss", lambda: NAMESPACE_LOST in json.dumps(mixed.old.get("/v1/status")["findings"]), SECONDS)
-    table.write_text("")
-    mixed.new.get("/v1/audit?refresh=1")
-    write_subsystem(root, 70)
-    for node in (mixed.new, mixed.old):
-        wait_for_problems(node, MOUNT_MISSING_AFTER_BOOT)
-    assert [(problem["id"], problem["severity"]) for problem in problems(mixed.old)] == [(problems(mixed.new)[0]["id"], "error")]
-    (root / "etc/fstab").write_text("")
-    mixed.new.get("/v1/audit?refresh=1")
-    wait_for_problems(mixed.old)
-
-
-def accept_standby_paths(mixed):
-    def refusal(*words):
-        done = mixed.new.run(*words, check=False)
-        assert done.returncode
-        return " ".join(done.stderr.split())
-
-    def is_on_standby_everywhere():
-        [subsystem] = mixed.new.get("/v1/status")["subsystems"]
-        return [cell["reasons"] for cell in subsystem["nodes"].values()] == [[ANA_INACCESSIBLE]] * 2 and len(problems(mixed.new)) == 1
-
-    for node in (mixed.old, mixed.new):
-        for file in node.host_root.glob("sys/devices/virtual/nvme-fabrics/ctl/nvme3/*/ana_state"):
-            file.with_name("new").write_text("inaccessible\n")
-            file.with_name("new").replace(file)
-    wait_for("both nodes warn", is_on_standby_everywhere, SECONDS)
-    accept = ("accept", problems(mixed.new)[0]["id"], "--reason", "gateways")
-    raise_level = ("cluster", "level", "--raise", str(STANDBY_PATHS_LEVEL))
-    assert f"requires level {STANDBY_PATHS_LEVEL}" in refusal(*accept)
-    assert "is not supported by n1" in refusal(*raise_level)
-    assert [node.get("/v1/cluster/level")["level"] for node in (mixed.old, mixed.new)] == [STANDBY_PATHS_LEVEL - 1] * 2
-    assert problems(mixed.old) and problems(mixed.new)
-
-    mixed.upgrade(mixed.old)
-    wait_for("all support the level", lambda: mixed.new.get("/v1/cluster/level")["highest"] >= STANDBY_PATHS_LEVEL, SECONDS)
-    wait_for("both nodes warn again", is_on_standby_everywhere, SECONDS)
-    assert f"requires level {STANDBY_PATHS_LEVEL}" in refusal(*accept)
-    mixed.new.run(*raise_level)
-    mixed.new.run(*accept)
-    for node in (mixed.old, mixed.new):
-        wait_for(f"{node.name} is healthy", lambda node=node: node.get("/v1/status")["cluster_state"] == "healthy", SECONDS)
-        assert problems(node) == []
+        if way_out == "upgrade":
+            restart(cluster, too_old)
+        else:
+            too_old.stop()
+            new.run("node", "retire", "n2")
+        wait_for("the problem has ended", lambda: not problems(new), SECONDS)
+        new.run(*rename)
+        wait_for("the map is renamed", lambda: map_names(new) == ["renamed"], SECONDS)

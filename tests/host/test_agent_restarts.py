@@ -11,9 +11,8 @@ from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import STEPS
 from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.node import each, make_cluster, wait_cells
+from scripts.revisions import PREVIOUS_RELEASE
 
-RELEASED = "9425090d"
-"""The last revision whose unit does not preserve /run/pathmesh."""
 INBOX = "/var/lib/pathmesh/alerts"
 PROGRAM_ADJUSTMENT = "/var/lib/pathmesh/alert-adjustment"
 ALERT_PROGRAM = f"#!/bin/sh\nsleep 1; cat /proc/$$/oom_score_adj > {PROGRAM_ADJUSTMENT}; cat >> {INBOX}\n"
@@ -23,7 +22,7 @@ REMAINING_QUIET_SECONDS = 45
 
 class ReleasedLab(BootingLab):
     def _image(self):
-        return disk.installed_revision(self._release, RELEASED)
+        return disk.installed_revision(self._release, PREVIOUS_RELEASE)
 
 
 def unit_property(host, name):
@@ -82,7 +81,6 @@ def test_restarts_are_quiet_and_a_crash_loop_sends_one_warning_and_one_all_clear
 
         package = disk.build_package(release, lab.share)
         for host in hosts:
-            assert unit_property(host, "RuntimeDirectoryPreserve") == "no"
             host.hang_up()
             host.guest.run(["dpkg", "--force-confold", "--install", f"/lab/{package.name}"], seconds=300)
             host.wait_ready()

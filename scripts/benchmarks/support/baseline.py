@@ -16,9 +16,9 @@ from typing import TypeVar
 from unittest.mock import patch
 
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
-from scripts.revisions import extract_revision
+from scripts.revisions import PREVIOUS_RELEASE, extract_revision
 
-DEFAULT_REVISION = "9425090d"
+DEFAULT_REVISION = PREVIOUS_RELEASE
 NO_REGRESSION = Target(Statistic.BASELINE, 1.15)
 """The target that guards a time against a regression. Smaller differences can be noise."""
 

@@ -1,22 +1,17 @@
-"""Drills that kill the command, the canary or a held node during a trial, and a trial in a cluster with an older agent."""
+"""Drills that kill the command, the canary or a held node during a trial."""
 
-import os
 import signal
 import subprocess
 from collections.abc import Sequence
 from itertools import product
-from unittest.mock import patch
 
 from scripts.cluster.nodes import PATHMESH, Node, together
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
 from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS
 from scripts.drills.drill import drill
-from scripts.drills.faults.health_format import OLD_REVISION
 from scripts.drills.harness import DrillHarness
-from scripts.drills.machine import Requirement
-from scripts.drills.waits import assert_refused, until
-from scripts.revisions import extract_revision
+from scripts.drills.waits import until
 
 _LINES = {"written": "trial: canary", "soaking": "is in effect", "passed": "continued trial"}
 """The output by which the command shows that it has reached a step."""
@@ -110,19 +105,3 @@ def trial_killed(rig: DrillHarness) -> str:
 @drill(46, "a trial can be continued or aborted after kill -9 at each of its steps", long=True)
 def trial_every_step(rig: DrillHarness) -> str:
     return _kill_in_trials(rig, [case for role in _STEPS for case in _cases(role)])
-
-
-@drill(47, f"a cluster with an agent of {OLD_REVISION} refuses a trial", need=Requirement.HISTORY, long=True)
-def trial_old_agent(rig: DrillHarness) -> str:
-    extract_revision(OLD_REVISION, rig.directory / "old")
-    new, old = rig.prepare(2)
-    with patch.dict(os.environ, PYTHONPATH=str(rig.directory / "old")):
-        rig.create_cluster("editor")
-    new.stop(seconds=DRILL_WAIT_SECONDS)
-    rig.recover(new)
-    together(new, old)
-    change = ("defaults", "set", "no-path-retry=77", "--canary", new.name)
-    assert_refused(new, *change, naming=f"not supported by {old.name}")
-    assert_refused(old, *change, naming="too old for this command")
-    assert not any(node.get("/v1/config/defaults")["options"] for node in (new, old)), "the change was written"
-    return "both agents refused it, and the new one named the old one"

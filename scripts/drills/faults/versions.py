@@ -1,4 +1,4 @@
-"""A rolling upgrade drill from the released version to this one."""
+"""A drill that opens the state of the first release with this version."""
 
 import re
 import subprocess
@@ -6,11 +6,13 @@ import sys
 from pathlib import Path
 
 from scripts.cluster.nodes import Node
+from scripts.cluster.sample import LUN_A
+from scripts.cluster.upgrades import HostsSnapshot
 from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS
 from scripts.drills.drill import drill
 from scripts.drills.harness import DrillHarness
 from scripts.drills.machine import RELEASED, Requirement, Unavailable
-from scripts.drills.waits import assert_refused, until
+from scripts.drills.waits import command, until, wait_for_maps
 from scripts.revisions import extract_revision
 
 OLD_DEPENDENCY = "sse-starlette==3.0.2"
@@ -45,38 +47,40 @@ def _old_settings(node: Node) -> None:
 
 @drill(
     41,
-    f"a cluster of {RELEASED} is upgraded node by node, then raised to level 3",
+    f"a cluster of {RELEASED} keeps its state, its level and its hosts' files through an upgrade",
     need=Requirement.HISTORY,
     how="the old code runs on today's libraries",
     long=True,
 )
 def upgrade(rig: DrillHarness) -> str:
     old = _install_released(rig.directory / "released")
-    n1, n2, n3 = nodes = rig.prepare(3)
+    nodes = rig.prepare(3)
     for node in nodes:
         _old_settings(node)
+        node.start_host()
     rig.create_cluster("admin", "editor", prefix=old)
-    initial_level = n1.get("/v1/cluster/level")["level"]
-    assert initial_level < 3, "this is not the released version"
+    first = nodes[0]
+    command(first, "lun", "add", LUN_A, "--alias", "data", prefix=old)
+    command(first, "defaults", "set", "no-path-retry=12", prefix=old)
+    command(first, "config", "rollout", "--wait", "60", prefix=old)
+    level = first.get("/v1/cluster/level")["level"]
+    assert level < 3, "this is not the first release"
+    hosts = HostsSnapshot(nodes)
 
-    def restart(node: Node, prefix: tuple[str, ...] = ()) -> None:
+    for node in nodes:
         node.stop(seconds=DRILL_WAIT_SECONDS)
         node.prepare()
-        if prefix:
-            _old_settings(node)
-        with rig.timed_recovery():
-            node.start_agent(prefix=prefix)
-            for writer in nodes:
-                rig.wait_writable(writer)
+    with rig.timed_recovery():
+        for node in nodes:
+            node.start_agent(wait=False)
+    for node in nodes:
+        wait_for_maps(node, "data")
+    assert [node.get("/v1/cluster/level")["level"] for node in nodes] == [level] * 3
+    hosts.assert_unchanged()
 
-    restart(n1)
-    restart(n2)
-    restart(n2, old)
-    restart(n2)
-    assert_refused(n1, "cluster", "level", "--raise", "3", naming="n3")
-    restart(n3)
-    until("all speak level 3", lambda: all((member["level"] or 0) >= 3 for member in n1.get("/v1/cluster/level")["members"]))
-    n1.run("cluster", "level", "--raise", "3")
+    for node in nodes:
+        rig.wait_writable(node)
+    until("all support level 3", lambda: first.get("/v1/cluster/level")["highest"] >= 3)
+    first.run("cluster", "level", "--raise", "3")
     until("all are at level 3", lambda: all(node.get("/v1/cluster/level")["level"] == 3 for node in nodes))
-    restart(n3)
-    return f"all wrote at each step, also after one downgrade; level {initial_level} to 3 only after all were upgraded"
+    return f"no host changed at level {level}; all nodes wrote, and the level could be raised"

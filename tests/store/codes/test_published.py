@@ -7,7 +7,7 @@ import pytest
 
 from apply.reconcile.maps import sizes
 from apply.tasks.retire.refusals import with_dead_hint
-from scripts.revisions import CHECKOUT
+from scripts.revisions import CHECKOUT, PREVIOUS_RELEASE
 from store.codes.advice import Advice, Role, Step, as_advice
 from store.codes.finding import finding
 from store.codes.host import WAITING_IO
@@ -15,21 +15,19 @@ from store.codes.published import advice_from_text, step_with_commands
 from store.codes.retire import RETIRE_HAS_VOLUMES
 from store.codes.table import CONDITIONS, advice_for, hint_for
 
-RELEASE = "70db8ba6"
-
 
 def released_file(path):
-    shown = subprocess.run(["git", "show", f"{RELEASE}:{path}"], cwd=CHECKOUT, capture_output=True, text=True, check=False)
+    shown = subprocess.run(["git", "show", f"{PREVIOUS_RELEASE}:{path}"], cwd=CHECKOUT, capture_output=True, text=True, check=False)
     if shown.returncode:
-        pytest.skip(f"the revision {RELEASE} is not in the git history: fetch it first")
+        pytest.skip(f"the revision {PREVIOUS_RELEASE} is not in the git history: fetch it first")
     return shown.stdout
 
 
 @pytest.fixture(scope="module")
 def released():
-    """The module with which that release reads hints. It needs nothing else of the release."""
+    """The module with which that release reads hints. It imports the others from this version."""
     module = ModuleType("released_hints")
-    exec(released_file("store/codes/hints.py"), module.__dict__)
+    exec(released_file("store/codes/published.py"), module.__dict__)
     return module
 
 
@@ -50,14 +48,8 @@ def decisions(advice):
     )
 
 
-def released_decisions(hints, text):
-    return (
-        text,
-        hints.first_step(text),
-        hints.needs_problem_id(text),
-        hints.with_problem_ids(text, ["a1"]),
-        hints.with_problem_ids(text, []),
-    )
+def released_decisions(published, text):
+    return decisions(published.advice_from_text("of-another-version", text))
 
 
 def test_the_roles_survive_the_way_through_text():
