@@ -1,1 +1,1 @@
-"""Generators of golden files: data in this version's formats, kept permanently so that later versions can prove they still read it."""
+"""The generators and the expected values of golden files, which are kept permanently so that later versions prove they read them."""

@@ -7,7 +7,6 @@ import msgspec
 from agent.features.alerts.delivery_state import DeliveryReport, SentAlert
 from agent.features.alerts.down_ports import down_ports
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
-from agent.features.alerts.subject import subject_mark
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
 
@@ -26,9 +25,3 @@ def alert_port_files() -> Iterator[tuple[str, bytes]]:
     problems = [AlertProblem(finding(PATH_FAILED, about=Subject.LUN, ids=["3600a"], nodes=["n2"]), paths)]
     marks = ProblemTracker(0).update(problems, {}, 0, healthy=False).hashes
     yield "record.json", msgspec.json.encode(SentAlert(7, "n1", 1_700_000_000, marks, down_ports(problems)))
-
-
-def alert_subject_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the record of an alert with the mark of its subject."""
-    mark = subject_mark("[pathmesh demo] all problems resolved (update 2)")
-    yield "record.json", msgspec.json.encode(SentAlert(7, "n1", 1_700_000_000, subject=mark))

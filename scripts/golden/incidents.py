@@ -1,13 +1,10 @@
 """Sample incidents, and the golden archive with a finished incident, an open one and an unobserved period."""
 
 import secrets
-import tempfile
-from collections.abc import Iterator, Mapping
-from pathlib import Path
+from collections.abc import Mapping
 
 import msgspec
 
-from agent.features.incidents.archive import FILE_NAME, Archive
 from agent.features.incidents.model import ACCESS, Anchor, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
 from agent.features.incidents.spans import Span
 from store.codes.maps import COMMON_CAUSE
@@ -68,24 +65,3 @@ def golden_mount_records() -> tuple[TrackerState, Incident, Gap]:
     finished.parts.add("controller#0123456789abcdef")
     state.episodes[0].incident.lacks_diagnosis = True
     return state, finished, gap
-
-
-def incident_mount_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and content of the file with mount points."""
-    yield FILE_NAME, _archive(*golden_mount_records())
-
-
-def incident_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and content of the file."""
-    yield FILE_NAME, _archive(*golden_records())
-
-
-def incident_span_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and content of the file with spans."""
-    yield FILE_NAME, _archive(*golden_span_records())
-
-
-def _archive(state: TrackerState, incident: Incident, gap: Gap) -> bytes:
-    with tempfile.TemporaryDirectory() as directory:
-        Archive(Path(directory)).save(msgspec.json.encode(state), [incident], [gap])
-        return Path(directory, FILE_NAME).read_bytes()

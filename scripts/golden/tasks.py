@@ -1,14 +1,7 @@
 """The entries of tasks, and the cells with a node's progress and with its inspections."""
 
-import json
-from collections.abc import Iterator
-
-import msgspec
-
 from apply.cells.storage import VolumeList
 from apply.cells.tasks import (
-    INSPECTIONS_CELL,
-    TASK_PROGRESS,
     Activation,
     DiskUsers,
     FoundLun,
@@ -16,13 +9,9 @@ from apply.cells.tasks import (
     InspectionRequest,
     Inspections,
     LunInspection,
-    StepState,
     TaskProgress,
 )
-from apply.tasks.entry import TaskEntry, cancellation_changes, creation_changes, task_key
 from apply.tasks.task import Operation, Task
-from store.health.cells import Cell
-from store.replica.clocks import Dot
 
 _WWID, _OTHER, _NODES = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6", ("n1", "n2")
 TASKS = (
@@ -72,22 +61,3 @@ _DISK_USERS = DiskUsers(
     known=True, unknown=["/proc cannot be read"], guests=["vm-01 is open by kvm (guest 101)"], others=["vm-01 backs loop0"]
 )
 USER_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(disk_users=_DISK_USERS))])
-
-
-def activation_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the cell with an inspection that predicts an activation."""
-    yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), ACTIVATION_INSPECTIONS.to_plain()))
-
-
-def task_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    *active, last = TASKS
-    entry = TaskEntry(id=last.id, key=task_key(last), task=last, dot=Dot(b"", 1), author="n2", wall=1.7e9, reason="unmapped by mistake")
-    changes = {key: value for task in active for key, value in creation_changes(task).items()}
-    yield "entries.json", json.dumps({**changes, **cancellation_changes(entry)}).encode()
-    yield "progress.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.MANUAL.value, (), PROGRESS.to_plain()))
-    yield "history.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.DONE.value, (), HISTORY.to_plain()))
-    yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), INSPECTIONS.to_plain()))
-    yield "resize-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), RESIZE_INSPECTIONS.to_plain()))
-    yield "content-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), CONTENT_INSPECTIONS.to_plain()))
-    yield "user-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), USER_INSPECTIONS.to_plain()))

@@ -81,7 +81,7 @@ def test_differences_are_found() -> None:
 
 def test_no_golden_file_was_changed_and_none_is_without_a_hash() -> None:
     sums = dict(reversed(line.split("  ")) for line in (DIRECTORY / SUMS).read_text().splitlines())
-    assert sums.keys() == {str(path.relative_to(DIRECTORY)) for path in DIRECTORY.glob("*/*")}, "run python -m scripts.golden frames"
+    assert sums.keys() == {str(path.relative_to(DIRECTORY)) for path in DIRECTORY.glob("*/*")}, "run python -m scripts.golden sums"
     changed = [name for name, kept in sums.items() if hashlib.sha256((DIRECTORY / name).read_bytes()).hexdigest() != kept]
     assert changed == [], "golden files must not change: add new files instead"
 

@@ -1,10 +1,5 @@
 """The records of what a node had before a boot, and the cell with what has not returned as it was."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import HAS_COPY, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.volumes.boot.boot_mounts import BootMount
 from apply.volumes.boot.origins import Origin
@@ -25,16 +20,3 @@ ORIGINS = [Origin(_CONTENT, (_LUN,), _NEXT_BOOT, "/srv", (_COPY,)), Origin("LVM2
 MOUNTS = [BootMount("/data", (_COPY,), _BOOT), BootMount("/srv", (_LUN,), _BOOT, True, _NEXT_BOOT)]
 OUTAGE_MOUNTS = [BootMount("/data", (_COPY,), _BOOT, disks=(40123, 40377)), BootMount("/srv", (_LUN,), f"{_BOOT}@8600", True, _BOOT)]
 TARGETS = {"san": ("iqn.2001-05.com.example:a", _BOOT)}
-
-
-def after_boot_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "needed-luns.cell", msgspec.msgpack.encode(facts_cell(FACTS.SUBJECT, FACTS))
-    yield "origins.record", msgspec.json.encode(ORIGINS)
-    yield "mounts.record", msgspec.json.encode(MOUNTS)
-    yield "targets.record", msgspec.json.encode(TARGETS)
-
-
-def outage_mount_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the record of a mount with its disks, and of one that an outage has ended."""
-    yield "mounts.record", msgspec.json.encode(OUTAGE_MOUNTS)

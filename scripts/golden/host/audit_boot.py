@@ -1,9 +1,5 @@
 """The cells in which a node reports whether its storage returns after a reboot."""
 
-from collections.abc import Iterator
-
-import msgspec
-
 from apply.cells.audit.boot import (
     NOT_ALLOWED,
     PROXMOX,
@@ -20,7 +16,7 @@ from apply.cells.audit.boot import (
     Start,
 )
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
-from apply.cells.audit.facts import Facts, facts_cell
+from apply.cells.audit.facts import Facts
 from apply.cells.audit.iscsid import IscsidFacts
 
 BOOT_FACTS = (
@@ -63,9 +59,3 @@ BOOT_SAMPLES: dict[str, Facts] = {
     "examined-groups": SharedGroupFacts(examined=2),
     "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }
-
-
-def boot_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    for name, facts in BOOT_SAMPLES.items():
-        yield f"{name}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))

@@ -1,10 +1,5 @@
 """The golden files of the facts about failover that a node reports for the audit."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.failover import ArraySettings, FailoverFacts, FailoverGroup, PathTimeouts, Setting
 from apply.cells.audit.peers import MapSettings, PeerFacts
 
@@ -24,9 +19,3 @@ FAILOVER_SAMPLES = {
     "removed-disks": FailoverFacts(on_removed_disks="vg-data, vg-logs"),
     "peers": PeerFacts([MapSettings("DellEMC", "ME5", {"no_path_retry": "18"}, unset=["dev_loss_tmo"])], ["mpath", "san"]),
 }
-
-
-def failover_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    for name, facts in FAILOVER_SAMPLES.items():
-        yield f"{name}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))

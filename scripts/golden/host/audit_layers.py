@@ -1,12 +1,7 @@
 """The cell with a node's layers, and the faults of records, the greedy claims and the exclusive mounts in the other cells about a boot."""
 
-from collections.abc import Iterator
-
-import msgspec
-
 from apply.cells.audit.boot import BootFacts, Login, Logins
 from apply.cells.audit.boot_disks import DiskClaimFacts
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.layers import LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.mounts import ExclusiveMount, MountEntry, MountFacts
 
@@ -31,9 +26,3 @@ FACTS = (
         [MountEntry(target="/srv", has_copy=True)], exclusive=[ExclusiveMount("1111", [_LUN], "/srv", at_boot=True, read_only=True)]
     ),
 )
-
-
-def layer_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    for facts in FACTS:
-        yield f"{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))

@@ -1,11 +1,6 @@
 """The cells with a node's mounts, volume groups and needed LUNs, and the record of those LUNs."""
 
-from collections.abc import Iterator
-
-import msgspec
-
 from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import (
     EARLY_SWAP,
     KERNEL_NAME,
@@ -53,10 +48,3 @@ NEEDS = [
     Need(_OTHER, NeedKind.ENTRY, "/old", _BOOT, "/dev/disk/by-label/old", had_map=True, reported=True),
     Need(_OTHER, NeedKind.GUEST, "VM 150", _BOOT, "/dev/mapper/old"),
 ]
-
-
-def mount_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    for facts in FACTS:
-        yield f"{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))
-    yield "needs.record", msgspec.json.encode(NEEDS)

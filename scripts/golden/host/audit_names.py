@@ -1,10 +1,5 @@
 """The cell with the names in /dev/mapper that a node's guests and files use."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 
 NAME_FACTS = NameFacts(
@@ -14,8 +9,3 @@ NAME_FACTS = NameFacts(
     ],
     "/etc/crypttab (Permission denied) cannot be read",
 )
-
-
-def name_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "names.cell", msgspec.msgpack.encode(facts_cell(NAME_FACTS.SUBJECT, NAME_FACTS))

@@ -1,10 +1,5 @@
 """The cell with the results of a node's MTU probes and its growing error counters."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.paths import FAILED, PASSED, STANDARD, CounterGrowth, PathFacts, ProbedLink
 from apply.health.links.counters import THRESHOLDS
 
@@ -16,8 +11,3 @@ PATH_FACTS = PathFacts(
     growing=[CounterGrowth(kind, "eth1", serious=True) for kind in THRESHOLDS],
     unchecked_counters=["the kernel lacks counters for eth2"],
 )
-
-
-def path_fact_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "paths.cell", msgspec.msgpack.encode(facts_cell(PATH_FACTS.SUBJECT, PATH_FACTS))

@@ -1,14 +1,8 @@
 """The cell and the record of the file systems that a node has mounted now."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from agent.features.audit.acceptances.remainders import acceptance_key, remainder_acceptance
 from agent.features.audit.model.mount_remainders import Remainder
 from apply.cells.audit.autostart_guests import AutostartFacts, AutostartGuest
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts, RivalMount
-from apply.cells.audit.facts import facts_cell
 
 _RIVAL = RivalMount("n2", "b1b1b1b1b1b1", "/mnt", read_only=True, has_confirmed=True)
 CURRENT_MOUNTS = CurrentMountFacts(
@@ -36,28 +30,3 @@ SNAPSHOTS = CurrentMountFacts(
     mounts=[], ended=[], snapshots=[CurrentMount([("36002", "LVM-ab-cow")], "san/before", token="a5a5a5a5a5a5")], omitted_snapshots=1
 )
 AUTOSTART = AutostartFacts([AutostartGuest("shop", _UUID, [("36001", "")], lacks_device=True)], "a file cannot be read")
-
-
-def current_mount_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(CURRENT_MOUNTS.SUBJECT, CURRENT_MOUNTS))
-    yield "mounts.json", msgspec.json.encode(CURRENT_MOUNTS)
-
-
-def kernel_mount_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the files with a hidden mount, a remainder, its acceptance and a thin pool."""
-    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(KERNEL_MOUNTS.SUBJECT, KERNEL_MOUNTS))
-    yield "mounts.json", msgspec.json.encode(KERNEL_MOUNTS)
-    yield "accepted.json", msgspec.json.encode({acceptance_key(*REMAINDER): remainder_acceptance(REMAINDER, "until tonight")})
-
-
-def guest_state_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the files with a paused guest that also runs on another node, and with a guest that starts at boot."""
-    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(GUEST_STATES.SUBJECT, GUEST_STATES))
-    yield "mounts.json", msgspec.json.encode(GUEST_STATES)
-    yield "autostart.cell", msgspec.msgpack.encode(facts_cell(AUTOSTART.SUBJECT, AUTOSTART))
-
-
-def lvm_snapshot_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the cell with a copy-on-write snapshot."""
-    yield "mounts.cell", msgspec.msgpack.encode(facts_cell(SNAPSHOTS.SUBJECT, SNAPSHOTS))

@@ -1,11 +1,6 @@
 """The kept names and local values in an apply's record and cell, and the cell with the obstacles to renames."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.apply_outcome import ApplyOutcome, ApplyState, apply_cell
-from apply.cells.audit.facts import facts_cell
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.cells.local_values import LocalValue
 from apply.cells.map_names import FilteredDevice, KeptName, LvmFilters, MapNameFacts
 
@@ -27,22 +22,3 @@ FILTERED_NAMES = MapNameFacts(
     filtered={"36001": [FilteredDevice("old-part1", 1, "volume", {"filter": "r"}, ["/dev/mapper/"])]},
 )
 GENERATED_NAMES = MapNameFacts(generated={"36001": "/etc/multipath.conf, line 5", "36002": ""})
-
-
-def kept_name_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "outcome.record", msgspec.msgpack.encode(OUTCOME, order="deterministic")
-    yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME, 0.0))
-    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(MAP_NAMES.SUBJECT, MAP_NAMES))
-
-
-def name_filter_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file with a step, LVM's filters or cluster tools."""
-    yield "outcome.record", msgspec.msgpack.encode(OUTCOME_WITH_STEP, order="deterministic")
-    yield "apply.cell", msgspec.msgpack.encode(apply_cell(OUTCOME_WITH_STEP, 0.0))
-    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(FILTERED_NAMES.SUBJECT, FILTERED_NAMES))
-
-
-def generated_name_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of the cell with the LUNs whose names multipathd generates."""
-    yield "map-names.cell", msgspec.msgpack.encode(facts_cell(GENERATED_NAMES.SUBJECT, GENERATED_NAMES))

@@ -1,15 +1,10 @@
 """The records and the cell with what a node remembers about earlier reports."""
 
-from collections.abc import Iterator
-
-import msgspec
-
 from agent.host.remembered.absent_luns import KnownLuns
 from agent.host.remembered.keeper import SavedDisks
 from apply.cells.guests import Guest, Guests
-from apply.cells.remembered import REMEMBERED_CELL, Remembered, StrandedDisk
+from apply.cells.remembered import Remembered, StrandedDisk
 from store.codes.maps import ALL_PATHS_FAILED, DIRECT_PATH_DOWN
-from store.health.cells import Cell
 
 _GUESTS = Guests((Guest("vm", 102, "db1"),), omitted=1, complete=True)
 DISKS = SavedDisks(
@@ -22,10 +17,3 @@ DISKS = SavedDisks(
 )
 LUNS = KnownLuns(("3600a", "3600b"), {"3600c": ""})
 REMEMBERED = Remembered(DISKS.disks, tuple(LUNS.absent))
-
-
-def remembered_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the records and the cell of a node with dead disks and an absent LUN."""
-    yield "stranded.json", msgspec.json.encode(DISKS)
-    yield "luns.json", msgspec.json.encode(LUNS)
-    yield "remembered.cell", msgspec.msgpack.encode(Cell(*REMEMBERED_CELL, "healthy", (), REMEMBERED.to_plain()))

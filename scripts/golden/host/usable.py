@@ -1,10 +1,5 @@
 """The cell and the record of a node's failing I/O and failed file systems."""
 
-from collections.abc import Iterator
-
-import msgspec
-
-from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.usable import OTHER_DISK, READS, UNKNOWN_CAUSE, UNMAPPED, WRITES, FailedFileSystem, UsableFacts
 from apply.volumes.usable.file_systems import MountRecord
 from apply.volumes.usable.memory import Memory
@@ -23,19 +18,3 @@ USABLE_MEMORY = Memory(
     {"36001": WRITES},
     {"dm-0": MountRecord(100, 2, "failed"), "dm-1": MountRecord(200, 0, "sound"), "dm-2": MountRecord(300, 1, "undated")},
 )
-
-
-def usable_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each file."""
-    yield "usable.cell", msgspec.msgpack.encode(facts_cell(USABLE_FACTS.SUBJECT, USABLE_FACTS))
-    yield "memory.json", msgspec.json.encode(USABLE_MEMORY)
-
-
-def io_cause_files() -> Iterator[tuple[str, bytes]]:
-    """Yield a cell with the causes of failing I/O."""
-    yield "usable.cell", msgspec.msgpack.encode(facts_cell(UsableFacts.SUBJECT, CAUSE_FACTS))
-
-
-def idle_files() -> Iterator[tuple[str, bytes]]:
-    """Yield the cell of a canary."""
-    yield "usable.cell", msgspec.msgpack.encode(facts_cell(UsableFacts.SUBJECT, UsableFacts(idle_luns=["36001"])))
