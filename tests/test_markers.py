@@ -4,6 +4,7 @@ import pytest
 
 from apply.cells.audit.boot import BootFacts, BootLunFacts, SharedGroupFacts
 from apply.cells.audit.mounts import MountFacts
+from apply.cells.map_names import MapNameFacts
 from apply.multipathd.facts import DaemonFacts, facts_cell
 from tests.agent.features.audit.boot_host import BootHost
 from tests.gossip.parts import Parts
@@ -19,6 +20,7 @@ async def test_the_facts_of_a_boot_have_their_markers(tmp_path):
 
 def test_empty_facts_differ_from_unreported_ones():
     assert "exclusive" in MountFacts(exclusive=()).to_plain()
+    assert "cluster_tools" in MapNameFacts(cluster_tools={}).to_plain()
     assert "examined" in SharedGroupFacts(examined=0).to_plain()
 
 

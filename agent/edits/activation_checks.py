@@ -151,7 +151,7 @@ def login_warnings(before: Document, changes: Changes, cells: ReportedCells) -> 
 
 
 def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspection) -> Obstacle | None:
-    """Return the obstacle on a node without a prediction, unless its inspection rules the activation out. Series 0.1 does not wait."""
+    """Return the obstacle on a node without a prediction, unless its inspection rules the activation out. Such a node does not wait."""
     groups = answer.autoactivated_groups
     if answer.map_name and groups is not None:
         held = [volume for volume in held if volume.group in groups]

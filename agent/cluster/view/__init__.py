@@ -16,5 +16,5 @@ result once for all LUNs that share it. Tests compare the shared results with th
 | the JSON of a cell | distinct cell in a response | `agent/cluster/view/matrix/shared_json.py` |
 
 `GET /v1/status/grouped` keeps this sharing in the response: it lists each distinct cell once, and gives each LUN the number of its group.
-`pathmesh status` uses it, except for `--json` and with an older agent.
+`pathmesh status` uses it, except for `--json`.
 """

@@ -71,7 +71,7 @@ def test_a_rollout_does_not_wait(node: Any) -> None:
     assert rollout["done"] and [(entry["state"], entry["code"]) for entry in rollout["nodes"]] == [("not-applicable", "monitor-mode")]
 
 
-def test_older_nodes_see_a_healthy_cell_whose_clock_covers_every_change(node: Any) -> None:
+def test_peers_see_a_healthy_cell_whose_clock_covers_every_change(node: Any) -> None:
     def reported() -> bool:
         cell = node.node.view.cell("n1", MULTIPATH_APPLY, "config")
         clock = {actor.hex(): counter for actor, counter in node.node.view.config.clock.items()}

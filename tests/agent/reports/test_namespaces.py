@@ -233,7 +233,7 @@ def test_a_maintenance_says_when_paths_are_given_up_and_silences_the_storages():
         assert night.cluster.run("check", check=False).returncode == 0
 
 
-def test_the_guests_of_an_older_agent_are_unknown():
+def test_unreported_guests_are_unknown():
     with patch.object(cell_annotator, "with_namespace_users", lambda cell, *_, **__: cell), running() as night:
         night.fail("n2-hba0", seconds=60)
         [problem] = problems(night)

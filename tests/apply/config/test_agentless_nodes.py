@@ -44,7 +44,7 @@ def test_only_the_reported_name_identifies_a_node(second, certain, unknown):
     assert summary(find(n1=on("pve1"), **second)) == (certain, unknown)
 
 
-def test_an_older_agent_accounts_only_for_the_node_of_its_name():
+def test_an_unnamed_agent_accounts_only_for_the_node_of_its_name():
     assert summary(find(n1=on("pve1", nodes=["pve1", "pve2", "pve9"]), PVE2=OLDER)) == (["pve9"], 1)
 
 

@@ -111,13 +111,6 @@ def test_a_lun_that_grew_while_its_map_had_no_path_is_not_sent_to_a_resize():
         assert f"-d /dev/sdb | grep -x {W} && multipath {W}`" in by_code[code] and "lun resize" not in by_code[code]
 
 
-def test_an_older_node_gets_the_hint_for_both_sizes():
-    found = only(one_left_out(), baselines=LEARNED)
-    del found.detail["left_out_obstacle"]
-    hint = hints(found)["path-left-out"]
-    assert hint.startswith("If the device is larger") and f"grep -x {W} && multipathd add path sdb` on n1" in hint
-
-
 CLAIMED = {"DM_MULTIPATH_DEVICE_PATH": "1", "ID_SCSI_SERIAL": "a"}
 LEARNING = model(learn_window_seconds=600)
 SDC = "fc:0xc>0xcccc"

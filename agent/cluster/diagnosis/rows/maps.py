@@ -352,7 +352,7 @@ def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
 
 
 def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
-    """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
+    """Return the nodes that need the LUN and cannot write to it, if another node can."""
     read_only = write_protected({node: detail.read_only for node, detail in details.items()})
     return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
 

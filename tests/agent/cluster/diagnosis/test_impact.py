@@ -27,7 +27,7 @@ def text(*rows: Any, storages: tuple[str, ...] = ()) -> str:
     return describe_impact(impact_json(rows, StoragesOn(lambda _wwid, _node: storages)))
 
 
-def test_only_affected_nodes_are_named_and_an_older_node_is_unknown(diagnose_row: Any) -> None:
+def test_only_affected_nodes_are_named_and_unreported_guests_are_unknown(diagnose_row: Any) -> None:
     row = diagnose_row({"pve1": lun(running(DB1), "healthy"), "pve2": lun(running(DB1, CT220)), "pve3": lun(None)})
     assert text(row, storages=("vmdata",)) == "affects VM 104 (db1) and CT 220 on pve2; storage vmdata; guests unknown on pve3"
 

@@ -95,7 +95,7 @@ def test_a_host_with_any_san_lun_is_told_nothing(tree, report, has_lun):
     assert gaps(tree, report) == ([] if has_lun else [(INITIATOR, "lun")])
 
 
-def test_an_older_node_is_told_nothing():
+def test_a_node_that_reports_no_ports_is_told_nothing():
     assert not gaps_without_luns(evidence_of(n1=[ConnectionFacts(iscsi_names=[INITIATOR])]).cells, "n1")
 
 

@@ -106,7 +106,7 @@ def test_a_delayed_report_of_a_correction_leaves_the_offset_unknown(error: int) 
 
 
 @both_directions
-def test_the_correction_of_an_older_agent_is_noticed_after_a_few_updates(error: int) -> None:
+def test_an_unreported_correction_is_noticed_after_a_few_updates(error: int) -> None:
     pair = Pair()
     pair.report(error, error, error)
     pair.report(*[0] * MAX_SKEW_SAMPLES)

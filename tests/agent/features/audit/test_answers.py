@@ -87,7 +87,7 @@ def test_a_node_whose_facts_are_late_gets_no_yes():
     assert answers(report_of(skipped={"n1": "late"})) == "cannot-tell cannot-tell"
 
 
-def test_a_node_of_an_older_version_gets_no_yes():
+def test_a_node_without_facts_gets_no_yes():
     assert answers(report_of(*BY_CODE.values())) == "cannot-tell cannot-tell"
 
 

@@ -49,7 +49,7 @@ async def test_a_cluster_file_system_is_for_several_nodes(tmp_path):
 
 
 @pytest.mark.parametrize(("cells", "expected"), [([WORKING], "NotChecked"), ([], "passed")])
-async def test_an_older_node_with_the_lun_may_mount_it(tmp_path, cells, expected):
+async def test_a_node_that_reports_no_mounts_may_mount_its_lun(tmp_path, cells, expected):
     evidence = evidence_of(n1=[await facts_of(tmp_path, "_netdev")], n2=[MountFacts(), *cells])
     assert verdict([result for result in CHECK.run(evidence) if result.node == "n1"]) == expected
 

@@ -2,12 +2,9 @@
 
 import json
 from pathlib import Path
-from unittest.mock import patch
 
-import msgspec
 import pytest
 
-from agent.features.audit.facts.current_mounts import CurrentMountReader
 from tests.agent.cluster.san.setups.nodes import VirtualNodes
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.kvm_nodes import DISKS, describe, root_of, write
@@ -168,18 +165,3 @@ def test_after_a_migration_the_audit_refuses_the_reboot_of_the_source_until_an_a
     assert (answer, warning["evidence"]) == ("no", "the boot starts VM shop, which runs on n2")
     n1.run("accept", warning["id"], "--reason", "sanlock")
     assert audit()[1][0]["accepted"]
-
-
-def test_the_guest_of_an_older_agent_is_unknown_and_no_error(cluster):
-    _, n2 = cluster.nodes
-    facts_of = CurrentMountReader._facts
-
-    def older_facts(reader):
-        facts = facts_of(reader)
-        return msgspec.structs.replace(facts, guests=msgspec.UNSET) if reader._host.node == "n2" else facts
-
-    with patch.object(CurrentMountReader, "_facts", older_facts):
-        describe(n2, "paused/ioerror")
-        cluster.wait(60)
-        assert not problems(cluster)
-        assert guest_states(cluster)["shop", "n2"] == "unknown"

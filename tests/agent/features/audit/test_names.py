@@ -155,7 +155,7 @@ async def test_too_many_names_leave_room_for_the_warnings(host):
     assert len(msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))) < limit("cell_bytes")
 
 
-def test_an_older_node_is_not_checked():
+def test_a_node_without_facts_is_not_checked():
     outcome = run_check(CHECK, evidence_of(n1=[]), Acceptances({}))
     assert outcome.not_checked and not outcome.warnings
 

@@ -259,7 +259,7 @@ def test_the_golden_facts_are_readable():
     assert evidence_of(n1=[cell]).facts(PeerFacts) == {"n1": MAP_SETTINGS}
 
 
-def test_a_proxmox_node_without_an_agent_is_a_warning_unless_an_older_agent_may_run_on_it():
+def test_a_proxmox_node_without_an_agent_is_a_warning_unless_an_unnamed_agent_may_run_on_it():
     cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/proxmox-1/members.cell").read_bytes(), type=Cell)
     assert evidence_of(n1=[cell]).facts(ProxmoxFacts) == {"n1": MEMBERS}
     for others, warned in (({}, ["pve9"]), ({"n2": []}, [])):

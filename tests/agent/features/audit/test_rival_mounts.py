@@ -240,7 +240,7 @@ def test_an_acceptance_covers_neither_a_later_writer_nor_a_later_mount(proven):
     assert has_mount_ended(GivenCells(proven.reports), key, stored[key])
 
 
-def test_the_report_of_an_older_agent_ends_no_pool(world):
+def test_an_incomplete_report_ends_no_pool(world):
     def lacks_pool():
         return MountReports(Compared.POOLS).read(GivenCells(world.reports))["n1"].lacks("token")
 

@@ -221,7 +221,7 @@ def test_the_page_has_the_same_sentences():
     assert STEPS.keys() >= set(Reason)
 
 
-def test_the_golden_cell_has_a_kind_that_older_nodes_know():
+def test_the_golden_cell_is_readable():
     cell = msgspec.msgpack.decode((Path(__file__).parents[4] / "data/golden/path_reasons-1/reasons.cell").read_bytes(), type=Cell)
     assert cell.key == PATH_REASONS_CELL == (SAN_LINKS, "reasons")
     assert msgspec.json.encode(cell.read(PathReasons).paths[2]) == msgspec.json.encode(REASONS.paths[2])

@@ -52,7 +52,7 @@ def test_a_fabric_may_lead_to_any_array_of_its_medium(other_port, named):
     assert is_named(ask(san, "A", agentless=nodes("pve9", luns=["lun1"]))) is named
 
 
-def test_an_older_agent_can_account_for_one_node_only():
+def test_an_unnamed_agent_can_account_for_one_node_only():
     verdict = ask(scenario(), "C0", agentless=nodes("pve9", agents=("n2",)))
     assert verdict.answer == "yes" and any("pve9" in omission.message for omission in verdict.not_checked)
     assert ask(scenario(), "C0", agentless=nodes("pve8", "pve9", agents=("n2",))).answer == "unknown"

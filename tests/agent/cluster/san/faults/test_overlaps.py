@@ -109,7 +109,7 @@ def test_without_times_a_fabric_needs_evidence_and_a_maintenance_explains_its_li
 
 @pytest.mark.parametrize("older", [("n3",), ("n1", "n2"), NODES])
 @pytest.mark.parametrize("steps", [("C0", "b1"), ("b1", "C0")])
-def test_a_port_beside_a_maintenance_keeps_its_id_while_older_nodes_report_no_times(steps, older) -> None:
+def test_a_port_beside_a_maintenance_keeps_its_id_while_some_nodes_report_no_times(steps, older) -> None:
     world = failed(*steps)
     for node in older:
         world.node(node, link_times=LinkTimes())

@@ -97,7 +97,7 @@ def test_a_disk_without_a_map_is_listed_but_does_not_clear_a_dead_port() -> None
     assert [(cause.id, cause.kind) for cause in causes_of(index)] == [("fc:5001438000000001", "down")]
 
 
-def test_the_report_of_an_older_agent_or_of_none_is_incomplete() -> None:
+def test_a_partial_or_missing_report_is_incomplete() -> None:
     nodes = SanIndex(FakeView().report("n1", FACTS, map_cell("a")).report("n2")).snapshot().nodes
     assert nodes["n1"].gaps == ("does not report all disks that it uses without a map",)
     assert nodes["n2"].gaps == ("has not reported its paths",)
