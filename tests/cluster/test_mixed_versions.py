@@ -99,7 +99,7 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(tmp_
     inbox = AlertInbox(tmp_path)
     san = SimulatedSan(tmp_path, 2, luns=3, guests=True)
     with old_cluster(PREVIOUS_RELEASE, tmp_path, san, inbox.settings(GRACE_SECONDS)) as (cluster, old):
-        n1 = cluster.nodes[0]
+        n1, n2 = cluster.nodes
         add_luns(cluster, san)
         n1.run("defaults", "set", "no-path-retry=queue")  # the end of the queueing would be worth an alert
         wait_for("the hosts queue", lambda: n1.get("/v1/rollout")["done"], 60)
@@ -113,8 +113,12 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(tmp_
         sent = inbox.read()
         audit = stable_audit(n1)
 
-        for node in cluster.nodes:
-            restart(cluster, node)
+        # The guest on n2 has no disk, so n1 would rightly alert without a grace period if it saw n2 offline.
+        n1.stop()
+        n2.stop()
+        n2.start_agent()
+        n1.start_agent()
+        together(n1, n2)
         wait_for("the audit has the same IDs and acceptances", lambda: stable_audit(n1) == audit, 60)
         with old.client():
             assert_commands_work(n1, tmp_path / "old-client.html")
