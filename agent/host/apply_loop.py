@@ -42,6 +42,8 @@ from apply.reconcile.attempt import ApplyPreview, to_finding
 from apply.reconcile.backoff import Backoff
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
+from apply.syntax.effective_value import printed_values
+from apply.syntax.reader import read_conf
 from apply.tasks.task import Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -470,6 +472,7 @@ class ApplyLoop:
             dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
             retired=self._state.tasks.retired | self._state.tasks.retiring,
             contested=contested_wwids(config),
+            contested_defaults=contested_defaults(config),
         )
 
 
@@ -497,6 +500,15 @@ def contested_wwids(config: ConfigView) -> frozenset[str]:
     if DEFAULTS in config.conflicts or OVERRIDES in config.conflicts:
         contested.update(wwid for wwid, lun in config.model.luns.items() if "no_path_retry" not in lun.options)
     return frozenset(contested)
+
+
+def contested_defaults(config: ConfigView) -> tuple[Mapping[str, str], ...]:
+    """Return multipathd's `defaults` for each way to resolve the conflicts in the shared sections, or none without such a conflict."""
+    if DEFAULTS not in config.conflicts and OVERRIDES not in config.conflicts:
+        return ()
+    defaults, overrides = (config.shared_versions[key] or [{}] for key in (DEFAULTS, OVERRIDES))
+    replacing = [printed_values(*read_conf(version.get("text", "")).sections("defaults")) for version in overrides]
+    return tuple({name.replace("-", "_"): text for name, text in version.items()} | values for version in defaults for values in replacing)
 
 
 def _for_admins(outcome: ApplyOutcome, config: ConfigView, owners: FileOwners) -> ApplyOutcome:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
-from agent.cluster.view.queries.unapplied import reported_local_values
+from agent.cluster.view.queries.unapplied import apply_detail, reported_local_values
 from agent.reports.status import node_apply_json
 from agent.responses.status import LunValueJson
 from apply.cells.apply_outcome import ApplyState
@@ -24,8 +24,10 @@ from apply.files.render import DROP_IN_NAMES, Rendered, render_drop_ins
 from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import OptionGroup
 from apply.options.tables import OPTIONS_BY_KEYWORD
+from apply.reconcile.reconciler import MAX_NAME_NOTES
 from apply.reconcile.setting_origins import BUILT_IN, DEFAULT, DETECTED, FALLBACK, UNKNOWN
 from apply.syntax.effective_value import array_settings, printed_values, same_value
+from store.codes.host import QUEUEING_KEPT
 from store.codes.maps import MAP_DIFFERS
 from store.document import DEFAULTS, WWID_PREFIX
 from store.health.cells import AUDIT_FACTS, CellView
@@ -90,7 +92,8 @@ def _values_on(view: ClusterView, node: str, wwid: str, cell: CellView) -> dict[
     disk = split_cell(cell).inventory
     configured = _configured_values(view, node, wwid, disk)
     values = dict(configured)
-    for setting in _audited_settings(view, node, wwid):
+    settings = list(_audited_settings(view, node, wwid))
+    for setting in settings:
         audited = _audited_value(setting)
         if setting.keyword in configured:
             values[setting.keyword] = _checked(configured[setting.keyword], setting)
@@ -98,9 +101,18 @@ def _values_on(view: ClusterView, node: str, wwid: str, cell: CellView) -> dict[
             values[setting.keyword] = audited
     if _contradicts(split_cell(cell).situation.detail, values.get(_ALWAYS_LISTED, _NOT_REPORTED).text):
         values[_ALWAYS_LISTED] = _CONTRADICTED
+    if _keeps_queueing(view, node, wwid, values.get(_ALWAYS_LISTED)):
+        in_effect = next((setting.value for setting in settings if setting.keyword == _ALWAYS_LISTED), None)
+        values[_ALWAYS_LISTED] = _Value(in_effect, "queueing-kept")
     if "alias" in values and values["alias"].text != disk.map_name:
         values["alias"] = _Value(disk.map_name or wwid, "name-kept")
     return values
+
+
+def _keeps_queueing(view: ClusterView, node: str, wwid: str, value: _Value | None) -> bool:
+    """Return whether a conflict holds the map's queueing. If the node's notes were cut, that also explains a `value` that differs."""
+    noted = [note.wwid for note in apply_detail(view, node).notes if note.code == QUEUEING_KEPT]
+    return wwid in noted or (len(noted) >= MAX_NAME_NOTES and value == _CONTRADICTED)
 
 
 def _checked(written: _Value, setting: Setting) -> _Value:

@@ -50,6 +50,7 @@ class DesiredState:
     - `dead`: the retiring LUNs whose queueing must stay off once it is off.
     - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
     - `contested`: the LUNs whose `no_path_retry` an open conflict may decide.
+    - `contested_defaults`: the `defaults` that an open conflict may lead to. Their polling interval concerns every LUN.
     - `deferred_maps`: the configured LUNs that must not enter the allow-list yet, each with the error that says why.
     - `waits`: the configuration may lack what the host has, even after the node has caught up. Renames and shorter queueing then
       need an admin's consent too (`apply.reconcile.waiting`). `may_remove` is False.
@@ -70,6 +71,7 @@ class DesiredState:
     dead: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
     contested: frozenset[str] = frozenset()
+    contested_defaults: tuple[Mapping[str, str], ...] = ()
     deferred_maps: Mapping[str, Finding] = field(default_factory=dict)
     waits: bool = False
 

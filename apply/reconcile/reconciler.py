@@ -487,8 +487,8 @@ class Reconciler:
         attempt.plan = make_plan(attempt.desired, present, await run_in_thread(read_allow_list, self._paths.wwids), attempt.records)
 
     async def _keep_longer_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> None:
-        """Retain `no_path_retry` for the maps in use whose queueing the winner of an open conflict would shorten."""
-        if not attempt.desired.contested or not attempt.plan.has_changes:
+        """Retain the queueing time of the maps in use whose queueing the winner of an open conflict would shorten."""
+        if not (attempt.desired.contested or attempt.desired.contested_defaults) or not attempt.plan.has_changes:
             return
         values = await run_in_thread(queued_io.shortened_by_conflict, attempt, live, self._paths)
         used = await names_in_use({wwid: live.names[wwid] for wwid in values}, self._in_use)

@@ -20,6 +20,7 @@ _SOURCES = {
     "multipathd-default": "default of multipathd",
     "detected": "detected by multipathd",
     "name-kept": "the rename is postponed",
+    "queueing-kept": "kept until the conflict is resolved",
     "no-report": "no current report",
     "behind": "not applied yet",
     "apply-failed": "the apply has failed",

@@ -18,7 +18,7 @@ from apply.config.model_cache import ModelBuilder
 from apply.config.proxmox_luns import RequestedLuns, expected_with_requested, model_with_requested
 from apply.tasks.entry import TaskEntry, read_tasks
 from store.codes.finding import Finding
-from store.document import OVERRIDES, SAN_PREFIX, Document, Options, changed_keys
+from store.document import DEFAULTS, OVERRIDES, SAN_PREFIX, Document, Options, changed_keys
 from store.errors import UsageError
 from store.replica.feature_level import rendering_level
 from store.replica.registers import RegisterMap
@@ -48,6 +48,8 @@ class ConfigView:
         self.members = frozenset(members)
         self.clock = dict(registers.clock)
         self.conflicts = tuple(registers.conflicts)
+        self.shared_versions = {key: [sibling.value or {} for sibling in registers.siblings(key)] for key in (DEFAULTS, OVERRIDES)}
+        """The versions of the two sections that all LUNs share. A section in conflict has several."""
         self.level = registers.level
         """The cluster's feature level."""
         _, self.document, self.order, others = registers.winners()

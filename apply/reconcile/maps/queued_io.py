@@ -5,12 +5,15 @@ any more, all queued I/O fails at that moment. Such a LUN therefore keeps the op
 
 A rollback is no decision of an admin, so it does not shorten the queueing of such a map either. Nor is the winner of a
 conflict, so a map in use keeps its longer queueing until an admin has resolved the conflict, even while all its paths work.
+multipathd queues for `no_path_retry` times the polling interval, which all maps share. With another interval, the map gets the count
+that lasts as long.
 """
 
 import math
 from collections.abc import Mapping
 from dataclasses import replace
 
+from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL
 from apply.files.header import strip_header, with_header
 from apply.files.host_paths import HostPaths
 from apply.files.main_file import MainFile, lun_section_text
@@ -21,8 +24,8 @@ from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.names.prediction import NextMaps
-from apply.syntax.effective_value import array_settings
-from apply.syntax.reader import Statement
+from apply.syntax.effective_value import array_settings, printed_values
+from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
 from store.codes.host import QUEUEING_KEPT, WAITING_IO
 from store.codes.table import hint_for
@@ -72,33 +75,47 @@ def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFil
 
 
 def shortened_by_conflict(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
-    """Return the contested maps that the desired files would let fail sooner, each with its present `no_path_retry`. This call blocks."""
-    rendered = attempt.desired.rendered
+    """Return the maps that a conflict would let fail sooner, each with the `no_path_retry` that keeps its time. This call blocks."""
+    desired = attempt.desired
+    rendered = desired.rendered
     texts = [{name: rendered_text(file) for name, file in files.items()} for files in (attempt.saved, rendered.files)]
     now, later = (NextMaps(live, paths.texts_with(managed), paths) for managed in texts)
     shortened = {}
-    for wwid in sorted(attempt.desired.contested.intersection(live.maps, rendered.main.luns)):
-        value = _retries(now.settings(wwid))
+    of_host = printed_values(*read_confs(paths.foreign_files().values()).sections("defaults"))
+    longest_interval = max((_interval({**of_host, **defaults}) for defaults in desired.contested_defaults), default=0)
+    for wwid in sorted(live.maps.keys() & rendered.main.luns.keys()):
+        before, after = now.settings(wwid), later.settings(wwid)
+        seconds = _count(before) * _interval(before)
+        if wwid not in desired.contested:  # its count is an admin's decision, so only the interval is in doubt
+            seconds = min(seconds, _count(after) * longest_interval) if longest_interval else 0
         # multipathd does not show the built-in value that applies once the array's line has left the overrides.
         had_line = _OPTION in array_settings(attempt.saved_overrides, *live.array_of(wwid))
         has_line = _OPTION in array_settings(rendered.overrides, *live.array_of(wwid))
         is_unknown = had_line and not has_line and _OPTION not in {*rendered.main.luns[wwid], *rendered.main.overrides}
-        if _length(value) > (0 if is_unknown else _length(_retries(later.settings(wwid)))):
-            shortened[wwid] = value
+        if seconds > (0 if is_unknown else _count(after) * _interval(after)):
+            shortened[wwid] = "queue" if seconds == math.inf else str(math.ceil(seconds / _interval(after)))
     return shortened
 
 
 def kept_queueing_note(wwid: str, name: str, value: str, use: str) -> Finding:
-    """Return the note about a map of `shortened_by_conflict` that keeps its value."""
-    message = f"the map {name} keeps no-path-retry {value} until the conflict is resolved, because it is in use: {use}"
+    """Return the note about a map of `shortened_by_conflict` that keeps its time."""
+    message = (
+        f"the map {name} keeps its queueing time with no-path-retry {value} until the conflict is resolved, because it is in use: {use}"
+    )
     return Finding(QUEUEING_KEPT, message, ids=(wwid,))
 
 
-def _retries(settings: Mapping[str, str]) -> str:
-    return settings.get(_OPTION) or ("queue" if "queue_if_no_path" in settings.get("features", "") else "fail")
+def _interval(settings: Mapping[str, str]) -> int:
+    """Return the polling interval in seconds. multipathd limits it to the maximum, and derives it from that if it is not set."""
+    texts = (settings.get(keyword, "") for keyword in ("polling_interval", "max_polling_interval"))
+    usual, longest = (int(text) if text.isdecimal() else 0 for text in texts)
+    if not longest:
+        return usual or DEFAULT_POLLING_INTERVAL
+    return min(usual, longest) or max(longest // 4, 1)
 
 
-def _length(retries: str) -> float:
+def _count(settings: Mapping[str, str]) -> float:
+    retries = settings.get(_OPTION) or ("queue" if "queue_if_no_path" in settings.get("features", "") else "fail")
     if retries == "queue":
         return math.inf
     return int(retries) if retries.isdecimal() else 0

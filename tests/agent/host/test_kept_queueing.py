@@ -23,6 +23,13 @@ hcil = "0:0:0:0"
 """
 
 
+def connect_lun(cluster):
+    for node in cluster.nodes:
+        node.luns.write_text(LUN)
+        node._settings.simulated_root.mkdir(exist_ok=True)
+        (node._settings.simulated_root / STANDALONE_FILE).touch()
+
+
 def nodes_that_keep(node):
     findings = json.loads(node.run("lun", "show", A, "--json", check=False).stdout)["health"]["findings"]
     return [name for finding in findings if finding["code"] == "queueing-kept" for name in finding["nodes"]]
@@ -31,10 +38,7 @@ def nodes_that_keep(node):
 def test_a_conflict_shortens_no_queueing_but_an_admin_still_can():
     with virtual_nodes(2) as cluster:
         n1, n2 = cluster.nodes
-        for node in cluster.nodes:
-            node.luns.write_text(LUN)
-            node._settings.simulated_root.mkdir(exist_ok=True)
-            (node._settings.simulated_root / STANDALONE_FILE).touch()
+        connect_lun(cluster)
 
         def conflict(*section):
             cluster.isolate("n2")
@@ -59,3 +63,27 @@ def test_a_conflict_shortens_no_queueing_but_an_admin_still_can():
             n1.run("resolve", "db", "--value", "-", stdin="alias db\nno-path-retry 5\n")
             cluster.wait(10)
             assert nodes_that_keep(n1) == [] and "no_path_retry 120" not in n2.ask_host("show config").replace('"', "")
+
+
+@pytest.mark.parametrize(("section", "notes"), [(("defaults", "set"), 10), (("lun", "set", "db"), 0)])
+def test_a_shorter_polling_interval_keeps_the_time_and_the_lun_shows_why(section, notes, monkeypatch):
+    for module in ("apply.reconcile.reconciler", "agent.reports.lun_values"):
+        monkeypatch.setattr(f"{module}.MAX_NAME_NOTES", notes)
+    with virtual_nodes(2) as cluster:
+        n1, n2 = cluster.nodes
+        connect_lun(cluster)
+        with cluster.running():
+            n1.run("lun", "add", A, "--alias", "db")
+            n1.run(*section, "no-path-retry=60")
+            cluster.wait(10)
+            cluster.isolate("n2")
+            n2.run("defaults", "set", "polling-interval=10")
+            n1.run("defaults", "set", "polling-interval=2")
+            n1.run("defaults", "set", "no-path-retry=30")
+            cluster.wait(10)
+            cluster.isolate(None)
+            cluster.wait(40)
+            values = json.loads(n1.run("lun", "show", A, "--json", check=False).stdout)["health"]["values"]
+            kept = [(item["option"], item["value"], item["nodes"]) for item in values if item["source"] == "queueing-kept"]
+            assert kept == [("no-path-retry", "300", ["n2"])]
+            assert "changed outside" not in n1.run("lun", "show", A, "-v", check=False).stdout

@@ -22,9 +22,9 @@ async def host(old_host):
         yield old_host
 
 
-def state(own=None, defaults=None, overrides="", *, contested=()):
+def state(own=None, defaults=None, overrides="", *, contested=(), **intervals):
     lun = Lun(A, alias="db", options={"no_path_retry": own} if own else {})
-    model = Model(defaults={"no_path_retry": defaults} if defaults else {}, luns={A: lun}, overrides=overrides, empty=False)
+    model = Model(defaults=intervals | ({"no_path_retry": defaults} if defaults else {}), luns={A: lun}, overrides=overrides, empty=False)
     rendered = render_drop_ins(model, digest="d", tools_version=(0, 9, 4))
     return DesiredState("d", rendered, model.enabled_wwids, may_remove=True, contested=frozenset(contested))
 
@@ -46,6 +46,11 @@ async def apply(host, desired):
         ({"own": "queue"}, {"own": "120"}, "queue"),
         ({"defaults": "120"}, {"defaults": "5"}, "120"),
         ({"overrides": ARRAY}, {}, "120"),
+        ({"defaults": "60", "polling_interval": "10"}, {"defaults": "30", "polling_interval": "2"}, "300"),
+        ({"defaults": "60", "polling_interval": "10"}, {"defaults": "70", "polling_interval": "7"}, "86"),
+        ({"defaults": "60", "polling_interval": "10"}, {"defaults": "60"}, "120"),
+        ({"defaults": "60"}, {"defaults": "60", "max_polling_interval": "8"}, "150"),
+        ({"own": "queue"}, {"own": "5", "polling_interval": "2"}, "queue"),
     ],
 )
 async def test_a_map_in_use_keeps_its_longer_queueing_until_the_conflict_ends(host, before, winner, value):
@@ -61,9 +66,30 @@ async def test_a_map_in_use_keeps_its_longer_queueing_until_the_conflict_ends(ho
 
 
 @pytest.mark.parametrize(
-    ("winner", "use"), [({"own": "5"}, ""), ({"own": "queue"}, "open"), ({"own": "1000"}, "open"), ({"defaults": "120"}, "open")]
+    ("winner", "use"),
+    [
+        ({"own": "5"}, ""),
+        ({"own": "queue"}, "open"),
+        ({"own": "1000"}, "open"),
+        ({"defaults": "120"}, "open"),
+        ({"own": "60", "polling_interval": "10"}, "open"),
+    ],
 )
 async def test_the_winner_applies_to_an_unused_map_and_if_it_shortens_nothing(host, winner, use):
     await apply(host, state(own="120"))
     host.used[A] = use
     assert await apply(host, state(**winner, contested=[A])) == (winner.get("own"), False)
+
+
+async def test_a_luns_own_count_lasts_as_long_at_the_winners_interval_and_an_admin_can_shorten_it(host):
+    await apply(host, state(own="60", polling_interval="10"))
+    host.used[A] = "open"
+    sides = ({"polling_interval": "10"}, {"polling_interval": "2"})
+    for own, expected in (("60", ("300", True)), ("60", ("300", True)), ("6", ("30", True)), ("fail", ("fail", False))):
+        assert await apply(host, replace(state(own=own, polling_interval="2"), contested_defaults=sides)) == expected
+
+
+async def test_a_conflict_about_another_lun_keeps_nothing(host):
+    await apply(host, state(own="60", polling_interval="10"))
+    host.used[A] = "open"
+    assert await apply(host, state(own="60", polling_interval="2", contested=["another"])) == ("60", False)
