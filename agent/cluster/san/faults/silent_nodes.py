@@ -40,8 +40,8 @@ class LinkEvidence(NamedTuple):
 
 
 def as_last_reported(san: San, silent: Collection[str]) -> San:
-    """Return a snapshot of only these nodes, in which their last reports count as current."""
-    nodes = (replace(san.nodes[name], freshness=Freshness.FRESH) for name in silent)
+    """Return a snapshot of only these nodes, in which their last reports count as current. One that is no member is left out."""
+    nodes = (replace(san.nodes[name], freshness=Freshness.FRESH) for name in silent if name in san.nodes)
     return San(nodes, san.labels)
 
 
