@@ -92,7 +92,7 @@ class Evidence:
     last_leads: Sequence[Finding] = ()
     """The findings that would name problems if those last reports were current. They only keep the IDs of other nodes' problems."""
     hidden_errors: Mapping[str, Set[str]] = field(default_factory=dict)
-    """The nodes whose last report had errors, each with the IDs of their resources. They keep the check from being a mere warning."""
+    """The nodes whose last report had errors or unchecked LUNs, each with the IDs. They keep the check from being a mere warning."""
     last_stranded: Mapping[str, Sequence[StrandedDisk]] = field(default_factory=dict)
     """By node, the disks and guests of the findings that are marked as last reported."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
@@ -125,7 +125,7 @@ class Evidence:
 
     @property
     def hides_error(self) -> bool:
-        """Whether a node that no longer reports had an error."""
+        """Whether a node that no longer reports had an error, or an error keeps a node from checking a LUN."""
         return not self.reporters.keys().isdisjoint(self.hidden_errors)
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:

@@ -13,7 +13,7 @@ from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.maps import IO_HANGS, RECOVERING
 from store.codes.table import STOPS_IO
-from store.health.cells import CellView
+from store.health.cells import Cell, CellView, last_known
 from store.health.matrix import CellState
 
 _RESTORE_PATHS = "Restore the paths that the node last reported as down, because its host may be waiting for them"
@@ -25,9 +25,18 @@ def nodes_with_outage(luns: LunRows, nodes: Collection[str]) -> set[str]:
     for layout in {layout_of(row) for row in luns.by_wwid.values()}:
         for node in layout.cells.keys() & nodes:
             cell = layout.cells[node].cell
-            if cell is not None and is_used_without_path(cell):
+            if cell is not None and is_used_without_path(as_last_seen(cell)):
                 affected.add(node)
     return affected
+
+
+def as_last_seen(cell: CellView) -> CellView:
+    """Return a cell in the state that its node last knew, for example before multipathd stopped. Its users stay those of the report."""
+    last = last_known(cell) if cell.state == CellState.UNKNOWN else None
+    if last is None or not last.state:
+        return cell
+    detail = cell.detail
+    return Cell(cell.kind, cell.id, last.state, tuple(last.reasons), detail | detail["last"], {}, cell.observed_at)
 
 
 def is_used_without_path(cell: CellView) -> bool:

@@ -19,7 +19,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
-from agent.cluster.diagnosis.grouped.last_report import last_errors
+from agent.cluster.diagnosis.grouped.last_report import last_errors, unchecked_luns
 from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, plugin_status
@@ -266,7 +266,7 @@ class Problems:
         )
         leads = self._last_leads.find(evidence, found.contributions)
         last = (*evidence.last_findings, *leads, *last_reported_findings(unconfirmed))
-        return replace(evidence, last_leads=leads, hidden_errors=_hidden_errors(evidence, last))
+        return replace(evidence, last_leads=leads, hidden_errors=_hidden_errors(view, evidence, last))
 
 
 def stale_view_reason(whole: Evidence) -> str:
@@ -278,16 +278,19 @@ def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:
     return [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
 
 
-def _hidden_errors(evidence: Evidence, last_findings: Sequence[Finding]) -> dict[str, set[str]]:
-    """Return the silent nodes whose last report had errors, each with the IDs of the resources."""
+def _hidden_errors(view: ClusterView, evidence: Evidence, last_findings: Sequence[Finding]) -> dict[str, set[str]]:
+    """Return the silent nodes whose last report had errors, and the nodes that cannot check their LUNs, each with the IDs."""
     hidden = {}
     for node, freshness in evidence.reporters.items():
+        unchecked = set(unchecked_luns(view.maps(node).groups))
+        if unchecked and not _needs_no_multipath(view, node):
+            hidden[node] = unchecked
         if freshness is Freshness.FRESH:
             continue
         errors = [item for item in last_findings if item.severity is Severity.ERROR and node in item.nodes]
         errors += last_errors(evidence.rows, node, ())
         if errors:
-            hidden[node] = {name for item in errors for name in item.ids}
+            hidden[node] = unchecked.union(name for item in errors for name in item.ids)
     return hidden
 
 

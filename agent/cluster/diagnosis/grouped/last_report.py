@@ -5,16 +5,16 @@ They are not findings, because it is unknown whether they still apply. They chan
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from agent.cluster.diagnosis.impact.collect import guests_json
 from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
 from agent.cluster.diagnosis.impact.namespaces import LunRows
-from agent.cluster.diagnosis.last_outage import is_used_without_path
+from agent.cluster.diagnosis.last_outage import as_last_seen, is_used_without_path
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson
-from apply.cells.situations import split_cell
+from apply.cells.situations import Situation, split_cell
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import RECOVERING, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT, REPORTER_UNHEARD
@@ -46,10 +46,17 @@ def _errors_of_cells(rows: Rows, node: str) -> Iterator[Finding]:
                 continue
             layout = layout_of(row)
             if layout not in code_of:
-                code_of[layout] = _worst_error(kind, cell)
+                code_of[layout] = _worst_error(kind, as_last_seen(cell))
             if code := code_of[layout]:
                 ids[code].append(row.id)
         yield from (finding(code, about=about, ids=sorted(ids[code]), nodes=[node]) for code in sorted(ids, key=worst_first))
+
+
+def unchecked_luns(groups: Mapping[Situation, Iterable[str]]) -> Iterator[str]:
+    """Yield those of a node's LUNs that an error, such as a stopped multipathd, has kept it from checking."""
+    for situation, wwids in groups.items():
+        if situation.fields.state == CellState.UNKNOWN and any(map(_is_error, situation.fields.reasons)):
+            yield from wwids
 
 
 def last_guests(luns: LunRows, selected: Rows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
@@ -76,5 +83,9 @@ def _worst_error(kind: str, cell: CellView) -> Code | None:
         codes &= STOPS_IO  # the node may not need a LUN that it never had
     else:
         codes.update(split_cell(cell).situation.detail.flags)
-    errors = [code for code in codes if (entry := lookup_condition(code)) is not None and entry.severity is Severity.ERROR]
-    return min(errors, key=worst_first, default=None)
+    return min(filter(_is_error, codes), key=worst_first, default=None)
+
+
+def _is_error(code: Code) -> bool:
+    entry = lookup_condition(code)
+    return entry is not None and entry.severity is Severity.ERROR

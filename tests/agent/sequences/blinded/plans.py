@@ -48,6 +48,8 @@ class Plan:
     mode: str = "monitor"
     has_warning: bool = False
     """Whether n1 has a failed path to another LUN. Such a warning outranks an unknown state."""
+    shares_lun: bool = False
+    """Whether that path leads to the harmed LUN instead, so that `check --lun` has the warning too."""
 
 
 def draw(seed: int) -> Plan:
@@ -71,4 +73,5 @@ def draw(seed: int) -> Plan:
         nodes=len(nodes),
         mode=random.choice(("monitor", "manage")),
         has_warning=random.random() < 0.4,
+        shares_lun=random.random() < 0.5,
     )

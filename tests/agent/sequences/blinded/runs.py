@@ -77,7 +77,7 @@ def _harm(site: Site, plan: Plan) -> None:
     if plan.maintenance:
         site.cluster.run("node", "maintenance", HARMED, "on")
     if plan.has_warning:
-        site.luns["n1"][OTHER_LUN].down = ("CT0",)
+        site.luns["n1"][LUN if plan.shares_lun else OTHER_LUN].down = ("CT0",)
     match plan.harm:
         case "one-side-down":
             lun.down = ("CT1",)

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import shutil
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -85,6 +86,14 @@ class Site:
         file = self.cluster.directory / node / "multipathd.sock.host" / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
+
+    def end_processes(self, node: str) -> None:
+        """End the processes of a host whose simulator is stopped. As in a kernel, only its holders then keep a device open."""
+        root = self.cluster.directory / node / "multipathd.sock.host"
+        for process in root.glob("proc/[0-9]*"):
+            shutil.rmtree(process)
+        counts = [f"253 {device.name[3:]} {len(list(device.glob('holders/*')))}\n" for device in root.glob("sys/block/dm-*")]
+        self.put(node, "run/open-counts", "".join(counts))
 
     def write(self) -> None:
         for name, luns in self.luns.items():

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from store.codes.table import HANGS_IO, STOPS_IO
 from tests.agent.sequences.blinded.runs import ask
 from tests.agent.sequences.blinded.site import LUN, OTHER_LUN, PORTS, HostLun, new_site
 
@@ -75,6 +76,47 @@ def test_the_last_reported_error_of_a_guest_ends_with_evidence(evidence):
                     site.cluster.run("node", "retire", "n2")
             site.show(35)
             assert answer(site, "check") == "OK", site.cluster.run("status", check=False).stdout
+
+
+def test_a_silent_node_keeps_the_outage_that_it_saw_before_multipathd_stopped():
+    with new_site() as site:
+        site.luns["n2"][LUN].user = "program"
+        with site.running():
+            site.luns["n2"][LUN].down = tuple(PORTS)
+            site.show(12)
+            for action in ("stop-multipathd", "kill"):
+                site.take_away(action, "n2")
+                site.cluster.wait(20)
+            [silence] = [each for each in site.cluster.get("/v1/status")["problems"] if each["code"] == "reporter-offline"]
+            assert (silence["severity"], len(silence["last_reported"])) == ("error", 1)
+            assert silence["last_reported"][0]["code"] in STOPS_IO | HANGS_IO
+
+
+@pytest.mark.parametrize("evidence", ["stopped-guest", "stopped-guest-after-restart", "boot"])
+def test_the_error_of_a_guest_ends_while_multipathd_stays_down(evidence):
+    def has_guest_without_disk():
+        return "Guest without a disk" in site.cluster.get("/v1/check?node=n2")["summary"]
+
+    with new_site() as site:
+        site.luns["n2"][LUN].user = "guest"
+        with site.running():
+            site.luns["n2"][LUN].down = tuple(PORTS)
+            site.show(12)
+            site.cluster.run("node", "maintenance", "n2", "on")
+            site.take_away("stop-multipathd", "n2")
+            site.cluster.wait(12)
+            if evidence == "stopped-guest-after-restart":
+                site.take_away("restart", "n2")
+                site.cluster.wait(12)
+            assert has_guest_without_disk()
+            if evidence == "boot":
+                with site.cluster.restart("n2"):
+                    site.boots["n2"] += 1
+                    site.end_processes("n2")
+            else:
+                site.end_processes("n2")
+            site.cluster.wait(35)
+            assert not has_guest_without_disk() and answer(site, "check") == "OK"
 
 
 def test_a_failed_lun_keeps_its_guests_while_its_node_is_offline():

@@ -16,6 +16,14 @@ EXAMPLES = {
     "a guest without a disk, and no multipathd": Plan("all-paths-down", (Step("stop-multipathd"), Step("restart"))),
     "a guest on a dead path device": Plan("direct-path-down", (Step("stop-multipathd"), Step("restart"), Step("stop")), mode="manage"),
     "an error beside a warning": Plan("all-paths-down", (Step("stop"),), user="program", maintenance=False, has_warning=True),
+    "an error beside a warning of the same LUN": Plan(
+        "all-paths-down",
+        (Step("stop-multipathd"), Step("stop"), Step("restart"), Step("stop")),
+        user="program",
+        maintenance=False,
+        has_warning=True,
+        shares_lun=True,
+    ),
     "one path, and no peer to compare with": Plan("one-path-after-boot", (Step("stop-multipathd", "n1"),), "none", False, mode="manage"),
     "an absent LUN": Plan("absent-after-boot", (Step("restart"), Step("restart-multipathd"))),
 }
