@@ -1,7 +1,11 @@
 """The check before the maintenance of a part. The admin stops the part next, so a new maintenance needs a yes of `ok-to-stop`."""
 
+from collections.abc import Set
+
 from agent.cluster.san.checks.ok_to_stop import Answer
 from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import DOWN_STATES, PathState, Pattern
 from agent.node import Node
 from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.responses.ok_to_stop import OkToStopJson
@@ -35,9 +39,17 @@ async def check_start(node: Node, name: str, *, even_if_unsafe: bool, dry_run: b
 
 
 def _is_down(san: San, check: OkToStopJson) -> bool:
-    """Return whether every link of the part is known to be down. A silent node may still use it, unless the answer leaves that node out."""
-    states = set()
-    for part_id in check["parts"]:
-        for part in san.find_all(part_id):
-            states |= {san.links[link].state for link in part.links if link.node not in check["left_out"]}
-    return states == {LinkState.DOWN}
+    """Return whether the part is down for all nodes that report its state, and no other node is known to depend on it."""
+    parts = [part for part_id in check["parts"] for part in san.find_all(part_id)]
+    links = {link for part in parts for link in part.links if link.node not in check["left_out"]}
+    unknown = {link for link in links if san.links[link].state is LinkState.UNKNOWN}
+    if {san.links[link].state for link in links - unknown} != {LinkState.DOWN}:
+        return False
+    return not any(_depends_on(links, link.node, group.pattern) for link in unknown for group in san.links[link].groups)
+
+
+def _depends_on(links: Set[Link], node: str, pattern: Pattern) -> bool:
+    """Return whether a LUN, as last reported, had a live path over these links and no working one beside them."""
+    inside = {path.state for path in pattern.paths if Link(node, path.host_port, path.array_port) in links}
+    outside = {path.state for path in pattern.paths if Link(node, path.host_port, path.array_port) not in links}
+    return not pattern.known or (not inside <= DOWN_STATES and outside.isdisjoint((PathState.WORKING, PathState.STANDBY)))

@@ -75,3 +75,19 @@ def test_a_part_that_is_down_needs_no_yes_unless_a_silent_node_may_use_it():
         site.cluster.stop("n2", "agent")
         site.cluster.wait(25)
         assert "ok to stop? cannot tell" in assert_refused(site)
+
+
+@pytest.mark.parametrize("has_seen_failure", [True, False])
+def test_a_silent_node_does_not_block_the_maintenance_of_a_part_that_is_down(has_seen_failure):
+    with running_site() as site:
+        if has_seen_failure:
+            site.hosts.fail("CT0", "n3+CT1.FC0", "n3+CT1.FC1")
+            site.settle(15)
+        site.cluster.stop("n3", "agent")
+        site.cluster.wait(25)
+        if not has_seen_failure:
+            assert "ok to stop? cannot tell" in assert_refused(site)
+            site.hosts.fail("CT0")
+            site.hosts.write()
+            site.cluster.wait(35)
+        assert site.json(*START)["check"]["answer"] == "unknown" and is_on(site)
