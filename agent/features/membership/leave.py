@@ -14,6 +14,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.cluster import JOINING, LEAVE_UNHEARD, RETIRED
+from store.codes.revocation import NO_ADMIN
 from store.codes.table import hint_for
 from store.database.sqlite import Database
 from store.errors import MonitorModeError, PathmeshError, UnavailableError, UsageError, abbreviate_list
@@ -116,6 +117,8 @@ class Departure:
                         await self._host.apply_loop.cancel_purge()
                     raise
             await self._wait_for_acknowledgement(wait_seconds)
+            if recovery := self._admin_recovery():
+                warnings.append(recovery)
             return {"left": name, "known_by": self.known_by(), "purged": outcome, "warnings": warnings, "dry_run": False}
 
     async def _wait_for_acknowledgement(self, seconds: float) -> None:
@@ -124,11 +127,20 @@ class Departure:
             async with asyncio.timeout(seconds):
                 await self._acknowledged.wait()
         except TimeoutError:
+            recovery = self._admin_recovery()
+            hint = f"Keep the agent running so that it can retry. {recovery}" if recovery else None
             raise UnavailableError(
                 f"this node has left, but no other node has confirmed this within {time.monotonic() - started:.0f} s",
                 code=LEAVE_UNHEARD,
-                hint=hint_for(LEAVE_UNHEARD, NODE=self._engine.identity.name),
+                hint=hint or hint_for(LEAVE_UNHEARD, NODE=self._engine.identity.name),
             ) from None
+
+    def _admin_recovery(self) -> str:
+        """Return how the remaining members get an admin if they have none, as after two admins have left at the same time."""
+        others = self._other_members()
+        if not others or admin_names(self._engine):
+            return ""
+        return f"No admin node remains for {abbreviate_list(others, 5)}. {hint_for(NO_ADMIN, NODE=others[0])}"
 
     def _warnings(self) -> list[str]:
         """Return warnings about the consequences for the remaining cluster."""

@@ -130,6 +130,23 @@ async def test_the_only_admin_cannot_leave_before_the_others(three: Any, leaver:
     assert (await leaving.leave(dry_run=dry_run))["left"] == "n1"
 
 
+@pytest.mark.parametrize("is_reachable", [True, False])
+async def test_the_last_admins_that_leave_together_show_the_recovery(memory_cluster: Any, leaver: Any, is_reachable: bool) -> None:
+    cluster = memory_cluster("n1", "n2", "n3", roles={"n2": Role.ADMIN, "n3": Role.EDITOR})
+    ticks = asyncio.create_task(tick_forever(cluster))
+    peers = [node.engine.peers for node in cluster.nodes.values()]
+    await until("all peers are connected", lambda: all(p.open and p.stable_clock is not None for each in peers for p in each.values()))
+    admins = [leaver(cluster[name]) for name in ("n1", "n2")]
+    for admin in () if is_reachable else admins:
+        cluster.network.cut(admin.node.key, cluster["n3"].key)
+    answers = await asyncio.gather(*(admin.leave(wait_seconds=5 if is_reachable else 1) for admin in admins), return_exceptions=True)
+    ticks.cancel()
+    await asyncio.wait([ticks])
+    for answer in answers:
+        step = answer.hint if isinstance(answer, PathmeshError) else " ".join(answer["warnings"])
+        assert "No admin node remains for n3" in step and "node promote" in step and "node retire" not in step, answers
+
+
 async def test_a_purge_is_cancelled_if_the_node_cannot_leave(three: Any, leaver: Any) -> None:
     node = three["n2"]
     node.log.broken = "the disk is full"
