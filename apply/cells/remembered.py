@@ -25,6 +25,8 @@ class StrandedDisk(Detail, frozen=True):
     """The NQN, if the disk is a native NVMe namespace."""
     path: str = ""
     """The identity of the path, if its device is used without a map."""
+    failed_in: str = ""
+    """What showed that this path is down: `map` for the LUN's own map, `link` for all maps over its link, or nothing for its host port."""
 
     @property
     def has_guests(self) -> bool:

@@ -74,6 +74,8 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
     nodes = {node for by_id in rows.values() for row in by_id.values() for node in row.nodes}
     direct = {key: disks for key, disks in evidence.direct.items() if key[0] in ids.get(MULTIPATH_MAP, ())}
     nodes.update(node for _, node in direct)
+    hidden_errors = {node: failed for node, failed in evidence.hidden_errors.items() if not all(map(failed.isdisjoint, ids.values()))}
+    nodes.update(hidden_errors)  # a node that used a LUN without a map is not in its row
     keys = {prefix + name for kind, prefix in _KEY_PREFIXES.items() for name in ids.get(kind, ())}
     namespaces = {wwid for nqn in ids.get(NVME_SUBSYSTEM, ()) for wwid in evidence.named_namespaces.get(nqn, ())}
     return Evidence(
@@ -97,7 +99,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         distributions=evidence.distributions,
         file_owners=evidence.file_owners,
         excused_nodes=evidence.excused_nodes,
-        hidden_errors={node: failed for node, failed in evidence.hidden_errors.items() if not all(map(failed.isdisjoint, ids.values()))},
+        hidden_errors=hidden_errors,
         last_stranded=evidence.last_stranded,
         learning_nodes=evidence.learning_nodes,
         grouped=evidence.grouped,

@@ -13,8 +13,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.diagnosis.impact.dead_disks import codes_without_io
 from agent.cluster.problems.san_errors import disks_on
-from agent.cluster.san.faults.direct_paths import lost_direct_paths
+from agent.cluster.san.faults.direct_paths import lost_direct_paths, unplugged_ports
 from agent.cluster.san.faults.silent_nodes import as_last_reported
+from agent.cluster.san.graph import LinkState
+from agent.cluster.san.parts import Link
+from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
 from apply.cells.guests import Guests
 from apply.cells.remembered import StrandedDisk
@@ -25,6 +28,8 @@ from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import CellState
 
 _UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
+_IN_MAP = "map"
+_IN_LINK = "link"
 
 
 def stranded_disks(view: ClusterView, node: str, remembered: Sequence[StrandedDisk]) -> list[StrandedDisk]:
@@ -62,17 +67,34 @@ def _shown_disks(view: ClusterView, node: str) -> Iterator[StrandedDisk]:
         for name, cell in disk_cells(subsystem).items() if codes_without_io(subsystem) else ():
             if codes := codes_without_io(cell):
                 yield StrandedDisk(name, codes, bounded_guests(split_cell(cell).inventory.guests) or Guests(), subsystem=nqn)
-    for lun, path, guests in _dead_direct_uses(view, node):
-        yield StrandedDisk(lun, (DIRECT_PATH_DOWN,), guests, path=path)
+    yield from _dead_direct_uses(view, node)
 
 
-def _dead_direct_uses(view: ClusterView, node: str) -> Iterator[tuple[str, str, Guests]]:
-    """Yield the LUN, the path and the guests of each use without a map whose path is down in the node's last report."""
+def _dead_direct_uses(view: ClusterView, node: str) -> Iterator[StrandedDisk]:
+    """Yield each use without a map whose path is down in the node's last report."""
     if not view.direct_disks(node).disks:
         return  # this saves the snapshot of the SAN
-    lost = list(lost_direct_paths(as_last_reported(view.san(), [node])))
-    for disk in disks_on(view, node, lost):
-        yield disk.wwid or disk.dev, disk.path, bounded_guests(disk.guests or None) or Guests()
+    san = as_last_reported(view.san(), [node])
+    for disk in disks_on(view, node, list(lost_direct_paths(san))):
+        link = Link(node, *path_ends(disk.path))
+        failed_in = _IN_LINK if san.links[link].state is LinkState.DOWN else _IN_MAP
+        if (node, link.host_port) in unplugged_ports(san):
+            failed_in = ""
+        guests = bounded_guests(disk.guests or None) or Guests()
+        yield StrandedDisk(disk.wwid or disk.dev, (DIRECT_PATH_DOWN,), guests, path=disk.path, failed_in=failed_in)
+
+
+def _has_returned(view: ClusterView, node: str, disk: StrandedDisk) -> bool:
+    """Return whether a path that is no longer shown as down is known to work. The loss of the maps that showed it proves nothing."""
+    if not disk.failed_in:
+        return True
+    san = as_last_reported(view.san(), [node])
+    link = Link(node, *path_ends(disk.path))
+    if link not in san.links or san.links[link].state is not LinkState.UP:
+        return False
+    return disk.failed_in == _IN_LINK or any(
+        disk.lun in luns and san.nodes[node].observes(pattern) for pattern, luns in san.links[link].groups
+    )
 
 
 def _of_map(view: ClusterView, node: str, disk: StrandedDisk, cell: CellView | None) -> tuple[bool | None, bool | None]:
@@ -91,10 +113,10 @@ def _of_direct_use(view: ClusterView, node: str, disk: StrandedDisk, cell: CellV
     use = next((use for use in report.disks if (use.wwid or use.dev, use.path) == (disk.lun, disk.path)), None)
     if use is None:
         return None, (False if report.complete else None)
-    is_dead = any((lun, path) == (disk.lun, disk.path) for lun, path, _ in _dead_direct_uses(view, node))
+    is_dead = any((dead.lun, dead.path) == (disk.lun, disk.path) for dead in _dead_direct_uses(view, node))
     is_checked = use.confirmed and _has_multipathd(view, node) and (cell is None or cell.state not in _UNKNOWN_STATES)
     has_users = _has_guests(use.guests or None) if disk.has_guests else True
-    return (is_dead if is_dead or is_checked else None), has_users
+    return (is_dead if is_dead or (is_checked and _has_returned(view, node, disk)) else None), has_users
 
 
 def _has_guests(reported: Guests | None) -> bool | None:

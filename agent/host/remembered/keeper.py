@@ -104,4 +104,4 @@ def _shortened(disk: StrandedDisk) -> StrandedDisk:
     running = tuple(disk.guests.running or ())
     listed = running[:MAX_STRANDED_GUESTS]
     guests = Guests(listed, disk.guests.omitted + len(running) - len(listed), disk.guests.complete)
-    return StrandedDisk(disk.lun, tuple(disk.codes), guests, disk.subsystem, disk.path)
+    return StrandedDisk(disk.lun, tuple(disk.codes), guests, disk.subsystem, disk.path, disk.failed_in)

@@ -11,7 +11,7 @@ DISKS = SavedDisks(
     "boot-1",
     (
         StrandedDisk("3600a", (ALL_PATHS_FAILED,), _GUESTS),
-        StrandedDisk("3600b", (DIRECT_PATH_DOWN,), path="fc:1>a"),
+        StrandedDisk("3600b", (DIRECT_PATH_DOWN,), path="fc:1>a", failed_in="map"),
         StrandedDisk("eui.01", (ALL_PATHS_FAILED,), _GUESTS, subsystem="nqn.2014-08.org.example:array"),
     ),
 )

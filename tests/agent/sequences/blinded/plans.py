@@ -60,8 +60,6 @@ def draw(seed: int) -> Plan:
     steps = []
     for _ in range(random.choice((1, 2, 3, 3))):
         action = random.choice((*_OF_ANY_NODE, *_OF_THE_HOST))
-        if (harm, action) == ("direct-path-down", "restart-multipathd"):
-            action = "stop-multipathd"  # unlike a kernel, a restarted simulator loses the map beside the open path device
         node = HARMED if random.random() < 0.7 else random.choice(nodes)
         seconds = 100 if action == "drop-users" else random.choice((2, 9, 20, 35))  # the last scan is trusted for 90 s
         steps.append(Step(action, node, seconds, random.choice((0, 1))))

@@ -119,6 +119,34 @@ def test_the_error_of_a_guest_ends_while_multipathd_stays_down(evidence):
             assert not has_guest_without_disk() and answer(site, "check") == "OK"
 
 
+@pytest.mark.parametrize(("dead", "ending"), [((LUN,), "stopped-guest"), ((LUN,), "own-map"), ((LUN, OTHER_LUN), "link")])
+def test_the_error_of_a_dead_path_device_outlasts_the_map_beside_it(dead, ending):
+    with new_site() as site:
+        luns = site.luns["n2"]
+        luns[LUN].user = "guest"
+        with site.running():
+            site.cluster.run("node", "maintenance", "n2", "on")
+            luns[LUN].fields["direct"] = "sdaa"
+            site.show(150)  # only a second scan confirms the use of a path device
+            for wwid in dead:
+                luns[wwid].down = ("CT0",)
+            site.show(12)
+            if ending != "own-map":
+                site.take_away("restart-multipathd", "n2")  # it creates no map for a LUN whose path device is open
+            if ending == "link":
+                other = luns.pop(OTHER_LUN)
+            site.show(35)
+            assert "direct-path-down" in site.cluster.run("check", check=False).stdout
+            if ending == "stopped-guest":
+                luns[LUN] = HostLun()
+            elif ending == "link":
+                luns[OTHER_LUN] = other
+                other.down = ()
+            luns[LUN].down = ()
+            site.show(100)
+            assert answer(site, "check") == "OK", site.cluster.run("status", check=False).stdout
+
+
 def test_a_failed_lun_keeps_its_guests_while_its_node_is_offline():
     with new_site() as site:
         site.luns["n2"][LUN].user = "guest"
