@@ -63,7 +63,7 @@ from agent.features.membership.key_rotation import KeyRotation
 from agent.features.membership.leave import DEPARTED_META_KEY, Departure
 from agent.features.membership.members import MemberAdmin
 from agent.features.membership.removal import MemberRemoval
-from agent.features.membership.restored_copy import announce_clone, copy_refusal, is_original_running
+from agent.features.membership.restored_copy import announce_clone, copy_refusal
 from agent.features.tasks.cleanup import TaskCleanup
 from agent.features.tasks.events import TaskEvents
 from agent.features.tasks.findings import task_problems
@@ -264,11 +264,10 @@ class NodeBuilder:
         )
 
     def _withdraw_if_copy(self) -> None:
-        """Withdraw a copy from the cluster, and announce it if its original is running."""
+        """Withdraw a copy from the cluster, and announce it."""
         state = self._state
         if state.is_copy:
             self._runner.withdraw()
-        if is_original_running(state):
             self._stack.callback(asyncio.create_task(announce_clone(self._engine, state.keys)).cancel)
 
     def _open_member_admin(self, writer: EditWriter, view: ClusterView) -> MemberAdmin:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 from gossip.events import Connect, Disconnect, Reconnect
 from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS, Overlay, OverlayView, choose_push_targets
-from gossip.peers.peer import SESSION_ACTIVE_MS, Peer, PeerSessions, SessionVerdict
+from gossip.peers.peer import COPY_SESSION, SESSION_ACTIVE_MS, Peer, PeerSessions, SessionVerdict
 from gossip.state import EngineState
 from gossip.wire import codec
 from gossip.wire.messages import Hello
@@ -188,6 +188,10 @@ class Mesh:
 
     def accept_session(self, peer: Peer, session: bytes, hello: bool, now_ms: int) -> bool:
         """Track the session of an incoming message, and return whether to accept the message."""
+        if session == COPY_SESSION:
+            if peer.sessions.record_copy(now_ms):
+                self._alarm_clone(peer)
+            return False
         match peer.sessions.classify(session, hello, now_ms):
             case SessionVerdict.TAKEN:
                 return True
@@ -200,7 +204,7 @@ class Mesh:
                 self._state.clone_seen_ms = now_ms
                 peer.end_session()
                 self._forget(peer.key)
-                self._state.alarm(CLONE, f"two processes were seen running as node {peer.name}, and the newer one was ignored")
+                self._alarm_clone(peer)
                 self.resend_hello(peer, now_ms)
                 return False
             case SessionVerdict.UNKNOWN:
@@ -214,6 +218,9 @@ class Mesh:
                     self._state.clone_seen_ms = now_ms
                     self.resend_hello(peer, now_ms)
                 return False
+
+    def _alarm_clone(self, peer: Peer) -> None:
+        self._state.alarm(CLONE, f"two processes were seen running as node {peer.name}, and the newer one was ignored")
 
     def resend_hello(self, peer: Peer, now_ms: int, *, ask: bool = False) -> None:
         """Resend the hello, at most once a second. With `ask`, request the peer's hello, which was lost."""

@@ -17,6 +17,8 @@ SESSION_DRAIN_MS = 2_000
 SESSION_ACTIVE_MS = 5_000
 SESSION_TAKEOVER_MS = 15_000
 """After the older of two concurrent sessions has been silent for this long, the newer one is accepted."""
+COPY_SESSION = b"readonly"
+"""The session in which a read-only copy pings its peers. It has no hello, so no version accepts it in place of the original's."""
 
 
 class SessionVerdict(Enum):
@@ -80,8 +82,16 @@ class PeerSessions:
         return self.current if now_ms - self._received_ms < SESSION_ACTIVE_MS else b""
 
     def runs_twice(self, now_ms: int) -> bool:
-        """Return whether both the accepted session and a refused one keep sending. This outlasts a restart of either process."""
+        """Return whether the accepted session and a refused one or a copy keep sending. This outlasts a restart of either process."""
         return self._both_ran_ms is not None and now_ms - self._both_ran_ms < SESSION_TAKEOVER_MS
+
+    def record_copy(self, now_ms: int) -> bool:
+        """Record a message from a read-only copy. Return whether it is news that the copy runs beside its original."""
+        if not self.active_session(now_ms):
+            return False
+        is_news = not self.runs_twice(now_ms)
+        self._both_ran_ms = now_ms
+        return is_news
 
     def refuses(self, session: bytes) -> bool:
         """Return whether this session was refused as the newer of two concurrent ones."""

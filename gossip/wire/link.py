@@ -268,12 +268,14 @@ class PeerLink:
             self._timer = None
 
 
-async def send_with_old_key(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:
+async def send_with_old_key(
+    old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float, *, repeat: bool = False
+) -> None:
     """Connect to the members for `seconds`, and send the messages to each that accepts the connection. Nothing is received.
 
     This announces a node's new keys, which is the only remaining use of its old key. A member that was down during the key rotation
     accepts only the old key. It usually learns the new one from a third member. This function covers the case in which it cannot
-    reach any.
+    reach any. With `repeat`, the messages are sent again every `seconds`, until the call is cancelled.
     """
 
     def on_event(event: TransportEvent) -> None:
@@ -286,6 +288,11 @@ async def send_with_old_key(old: NodeKeys, members: Iterable[Member], messages: 
         for link in links.values():
             link.open()
         await asyncio.sleep(seconds)
+        while repeat:
+            for link in links.values():
+                for frames in messages:
+                    link.send(frames)
+            await asyncio.sleep(seconds)
     finally:
         for link in links.values():
             link.close()

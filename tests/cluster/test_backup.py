@@ -42,6 +42,11 @@ def problems(node: Node) -> dict[str, str]:
     return {each["code"]: each["message"] for each in node.get("/v1/status")["config"]["problems"]}
 
 
+def runs_twice(node: Node) -> bool:
+    result = node.run("check", check=False)
+    return result.returncode == 2 and "two agents are running as node n2" in result.stdout
+
+
 @pytest.mark.parametrize("roles", [(), ("editor",)], ids=["alone", "two"])
 def test_a_lun_missing_from_all_backups_stays_on_the_host_until_confirmed(members: Any, tree: Any, roles: tuple[str, ...]) -> None:
     nodes = members(*roles, hosts=True).nodes
@@ -89,11 +94,13 @@ def test_a_restored_copy_is_a_clone_while_the_original_runs_and_replaces_it_othe
     try:
         copy.start_agent()
         assert "this node is a clone" in problems(copy)["clone"]
-        wait_for("the peer reports the clone too", lambda: "clone" in problems(first), 40)
+        for node in (first, second):
+            wait_for("the check fails", lambda node=node: runs_twice(node), 40)
         add(second, LUN_B)
         assert not problems(second), "the original keeps working"
     finally:
         copy.stop()
+    wait_for("the error ends with the copy", lambda: first.get("/v1/check")["status"] != "CRITICAL", 40, every=1)
     second.stop()
     for name in ("state", "keys"):
         shutil.rmtree(second.directory / name)
@@ -127,8 +134,7 @@ def test_a_restored_copy_that_displaces_its_original_fails_the_check_and_alerts(
         together(first, copy, third)
         original.start_agent()
         for node in (first, third):
-            wait_for("the check fails", lambda node=node: "two agents are running as node n2" in node.run("check", check=False).stdout, 40)
-            assert node.run("check", check=False).returncode == 2
+            wait_for("the check fails", lambda node=node: runs_twice(node), 40)
         wait_for("the alert is sent", lambda: inbox.exists() and '"code":"clone"' in inbox.read_text(), 40)
     finally:
         copy.stop()

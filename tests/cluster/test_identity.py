@@ -313,11 +313,7 @@ def test_a_cloned_node(cluster: list[Node], tmp_path: Path) -> None:
     clone.prepare()
     try:
         clone.start_agent(wait=False)
-        wait_for("a peer raises the alarm", lambda: any("clone" in codes(node) for node in (first, second)), 40)
-        [new_comment] = {
-            p["message"] for node in (first, second) for p in node.get("/v1/status")["config"]["problems"] if p["code"] == "clone"
-        }
-        assert "n3" in new_comment
+        wait_for("a peer reports it", lambda: "two agents are running as node n3" in str(first.get("/v1/status")["problems"]), 40)
         assert "cloned" in doctor(clone)
         assert "read-only" in clone.run("node", "maintenance", "n3", "on", check=False).stderr
         assert not {"cloned", "restored"} & codes(third), "the original keeps working"

@@ -1,6 +1,6 @@
 """Handling of a node that was cloned or restored from a backup, and has found its original running.
 
-Such a copy is read-only and makes no connections. If it stayed connected, its peers would follow it to its address during the next
+Such a copy is read-only and only announces itself. If it opened a session, its peers would follow it to its address during the next
 reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh node take-over`.
 """
 
@@ -12,10 +12,11 @@ from agent.base.statedir.clone_guard import COPY_MARKER, describe_copy
 from agent.base.statedir.node_identity import rejoin_steps
 from agent.base.statedir.recovery import OpenedState, open_state
 from gossip.engine import Engine
+from gossip.peers.peer import COPY_SESSION
 from gossip.wire import codec
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import send_with_old_key
-from gossip.wire.messages import Hello
+from gossip.wire.messages import Ping
 from store import atomic_file
 from store.codes.cluster import CLONE
 from store.codes.node_lifecycle import ALREADY_RUNNING, CLONED, STATE_DIR
@@ -44,11 +45,13 @@ def is_original_running(state: OpenedState) -> bool:
 
 
 async def announce_clone(engine: Engine, keys: NodeKeys) -> None:
-    """Send one hello to the peers, so that they raise the `clone` alarm and the copy does not go unnoticed."""
-    me, replica = engine.identity, engine.replica
-    hello = Hello(replica.cluster_id, me.name, me.actor, codec.VERSION_MIN, codec.VERSION_MAX, me.boot_nonce)
-    peers = [member for member in replica.registry.active if member.name != me.name] or [m for m in me.bootstrap if m.name != me.name]
-    await send_with_old_key(keys, peers[:_MAX_ANNOUNCE_PEERS], [codec.encode_message(hello, me.session)], ANNOUNCE_SECONDS)
+    """Ping the peers until cancelled, so that they report `clone` for as long as both this copy and its original run."""
+    me = engine.identity
+    members = engine.replica.registry.active
+    peers = [member for member in members if member.name != me.name] or [m for m in me.bootstrap if m.name != me.name]
+    peers.sort(key=lambda member: member.name not in engine.mesh.view.peers)  # only these are connected to the original
+    ping = codec.encode_message(Ping(0), COPY_SESSION)
+    await send_with_old_key(keys, peers[:_MAX_ANNOUNCE_PEERS], [ping], ANNOUNCE_SECONDS, repeat=True)
 
 
 async def replace_original(settings: Settings) -> tuple[str, bool]:

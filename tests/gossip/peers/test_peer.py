@@ -56,6 +56,19 @@ def test_a_peer_runs_twice_only_while_both_sessions_keep_sending(senders: tuple[
     assert not sessions.runs_twice(now), "the accepted process has stopped"
 
 
+@pytest.mark.parametrize("survivor", ["original", "copy"])
+def test_a_read_only_copy_counts_only_while_it_runs_beside_its_original(survivor: str) -> None:
+    sessions = PeerSessions()
+    alarms = 0
+    for now in range(0, 60_000, 3_000):
+        if now < 30_000 or survivor == "original":
+            sessions.classify(A, True, now)
+        if now < 30_000 or survivor == "copy":
+            alarms += sessions.record_copy(now)
+        assert sessions.runs_twice(now) or now >= 30_000
+    assert (sessions.runs_twice(60_000), sessions.current, alarms) == (False, A, 1)
+
+
 def test_the_newer_session_is_accepted_when_the_older_is_gone() -> None:
     sessions = PeerSessions()
     sessions.classify(A, True, 0)

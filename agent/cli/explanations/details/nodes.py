@@ -12,7 +12,7 @@ DETAILS: Mapping[str, str] = {
     "clone": (
         "While both agents contact the cluster, the other nodes show only the health of the one that they heard first, which can be the "
         "copy. The problem then fails `pathmesh check` and sends an alert. A copy that finds its original stays disconnected, and only "
-        "announces itself to up to 16 other nodes. They list that as a failure of the last hour, without an alert. The copy's address "
+        "announces itself to up to 16 other nodes. That has the same effect, until 15 seconds after it stops. The copy's address "
         "is not recorded, so look for a machine that was started when the problem was logged."
     ),
     "key-replaced": (

@@ -62,6 +62,9 @@ def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair,
     with LiveNode(pair.second):
         with LiveNode(spare) as copy:
             assert write(copy).json["code"] == "cloned"
+            sessions = pair.first.node.runner.engine.mesh.by_name["n2"].sessions
+            first_ping = wait_for("n1 hears the copy", lambda: sessions._both_ran_ms)
+            wait_for("the copy keeps announcing itself", lambda: sessions._both_ran_ms > first_ping + 1_000)
         with pytest.raises(PathmeshError, match="still running"):
             asyncio.run(replace_original(spare))
     restore_node(spare, pair.backup)
