@@ -26,3 +26,9 @@ def term_of_subject(incident: Incident) -> str:
             terms = [term for term in incident.parts if term.startswith(f"{kind}#")]
             return terms[0] if len(terms) == 1 else ""
     return ""
+
+
+def is_renamed(earlier: Incident, later: Incident) -> bool:
+    """Return whether two incidents are about one part that has got another name between them."""
+    term = term_of_subject(earlier)
+    return bool(term) and term == term_of_subject(later) and earlier.headline.id != later.headline.id

@@ -34,6 +34,7 @@ from agent.features.incidents.mixtures import continues, is_failed_part, is_stil
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
 from agent.features.incidents.observation import MAX_NAMED, Observation
+from agent.features.incidents.part_terms import is_renamed
 from apply.host.identity.transports import may_be_given_up
 from store.codes.maps import FLAPPING, PATH_MARGINAL, SUSPENDED
 from store.errors import abbreviate_list
@@ -43,7 +44,7 @@ JOIN_SECONDS = 600.0
 RECENT_SECONDS = 2 * JOIN_SECONDS
 """How long an ended incident stays in memory. It must outlast the `flapping` problems that it has caused."""
 GATHER_SECONDS = 60.0
-"""LUNs that get the same problem within this time share an incident. The path checkers need as long to find all paths of a part."""
+"""Problems of one node or LUN within this time share an incident. The path checkers need as long to find all paths of a part."""
 NOTICE_SECONDS = 30.0
 """Within this time, all nodes notice that a part has returned."""
 MINOR_SECONDS = 30.0
@@ -171,7 +172,7 @@ class Tracker:
             fault = self._assign_known_resources(fault, family)
             if not fault.affected:
                 return
-            owners = [episode for episode in family if _gathers(episode, fault, now)][:1]
+            owners = [episode for episode in family if _gathers(episode, fault, now) and self._overlaps(episode, fault)][:1]
         # During a recovery, the remainder of a failure must not swallow other episodes.
         is_unusable = fault.headline.level is Level.UNUSABLE
         if not owners or is_unusable or not fault.links <= owners[0].links:
@@ -182,6 +183,11 @@ class Tracker:
                 others = [episode for episode in others if episode.incident.luns.keys() <= free]
             owners += self._precursors(fault, others, seen, now)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
+
+    def _overlaps(self, episode: Episode, fault: Fault) -> bool:
+        """Return whether a fault has a node or a resource in common with an episode, including the faults of this observation."""
+        nodes = episode.incident.nodes.union(*(other.affected for other in self._assigned.get(episode, ())))
+        return not nodes.isdisjoint(fault.affected) or not self._resources(episode).isdisjoint(fault.resources)
 
     def _is_beside(self, fault: Fault, episode: Episode) -> bool:
         """Return whether the episode has a wider fault that contains this one, which is then a second failure and no remainder."""
@@ -411,10 +417,11 @@ def _is_relapse(earlier: Incident, later: Incident) -> bool:
         return False  # one of the two was recorded with a wrong clock
     if len(earlier.spans or ()) > limit("incident_spans") // 2:  # a new incident keeps the figures exact
         return False
+    is_same_subject = first.id == second.id or is_renamed(earlier, later)
     if first.alternative or second.alternative:  # a doubtful failure does not count for a part that has certainly failed
-        return (first.id, first.alternative) == (second.id, second.alternative)
+        return is_same_subject and first.alternative == second.alternative
     if first.id or second.id:
-        return first.id == second.id or first.id in second.suspects or second.id in first.suspects
+        return is_same_subject or first.id in second.suspects or second.id in first.suspects
     if earlier.lacks_diagnosis or later.lacks_diagnosis:  # a dead LUN and a pulled cable would share that LUN
         return first.level is second.level and (earlier.nodes, earlier.resources) == (later.nodes, later.resources)
     return first.level is second.level and not earlier.resources.isdisjoint(later.resources)
@@ -425,5 +432,8 @@ def _continued(incident: Incident, recent: list[Incident]) -> Incident:
     for earlier in reversed(recent):
         if _is_relapse(earlier, incident):
             recent.remove(earlier)
-            return combined(earlier, incident)
+            result = combined(earlier, incident)
+            if is_renamed(earlier, incident):
+                result.headline = replace(result.headline, id=incident.headline.id, name=incident.headline.name)
+            return result
     return incident

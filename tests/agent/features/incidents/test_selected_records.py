@@ -2,6 +2,7 @@
 
 import pytest
 
+from agent.features.incidents.tracker import JOIN_SECONDS
 from tests.agent.features.incidents.figures import about
 from tests.agent.features.incidents.night import running_night
 
@@ -33,10 +34,29 @@ def test_a_renamed_controller_keeps_its_incidents(night):
     assert second in warning and first not in warning
     assert night.json("san", "label", first, "--name", "left0")["warnings"] == []
     assert (night.incidents("--part", "left"), night.incidents("--part", "CT1")) == ([before], [])
+    night.cluster.wait(JOIN_SECONDS)
     night.fail("CT0")
     night.restore()
     [total] = night.json("incidents", "--summary")["subjects"]
     assert (total["id"], total["failures"]) == ("controller:left", 2)
+
+
+def test_a_controller_that_is_renamed_between_two_failures_has_one_incident(night):
+    night.fail("CT0")
+    night.cluster.run("san", "label", *(port.address for port in night.hosts.array_ports[:2]), "--controller", "upper")
+    night.restore()
+    for controller in ("CT0", "CT1"):
+        night.fail(controller)
+        night.restore()
+    renamed, other = night.incidents()
+    assert (renamed["subject"]["id"], renamed["failures"], other["failures"]) == ("controller:upper", 2, 1)
+
+
+def test_outages_of_different_luns_on_different_nodes_stay_apart(night):
+    first = night.hosts.paths("n1", "vm-01", "offline")
+    night.set_down(*first, seconds=18)
+    night.set_down(*first, *night.hosts.paths("n2", "vm-02", "offline"))
+    assert [(item["subject"]["name"], item["nodes"]) for item in night.incidents()] == [("LUN vm-01", ["n1"]), ("LUN vm-02", ["n2"])]
 
 
 def test_a_filter_does_not_lengthen_an_outage(night):
