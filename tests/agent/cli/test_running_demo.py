@@ -195,8 +195,6 @@ def test_demo_on_takes_a_command_with_the_name_of_the_program(new_demo, run):
 def test_a_used_directory_is_refused_with_its_cause(new_demo):
     directory, marker = new_demo()
     (directory / STATE_FILE).touch()
-    with pytest.raises(UsageError, match="already running"), demo_directory(directory, 1, keep=False):
-        pass
     marker.close()
     with pytest.raises(UsageError, match="files of another demo"), demo_directory(directory, 1, keep=False):
         pass

@@ -5,8 +5,6 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 import pytest
-from msgspec import UNSET
-from msgspec.structs import replace
 
 from agent.cluster.problems.sources import Contribution
 from agent.cluster.view.cluster_view import ClusterView
@@ -133,15 +131,12 @@ def test_a_lun_with_unlisted_guests_must_be_healthy_too(site, users):
     assert site.cluster.get("/v1/guests/102")["state"] == "unknown"
 
 
-@pytest.mark.parametrize("fault", ["agent", "host", "older"])
+@pytest.mark.parametrize("fault", ["agent", "host", "too old"])
 def test_a_doubtful_node_gives_no_yes_as_a_source_or_a_target(site, fault, monkeypatch):
     site.change({"n2/vm-02": "guest = [{id = 201}]"})
     assert site.answer() == site.answer("201") == ("yes", "")
-    if fault == "older":
-        facts = ClusterView.node_facts
-        monkeypatch.setattr(
-            ClusterView, "node_facts", lambda view, node: replace(facts(view, node), level=UNSET) if node == "n2" else facts(view, node)
-        )
+    if fault == "too old":
+        monkeypatch.setattr("agent.reports.san.stop_evidence.is_too_old", lambda _, node: node == "n2")
     else:
         site.cluster.stop("n2", fault)
         site.change()

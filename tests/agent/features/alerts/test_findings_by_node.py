@@ -39,12 +39,12 @@ def test_a_recovering_lun_is_no_new_problem_and_a_flapping_lun_is_not_healthy(lo
         return [(each.finding.code, each.paths.usable) for each in lone.run(survey.collect()).problems if each.paths]
 
     assert seen("degraded", 1, PATH_FAILED) == seen("degraded", 2, PATH_FAILED, RECOVERING) == [(PATH_FAILED, 1)]
-    assert seen("healthy", 2, FLAPPING) == [(FLAPPING, 2)]
+    assert seen("degraded", 2, FLAPPING) == [(FLAPPING, 2)]
     assert seen("healthy", 2) == []
 
 
 def test_an_alert_lists_luns_in_the_order_of_the_status_tables(lone: Any) -> None:
-    luns = {"a": ("healthy", 2, FLAPPING), "b": ("degraded", 3, PATH_FAILED), "c": ("degraded", 1, PATH_FAILED)}
+    luns = {"a": ("degraded", 2, FLAPPING), "b": ("degraded", 3, PATH_FAILED), "c": ("degraded", 1, PATH_FAILED)}
     lone.observe(
         *(Cell(MULTIPATH_MAP, name, state, (why,), {"paths": {**no_paths(), "usable": n}}) for name, (state, n, why) in luns.items())
     )

@@ -47,8 +47,8 @@ LATE = Doubt("late", "Repeat the audit")
 SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
 
 
-def lun(wwid, state="healthy", usable=1):
-    paths, path = {**no_paths(), "usable": usable, "visible": 2}, {"id": "fc:1>a", "class": "active" if usable else "failed"}
+def lun(wwid, state="healthy", usable=1, path_id="fc:1>a"):
+    paths, path = {**no_paths(), "usable": usable, "visible": 2}, {"id": path_id, "class": "active" if usable else "failed"}
     return Cell(MULTIPATH_MAP, wwid, state, (), {"paths": paths, "path_list": [path]})
 
 
@@ -103,7 +103,11 @@ def test_a_doubtful_name_is_not_counted():
 @pytest.mark.parametrize("code", [item.code for item in CHECKS if item.objects.noun in ("map", "LUN attachment", "disk")])
 def test_no_check_passes_for_a_lun_without_a_working_path(code, state, reason):
     facts = (BootLunFacts([LunGroup(60, luns=["b"])]), DiskClaimFacts(examined=["b"]), ProxmoxFacts())
-    cells = host(lun("b", state, 0), *facts, FailoverFacts(), FileFacts(), PeerFacts(), UsableFacts())
+    path_id = "fc:1>a"
+    if code == "single-interface":  # it examines only iSCSI, and first needs the session's link
+        path_id = "iscsi:10.0.1.11>10.0.1.10:3260,1,iqn.a"
+        reason = "the physical link of host port 10.0.1.11 is unknown"
+    cells = host(lun("b", state, 0, path_id), *facts, FailoverFacts(), FileFacts(), PeerFacts(), UsableFacts())
     [result] = report_of(evidence_of(n1=cells), BY_CODE[code]._replace(compares_nodes=False))["checks"]
     assert (result["status"], result["examined"]) == ("not-checked", 0)
     assert (reason, ["b"]) in [(gap["reason"], gap["luns"]) for gap in result["not_checked"]]

@@ -8,7 +8,7 @@ from agent.cluster.view.history.rejected_checkers import revert_hint
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, reported_clock
 from store.codes.host import CHECKER_REJECTED
 from store.replica.clocks import parse_dot, short_edit_id
-from tests.agent.edits.history.test_log import KEY, history_of, listed, write
+from tests.agent.edits.history.harness import KEY, history_of, listed, write
 
 pytestmark = pytest.mark.anyio
 
