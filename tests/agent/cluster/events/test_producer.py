@@ -19,6 +19,7 @@ from agent.cluster.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import EventProducer
 from agent.edits.writer import ExpectedDigests
+from agent.features.audit.report.double_mounts import DoubleUseEvents
 from agent.features.tasks.events import TASK_KINDS
 from agent.host import loops
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
@@ -562,7 +563,7 @@ def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
         re.findall(r'"(late-edit)" if late else "(?:edit)"', source)
     )
     logged |= {"edit", *event_sources._MATRIX_KINDS, AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
-    assert logged.union((BEGAN, CHANGED, ENDED), TASK_KINDS) == set(EVENT_KINDS)
+    assert logged.union((BEGAN, CHANGED, ENDED), TASK_KINDS, DoubleUseEvents.kinds) == set(EVENT_KINDS)
 
 
 async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: Any) -> None:
