@@ -62,7 +62,7 @@ class LocalProtocol(TimeoutProtocol):
         else:
             self.app = self._run_app
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._holder is not None:
             super().data_received(data)
 

@@ -35,7 +35,7 @@ class TimeoutProtocol(HttpToolsProtocol):
         self._cancel_deadline()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         self._head_bytes += len(data)
         super().data_received(data)
         if self._head_bytes > limit("request_head_bytes"):
