@@ -35,6 +35,7 @@ from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy, newly_named_
 from apply.config.message_aliases import findings_with_aliases
 from apply.config.uid_attribute import with_uid_attribute
 from apply.health.nvme.standby import STANDBY_PREFIX
+from apply.options.lookup import section_level
 from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
@@ -143,7 +144,11 @@ class EditWriter:
         """Raise a `UsageError` if one of the keys needs a higher feature level than the cluster has."""
         level = self._engine.replica.registers.level
         missing = {prefix: needed for prefix, needed in _PREFIX_LEVELS.items() if needed > level}
-        if required := max((needed for key in keys for prefix, needed in missing.items() if key.startswith(prefix)), default=0):
+        self._require_level(max((needed for key in keys for prefix, needed in missing.items() if key.startswith(prefix)), default=0))
+
+    def _require_level(self, required: int) -> None:
+        level = self._engine.replica.registers.level
+        if required > level:
             message = f"the cluster is at feature level {level}, and this command requires level {required}"
             command = shell_command("pathmesh", "cluster", "level", "--raise", required, "--dry-run")
             hint = f"Upgrade all nodes, then check the effects with `{command}`"
@@ -394,6 +399,7 @@ class EditWriter:
             self.check_level([TRIAL_KEY])
         changes = storages_by_wwid(request.prepare(), self._view)
         self.check_level(changes)
+        self._require_level(max((section_level(key, value) for key, value in changes.items()), default=0))
         if request.covers is not None:
             return changes
         registers = self._engine.replica.registers

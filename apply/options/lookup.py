@@ -42,6 +42,12 @@ def storage_scope(kind: str) -> Scope | None:
     return Scope(kind) if kind in STORAGE_TYPES else None
 
 
+def section_level(key: str, options: Options | None) -> int:
+    """Return the feature level that a section needs because of its storage type, or 0."""
+    scope = section_scope(key, options) if options else None
+    return STORAGE_TYPE_INFO[scope].level if scope is not None and scope in STORAGE_TYPE_INFO else 0
+
+
 @lru_cache(maxsize=256)
 def closest_option(name: str, scope: Scope) -> str | None:
     """Return the option of `scope` that is most similar to the misspelled `name`, if any."""

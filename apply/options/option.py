@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from apply.options.values import ValueType
+from store.replica.feature_level import FIRST_LEVEL
 
 ToolsVersion = tuple[int, int, int]
 
@@ -24,6 +25,8 @@ class Scope(StrEnum):
     """Fibre Channel LUNs. The volumes are multipath maps."""
     NVME = "nvme"
     """NVMe namespaces whose paths multipathd combines. The volumes are multipath maps."""
+    NVMEOF = "nvmeof"
+    """An NVMe/TCP subsystem, whose namespaces use the kernel's native multipath."""
 
 
 class OptionGroup(StrEnum):
@@ -90,6 +93,8 @@ class StorageType:
     """Text for the manual: what the storage type is and how to add such a storage."""
     offers_maps: bool = False
     """Whether its volumes are always multipath maps."""
+    level: int = FIRST_LEVEL
+    """The feature level that a cluster needs for such a storage."""
 
 
 @dataclass(frozen=True)

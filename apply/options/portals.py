@@ -1,4 +1,4 @@
-"""Parsing of iSCSI portals into one canonical form, `address:port`, for both user input and the portals of paths."""
+"""Parsing of iSCSI and NVMe/TCP portals into one canonical form, `address:port`, for both user input and the portals of paths."""
 
 import re
 from dataclasses import dataclass
@@ -8,6 +8,9 @@ from apply.options.values import split_list
 from store.errors import quote_for_message
 
 DEFAULT_PORT = 3260
+NVME_PORT = 4420
+DEFAULT_WAIT_SECONDS = 120
+"""The default `fast-io-fail-tmo` of an `nvmeof` storage, which is also that of Proxmox VE."""
 DEFAULT_INTERFACE = "default"
 """The interface record of open-iscsi that leaves the choice of the initiator's address to routing."""
 MAX_PORTALS = 32
@@ -16,21 +19,25 @@ TARGET_NAME = re.compile(r"(?:iqn\.[0-9]{4}-[0-9]{2}\.[A-Za-z0-9.:_-]{1,210}|eui
 """An iSCSI name (RFC 3720, section 3.2.6; at most 223 bytes)."""
 SUBSYSTEM_NAME = re.compile(r"nqn\.[!-+.-~-]{1,219}")
 """An NVMe qualified name (NVMe base specification, section 4.5; at most 223 bytes), limited to the characters that a list allows."""
+CONNECTABLE_SUBSYSTEM = re.compile(r"(?!nqn\.2014-08\.org\.nvmexpress\.discovery$)nqn\.[A-Za-z0-9._:-]{1,219}")
+"""The name of a subsystem that a node may connect as root. No character is special to a shell, to systemd or to the kernel's options."""
 
 
 @dataclass(frozen=True)
 class PortalList:
     """A list of portals, each an IP address with a port. The canonical form is sorted and has no duplicates."""
 
+    default_port: int = DEFAULT_PORT
+
     @property
     def text(self) -> str:
         return (
             f"a list of at most {MAX_PORTALS} portals, each an IP address and a port, "
-            f"such as 10.0.0.1:{DEFAULT_PORT} or [2001:db8::1]:{DEFAULT_PORT}"
+            f"such as 10.0.0.1:{self.default_port} or [2001:db8::1]:{self.default_port}"
         )
 
     def parse(self, value: str) -> str:
-        portals = {canonical_portal(word): word for word in split_list(value)}
+        portals = {canonical_portal(word, self.default_port): word for word in split_list(value)}
         if "" in portals:
             raise ValueError(f"{quote_for_message(portals[''])} is not a portal" if len(portals) > 1 else "")
         if not 0 < len(portals) <= MAX_PORTALS:

@@ -5,9 +5,10 @@ from collections.abc import Mapping
 
 from apply.options.multipath import DEFAULTS_ONLY, PER_MAP, option_table
 from apply.options.option import Option, OptionGroup, Refusal, Scope, StorageType
-from apply.options.portals import SUBSYSTEM_NAME, TARGET_NAME, PortalList
+from apply.options.portals import CONNECTABLE_SUBSYSTEM, DEFAULT_WAIT_SECONDS, NVME_PORT, SUBSYSTEM_NAME, TARGET_NAME, PortalList
 from apply.options.values import NODE_NAME_PATTERN, WWID_IN_LISTS, Choice, Comment, Integer, NameList, NumericFlag, PatternText, YesNo
 from apply.options.wwid import AliasType
+from store.replica.feature_level import NVMEOF_LEVEL
 
 
 def _merge_by_group(*tables: Mapping[str, Option]) -> dict[str, Option]:
@@ -123,6 +124,32 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
             "subnqn", NameList("NVMe subsystem names", SUBSYSTEM_NAME), note="the array's subsystems, for information only", rendered=False
         ),
     ),
+    Scope.NVMEOF: _STORAGE
+    | option_table(
+        OptionGroup.STORAGE,
+        Option(
+            "subsysnqn",
+            PatternText("the NQN of a subsystem with namespaces, such as nqn.2014-08.com.example:san", CONNECTABLE_SUBSYSTEM),
+            note="the name of the NVMe subsystem, which is the same for all portals",
+            rendered=False,
+            required=True,
+        ),
+        Option(
+            "portals",
+            PortalList(NVME_PORT),
+            note="the subsystem's TCP portals; each node is expected to have a controller for each portal",
+            rendered=False,
+            required=True,
+        ),
+        Option("connect", YesNo(), "no", "yes makes the storage's nodes connect to all portals automatically", rendered=False),
+        Option(
+            "fast-io-fail-tmo",
+            Integer(0, 86400, ("off",), {"-1": "off"}, unit="seconds"),
+            str(DEFAULT_WAIT_SECONDS),
+            "with connect=yes, how long I/O waits without a path before it fails; off means forever",
+            rendered=False,
+        ),
+    ),
     Scope.LVM: _STORAGE
     | option_table(
         OptionGroup.STORAGE,
@@ -169,6 +196,10 @@ STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
     ),
     Scope.FC: StorageType("LUNs that are connected over Fibre Channel: `pathmesh storage add fc ID`.", offers_maps=True),
     Scope.NVME: StorageType("NVMe namespaces whose paths multipathd manages: `pathmesh storage add nvme ID`.", offers_maps=True),
+    Scope.NVMEOF: StorageType(
+        "An NVMe/TCP subsystem: `pathmesh storage add nvmeof ID subsysnqn=NQN portals=ADDRESS,…`. See [NVMe](../how-to/nvme.md).",
+        level=NVMEOF_LEVEL,
+    ),
     Scope.LVM: StorageType("An LVM volume group: `pathmesh storage add lvm ID vgname=VG`."),
 }
 """The supported storage types."""

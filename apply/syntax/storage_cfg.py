@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apply.options.portals import canonical_portal
+from apply.options.portals import NVME_PORT, canonical_portal
 from apply.options.values import NODE_NAME_PATTERN, STORAGE_ID, split_list
 from store.document import parse_bool
 from store.limits import limit
@@ -36,7 +36,6 @@ PROPERTY = re.compile(r"\s+(\S+)(?:\s++(.*\S))?\s*", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,255}")
 _LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
 _NAMESPACE_VOLUME = re.compile(r"nvme-((?:eui|uuid|nvme)\..+)")
-_NVME_PORT = 4420
 _WWID_LINK = re.compile(r"dm-uuid-mpath-(.+)|scsi-([23][0-9a-f]{16,})")
 _FLAGS = frozenset({"shared", "disable", "managed-multipath"})
 _ALWAYS_SHARED = frozenset({"iscsi", "iscsidirect", NVMEOF})
@@ -232,5 +231,5 @@ def _build_storage(kind: str, name: str, line: int, options: Mapping[str, str]) 
         disable=parse_bool(options.get("disable", "")) is True,
         managed_multipath=parse_bool(options.get("managed-multipath", "")) is True,
         subsysnqn=word("subsysnqn"),
-        portals=tuple(filter(None, (canonical_portal(portal, _NVME_PORT) for portal in split_list(options.get("portals", ""))))),
+        portals=tuple(filter(None, (canonical_portal(portal, NVME_PORT) for portal in split_list(options.get("portals", ""))))),
     )

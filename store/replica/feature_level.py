@@ -40,7 +40,9 @@ TRIALS_LEVEL = 9
 """From this level on, a change can be tried on some nodes while the others are held. See `store.replica.trials`."""
 STANDBY_PATHS_LEVEL = 10
 """From this level on, admins can accept the inaccessible paths of an NVMe subsystem as standby paths."""
-MAX_LEVEL = 10
+NVMEOF_LEVEL = 11
+"""From this level on, the configuration can have storages of the type `nvmeof`."""
+MAX_LEVEL = 11
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LATE: FIRST_LEVEL}

@@ -105,13 +105,14 @@ def list_storages(console: Console, node: str | None, lun: str | None) -> None:
 def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], write: WriteOptions) -> None:
     """Add a storage to the configuration.
 
-    TYPE is fc, iscsi, lvm, multipath or nvme. ID is the name of the new storage.
+    TYPE is fc, iscsi, lvm, multipath, nvme or nvmeof. ID is the name of the new storage.
 
     \b
     Examples:
       pathmesh storage add multipath san
       pathmesh storage add lvm san-lvm vgname=vmdata base=san:3624a9370e92ace0b12e941bf000cb4d5 nodes=n1,n2
       pathmesh storage add iscsi tgt target=iqn.2001-05.com.example:a portals=10.0.1.10,10.0.2.10 multipath=1 login=yes
+      pathmesh storage add nvmeof fabric subsysnqn=nqn.2014-08.com.example:a portals=10.0.1.10,10.0.2.10 connect=yes
     """
     client, values = console.client(), parse_assignments(options)
     with hint_if_exists("pathmesh storage set"):

@@ -62,7 +62,7 @@ _PROPERTY = re.compile(r"[ \t]+([^ \t=:]+)")
 _PLUGIN_HEADER = re.compile(r"[a-z][a-z0-9_-]*: +[A-Za-z][\w.-]*")
 _PROXMOX_PROPERTY = re.compile(r"[ \t]+(?:content +[a-z,]+|shared(?: +[01])?)")
 """Properties that storages of every type have. They identify a storage.cfg that contains only the storages of plugins."""
-_PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-")
+_PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-|:nvme-(?:eui|uuid|nvme)\.")
 _PATHMESH_TYPES = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
 _WWIDS_LINE = re.compile(r"#?/[^/\s]+/")
 _BINDINGS_LINE = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|eui\.|uuid\.|nvme\.)[!-~]{8,}")
@@ -117,6 +117,8 @@ def _detect_section_format(rows: list[str]) -> FileFormat | None:
     if not types & _PATHMESH_TYPES:
         is_plugin = any(map(_PLUGIN_HEADER.fullmatch, rows)) and any(map(_PROXMOX_PROPERTY.fullmatch, rows))
         return FileFormat.STORAGE_CFG if is_plugin else None
+    if types == {Scope.NVMEOF} and options.isdisjoint({"connect", "comment"}):  # both formats agree, and this one works at every level
+        return FileFormat.STORAGE_CFG
     supported = {name for kind in types if (scope := storage_scope(kind)) for name in OPTION_TABLES[scope]}
     return FileFormat.STORAGE_CFG if options - supported or any(map(_PROXMOX_VOLUME.search, rows)) else FileFormat.SECTION_CONFIG
 
