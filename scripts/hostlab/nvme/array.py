@@ -17,7 +17,8 @@ ADDRESSES = tuple(net.address(200) for net in STORAGE_NETS.values())
 KEY = "DHHC-1:00:dGhlLWtleS1vZi10aGUtbGFiLWlzLW5vLXNlY3JldC4SKaIq:"
 """The DH-HMAC-CHAP key of the subsystems that require one."""
 MAX_SUBSYSTEMS, MAX_NSID, NAMESPACE_MIB = 32, 16, 256
-DISK_MIB = MAX_SUBSYSTEMS * MAX_NSID * NAMESPACE_MIB
+MAX_NAMESPACE_MIB = 1024
+DISK_MIB = MAX_SUBSYSTEMS * MAX_NSID * MAX_NAMESPACE_MIB
 """The size of the sparse disk, on which each namespace has a fixed place."""
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]*")
 
@@ -31,9 +32,14 @@ class _SharedTarget(NvmeTarget):
     def _new_device(self, nsid: int) -> str:
         if not 1 <= nsid <= MAX_NSID:
             raise LabError(f"namespace {nsid}: the numbers are 1 to {MAX_NSID}")
-        offset = (self._subsystem.number * MAX_NSID + nsid - 1) * NAMESPACE_MIB
+        offset = (self._subsystem.number * MAX_NSID + nsid - 1) * MAX_NAMESPACE_MIB
         # Without direct I/O, this guest's cache would hide the writes of the other hosts.
         return f"device=$(losetup --find --show --direct-io=on --offset {offset}M --sizelimit {NAMESPACE_MIB}M /dev/vdc)"
+
+    def _enlarge_device(self, mebibytes: int) -> str:
+        if mebibytes > MAX_NAMESPACE_MIB:
+            raise LabError(f"{mebibytes} MiB: a namespace can grow to {MAX_NAMESPACE_MIB} MiB")
+        return f"[ $(blockdev --getsize64 $device) -le {mebibytes << 20} ]; losetup --sizelimit {mebibytes}M $device"
 
 
 class NvmeArray:

@@ -6,7 +6,7 @@ from typing import Any
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import common_directory, found
 from scripts.hostlab.network import STORAGE_NETS
-from scripts.hostlab.nvme.array import ADDRESSES, KEY, NvmeArray, host_nqn
+from scripts.hostlab.nvme.array import ADDRESSES, KEY, MAX_NAMESPACE_MIB, NvmeArray, host_nqn
 from scripts.hostlab.nvme.lab import NvmeLab
 from scripts.hostlab.nvme.target import ANA_STATES, LAB, NvmeTarget
 
@@ -34,6 +34,9 @@ def add_commands(commands: Any) -> None:
     ana.add_argument("state", choices=ANA_STATES)
     for verb, text in (("add", "present a namespace, and create it if necessary"), ("remove", "withdraw a namespace; it keeps its data")):
         add_change(verb, text).add_argument("nsid", type=int, metavar="NSID")
+    grow = add_change("grow", "enlarge a namespace")
+    grow.add_argument("nsid", type=int, metavar="NSID")
+    grow.add_argument("mebibytes", type=int, metavar="MIB", help=f"the new size, at most {MAX_NAMESPACE_MIB}")
 
 
 def create_subsystem(array: NvmeArray, name: str, namespaces: int, *, keyed: bool = False) -> None:
@@ -68,6 +71,8 @@ def _change(array: NvmeArray, args: argparse.Namespace) -> None:
     def work(target: NvmeTarget) -> None:
         if args.action in ("add", "remove"):
             target.set_namespace(args.nsid, enabled=args.action == "add")
+        elif args.action == "grow":
+            target.grow_namespace(args.nsid, args.mebibytes)
         elif args.action == "ana":
             target.set_ana_state(STORAGE_NETS[args.port], args.state)
         else:

@@ -99,6 +99,18 @@ class NvmeTarget:
             f"echo {int(enabled)} > {directory}/enable",
         )
 
+    def grow_namespace(self, nsid: int, mebibytes: int) -> None:
+        """Enlarge a namespace, and notify the connected hosts. Raises CommandFailed if it is missing or already larger."""
+        self._run(
+            f"cd {self._directory}/namespaces/{nsid}; device=$(cat device_path)",
+            self._enlarge_device(mebibytes),
+            "echo 1 > revalidate_size",
+        )
+
+    def _enlarge_device(self, mebibytes: int) -> str:
+        """Return a line of shell that enlarges the storage whose path is in `device`."""
+        return f"[ $(stat -c %s $device) -le {mebibytes << 20} ]; truncate -s {mebibytes}M $device"
+
     def _new_device(self, nsid: int) -> str:
         """Return a line of shell that creates the storage of a namespace, and assigns its path to `device`."""
         return f"device=/var/lib/{self._subsystem.name}{nsid}.raw; truncate -s 64M $device"
