@@ -16,8 +16,8 @@ _HEAD = """\
 This page describes every `pathmesh` command. `pathmesh --help` lists the everyday commands, and `pathmesh --help-all` lists all of them.
 
 Most commands connect to the agent on this node through its local socket. `audit --local`, `init`, `join`, `agent`, `demo`, `explain`,
-`settings check` and `simulate-host` work without a running agent. So do `doctor` and `backup`. Some recovery commands require a stopped
-agent.
+`settings check` and `simulate-host` work without a running agent. So do `doctor`, `backup` and `storage install-nvme-unit`. Some recovery
+commands require a stopped agent.
 
 ## Spelling
 

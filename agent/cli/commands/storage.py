@@ -408,6 +408,33 @@ def create_vg(
             console.problem(warning)
 
 
+@storage.command("install-nvme-unit")
+@click.option("--dry-run", is_flag=True, help="Run all checks and print the unit without installing it.")
+@click.pass_obj
+def install_unit(console: Console, dry_run: bool) -> None:
+    """Install the unit that connects NVMe/TCP at boot.
+
+    Run the command as root on each host of an nvmeof storage with connect=yes. It needs no agent, and you can repeat it.
+
+    It writes, enables and starts pathmesh-nvme.service. That unit connects the controllers that the agent has listed in
+    /etc/multipath/pathmesh-nvme, and keeps the shutdown from hanging. Stopping it disconnects nothing. It stays if you uninstall Pathmesh.
+    """
+    from agent.cli.setup.nvme_unit import install_nvme_unit
+    from apply.volumes.boot.nvme_unit import NVME_UNIT, NVME_UNIT_FILE, nvme_unit_text
+
+    steps = install_nvme_unit(dry_run=dry_run)
+    console.has_made_change = bool(steps) and not dry_run
+    if console.output == "json":
+        console.json({"unit": NVME_UNIT, "file": NVME_UNIT_FILE, "steps": steps, "dry_run": dry_run})
+    elif not steps:
+        console.info("nothing to change")
+    elif dry_run:
+        console.text(nvme_unit_text())
+        console.info(f"dry run: would {', '.join(steps)} {NVME_UNIT}")
+    else:
+        console.info(f"{NVME_UNIT} is installed, enabled and active")
+
+
 def _run_action(console: Console, storage_id: str, verb: str, body: Mapping[str, object], *, dry_run: bool = False) -> Any:
     """Ask the agent to run a storage action, with a long timeout because LVM can be slow."""
     client, query = console.client(ACTION_TIMEOUT_SECONDS), {"dry_run": "true" if dry_run else None}

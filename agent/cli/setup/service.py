@@ -29,7 +29,7 @@ def start_blocker(settings: Settings) -> str:
         return "systemd is not running on this host"
     if geteuid() != 0:
         return "only root can start the service"
-    return _try_command("systemctl cat pathmesh")
+    return try_command("systemctl cat pathmesh")
 
 
 def missing_unit_hint() -> str:
@@ -51,12 +51,12 @@ def confirm_start(settings: Settings, terminal: Terminal) -> bool:
 
 def start_unit() -> None:
     """Enable and start the unit. Raises `UnavailableError` on failure, or if systemd skipped the unit and reported success."""
-    if failure := _try_command(ENABLE_COMMAND) or _try_command("systemctl is-active pathmesh"):
+    if failure := try_command(ENABLE_COMMAND) or try_command("systemctl is-active pathmesh"):
         hint = f"See `systemctl status pathmesh` for the cause. After you fix it, run `{ENABLE_COMMAND}`"
         raise UnavailableError(f"the node is set up, but its agent is not running: {failure}", code=AGENT_UNREACHABLE, hint=hint)
 
 
-def _try_command(command: str) -> str:
+def try_command(command: str) -> str:
     """Run a command. Return a description of its failure, or an empty string if it succeeded."""
     try:
         result = subprocess.run(command.split(), stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SYSTEMCTL_SECONDS)

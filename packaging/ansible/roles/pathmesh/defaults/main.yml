@@ -6,6 +6,7 @@ pathmesh_node_name: ""
 pathmesh_node_role: "{{ 'admin' if inventory_hostname in groups.get(pathmesh_group, [])[:2] else 'editor' }}"
 pathmesh_address: ""
 pathmesh_mode: auto
+pathmesh_nvme_unit: false
 pathmesh_settings: {}
 pathmesh_config_file: ""
 pathmesh_config_reason: applied by Ansible

@@ -49,6 +49,12 @@ argument_specs:
         description: >-
           Whether the node manages its host or only monitors it. With auto, an existing node keeps its mode. A new node gets the
           default of `pathmesh join`, so it monitors a host that has maps, or whose multipathd does not answer.
+      pathmesh_nvme_unit:
+        type: bool
+        default: false
+        description: >-
+          Whether to install nvme-cli and the unit that connects NVMe/TCP at boot, which a storage of type nvmeof with connect=yes needs.
+          With false, an installed unit is kept, because a mount may depend on it.
       pathmesh_settings:
         type: dict
         default: {}

@@ -4,6 +4,10 @@
 - name: Install the package
   ansible.builtin.import_tasks: install.yml
 
+- name: Prepare the boot for NVMe/TCP
+  ansible.builtin.include_tasks: nvme_unit.yml
+  when: pathmesh_nvme_unit | bool
+
 - name: Write the settings
   ansible.builtin.import_tasks: settings.yml
 

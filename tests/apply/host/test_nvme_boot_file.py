@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.files.nvme_boot_file import NVME_BOOT_FILE, BootEntry, add_boot_entry, read_boot_entries, remove_entry_command
+from apply.host.nvme_boot_file import NVME_BOOT_FILE, BootEntry, add_boot_entry, read_boot_entries, remove_entry_command
 from apply.options.portals import SUBSYSTEM_NAME
 
 NQN = "nqn.2001-05.com.example:db"
