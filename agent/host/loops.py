@@ -43,6 +43,7 @@ from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
 from agent.host.hba_ports import port_sysfs
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
+from agent.host.health.nvme_boot import NvmeBootCheck
 from agent.host.health.path_reasons import ReasonReader
 from agent.host.health.periodic_checks import PeriodicChecks, host_checks
 from agent.host.health.poll import PollLoop
@@ -156,7 +157,8 @@ class Host:
         self._storage_readers = self._create_storage_readers(records.deferred)
         polled_root = self._access.polled_root
         initiators = DuplicateIqnCheck(name, view, polled_root) if polled_root is not None else None
-        self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
+        nvme_boot = NvmeBootCheck(name, view, self.portals.current, Path("/"), monitor_only=self.monitor_only)
+        self._checks = PeriodicChecks(host_checks(self._access, initiators, nvme_boot.notes, clock_skew), self._state.poll.set)
         self._readers = self._create_slow_readers(readers, records.deferred)
 
         # The main loops. Each uses the ones before it.

@@ -12,7 +12,9 @@ from agent.host.storage.readers import StorageReaders
 from apply.cells.link_ages import Purpose
 from apply.cells.node_facts import VisibleLun
 from apply.cells.node_maps import NO_MAPS
+from apply.config.login_portals import PORTAL_PREFIX
 from gossip.events import Publish
+from store.document import STORAGE_PREFIX
 from store.health.cells import NVME_SUBSYSTEM, Cell
 
 
@@ -31,6 +33,7 @@ class SlowReaders:
     ) -> None:
         self._view = view
         self._storage_loop = storage_loop
+        self._checks = checks
         self._reasons = reasons
         self._subjects = subjects
         self._storage_readers = storage_readers
@@ -45,7 +48,10 @@ class SlowReaders:
         await self.runner.refresh(purpose=purpose)
 
     def on_change(self, change: Publish) -> None:
-        """Wake the readers that a change of the cluster's health affects."""
+        """Wake the readers that a change of the cluster's configuration or health affects."""
+        if any(key.startswith((STORAGE_PREFIX, PORTAL_PREFIX)) for key in change.keys):
+            for job in self._checks.jobs_of_config:
+                self.runner.wake(job)
         if self._view.own_name in change.health:
             self._follow_own_disks()
         if change.health or change.freshness:

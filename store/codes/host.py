@@ -390,6 +390,13 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "of the other",
     failover=Effect.DOUBTS,
 )
+NVME_UNIT_MISSING = NODE_NOTE_CODES.warning(
+    "nvme-unit-missing",
+    "nothing connects an NVMe/TCP storage at boot",
+    "nichts verbindet einen NVMe/TCP-Storage beim Start",
+    "Run `pathmesh storage install-nvme-unit` as root. Without that unit, mounts can fail at boot, and the shutdown can hang",
+    harmless_in_trial=True,
+)
 DISK_HANGS = NODE_NOTE_CODES.error(
     "disk-hangs",
     "writes to the agent's state directory hang",

@@ -13,8 +13,11 @@ from typing import NamedTuple
 from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.files import read_bytes_or_empty
 from apply.host.kernel.nvme_connections import DISCOVERY_NQN
+from apply.host.nvme_boot_file import NVME_BOOT_FILE, read_boot_entries
 from apply.host.nvme_config import FABRICS_CONF, fabrics_files, stored_controllers
 from apply.host.path_facts import NvmeAddress
+from apply.options.portals import canonical_portal
+from apply.volumes.boot.nvme_unit import NVME_UNIT, runs_own_script
 from apply.volumes.boot.tools import host_path
 from apply.volumes.boot.units import Units
 
@@ -57,9 +60,20 @@ class Entry(NamedTuple):
     discovery_nqn: str = ""
     """The NQN under which the entry expects a discovery controller, unless that is the well-known one."""
 
+    def may_lead_to(self, nqn: str, address: NvmeAddress) -> bool:
+        """Return whether the entry may result in a controller of this subsystem at this address."""
+        if self.address is None:
+            return True
+        if self.address.transport != address.transport or not self.address.traddr:
+            return False
+        if not self.nqn:
+            return self.discovery_nqn != nqn  # the kernel refuses to use a subsystem for discovery
+        portal = canonical_portal(portal_text(self.address.traddr, self.address.trsvcid))  # it is empty for a host name
+        return self.nqn == nqn and portal in ("", portal_text(address.traddr, address.trsvcid))
+
 
 class Connector(NamedTuple):
-    """A unit with its entries. Only `NvmeCli.unit` is listed even if the boot does not start it."""
+    """A unit with its entries. Only `NvmeCli.unit` and `NVME_UNIT` are listed even if the boot does not start them."""
 
     unit: str
     entries: Sequence[Entry]
@@ -105,7 +119,23 @@ def read_connectors(root: Path, units: Units, cli: NvmeCli) -> list[Connector]:
             commands = ["nvme connect-all"]
         if entries := [entry for command in commands for entry in _command_entries(unit, command, of_files)]:
             connectors.append(Connector(unit, entries))
+    if listed := list(_listed_entries(root, units)):
+        connectors.insert(0, Connector(NVME_UNIT, listed))
     return connectors
+
+
+def portal_text(address: str, port: str) -> str:
+    """Return `address:port`, in the canonical form unless the address is a host name."""
+    text = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+    return canonical_portal(text) or text
+
+
+def _listed_entries(root: Path, units: Units) -> Iterator[Entry]:
+    """Yield the entries of Pathmesh's own list. If an admin has changed the unit's command, it is unknown where they lead."""
+    is_changed = units.starts(NVME_UNIT) and not runs_own_script(units)
+    for entry in read_boot_entries(root):
+        address = None if is_changed else NvmeAddress("tcp", entry.address, entry.port, "")
+        yield Entry(NVME_BOOT_FILE, address, nqn=entry.nqn)
 
 
 def _file_entries(root: Path) -> Iterator[Entry]:

@@ -11,6 +11,8 @@ The first of these that applies is the evidence:
 | Proxmox VE | A storage has the subsystem and the portal, and nothing needs it earlier. |
 | a platform such as Kubernetes | The host itself mounts none of its namespaces. |
 
+The entries in Pathmesh's own list belong to pathmesh-nvme.service. The agent is no evidence, because nothing at boot waits for it.
+
 A discovery controller lists other addresses than its own, so a controller fails only if no entry can lead to it.
 
 An entry is evidence only if its unit waits for `network-online.target`, and an admin's unit with a plain `nvme connect` counts as one. It
@@ -37,10 +39,10 @@ from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.attachment import controllers_of_namespace
 from apply.host.kernel.disks import number as device_number
 from apply.host.kernel.nvme_connections import FabricController, discovery_controllers, is_in_boot_table
+from apply.host.nvme_boot_file import NVME_BOOT_FILE
 from apply.host.nvme_config import stored_controllers, stored_hosts
 from apply.host.udev_database import character_seen_at
 from apply.multipathd.topology import sanitize
-from apply.options.portals import canonical_portal
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import Backings
@@ -56,8 +58,10 @@ from apply.volumes.boot.nvme_connectors import (
     Entry,
     NvmeCli,
     installed_nvme_cli,
+    portal_text,
     read_connectors,
 )
+from apply.volumes.boot.nvme_unit import INSTALL_NVME_UNIT, NVME_UNIT, nvme_unit_state
 from apply.volumes.boot.session_stacks import NamedDevices, is_mounted_by_host
 from apply.volumes.boot.tools import host_path
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
@@ -66,7 +70,7 @@ from store.shell import shell_command
 
 _NETWORK_ONLINE = "network-online.target"
 _FC_UNITS = ("nvmefc-boot-connections.service", "nvmf-connect@.service")
-_FILES_OF_DAEMONS = {"stacd.service": ["/etc/stas"]}
+_FILES_OF_UNITS = {"stacd.service": ["/etc/stas"], NVME_UNIT: [NVME_BOOT_FILE]}
 _BY_LAST_BOOT = "it was connected during the last boot, and the files have not changed since"
 _REBOOT_ONCE = "Reboot once while the host is empty"
 
@@ -156,15 +160,28 @@ class Controllers:
         return _Origin(self._key_obstacle(controller, None) or returns("udev connects it when the adapter has logged in"), unit)
 
     def _by_units(self, controller: FabricController) -> _Origin:
-        candidates = [(item.unit, entry) for item in self._connectors for entry in item.entries if _may_lead_to(entry, controller)]
+        entries = [(item.unit, entry) for item in self._connectors for entry in item.entries]
+        candidates = [(unit, entry) for unit, entry in entries if entry.may_lead_to(controller.nqn, controller.address)]
         if not candidates:
             return self._without_entry(controller)
         candidates.sort(key=lambda candidate: (not self._boot.units.starts(candidate[0]), not self._leads_to(candidate[1], controller)))
         unit, entry = candidates[0]
+        if unit == NVME_UNIT and (verdict := self._own_unit_obstacle()):
+            return _Origin(verdict, entry=entry)
         if self._boot.units.starts(unit) and self._came_up(controller, unit):
             return _Origin(returns(_BY_LAST_BOOT), unit, entry, sets_names=True)
         verdict = self._key_obstacle(controller, entry) or self._entry_doubt(controller, unit, entry)
         return _Origin(verdict or returns(f"{unit} connects to its address, which {entry.place} has"), unit, entry)
+
+    def _own_unit_obstacle(self) -> Verdict | None:
+        """Return the verdict if Pathmesh's unit stays stopped. The agent's connects come too late, even those during the boot."""
+        state = nvme_unit_state(self._boot.units)
+        if not state:
+            return None
+        cure = f"Run `{INSTALL_NVME_UNIT}`"
+        if self._boot.units.is_masked(NVME_UNIT):
+            cure = f"Run `{shell_command('systemctl', 'unmask', NVME_UNIT)}` and `{INSTALL_NVME_UNIT}`"
+        return fails("no-unit", f"nothing connects it at boot, because {NVME_UNIT} is {state}", cure)
 
     def _without_entry(self, controller: FabricController) -> _Origin:
         if self._came_up(controller, ""):
@@ -208,9 +225,9 @@ class Controllers:
             return False
         own, listed = controller.address, entry.address
         has_source = listed.host_traddr in (own.host_traddr, controller.source)
-        if not has_source or _portal(listed.traddr, "1") != _portal(own.traddr, "1"):
+        if not has_source or portal_text(listed.traddr, "1") != portal_text(own.traddr, "1"):
             return False
-        if not entry.nqn and (_portal(listed.traddr, listed.trsvcid), entry.discovery_nqn) in self._discovery_portals:
+        if not entry.nqn and (portal_text(listed.traddr, listed.trsvcid), entry.discovery_nqn) in self._discovery_portals:
             return True
         return listed.trsvcid == own.trsvcid and not entry.discovery_nqn
 
@@ -270,7 +287,7 @@ class Controllers:
     def _discovery_portals(self) -> set[tuple[str, str]]:
         """The portal of each connected discovery controller, with each `Entry.discovery_nqn` that leads to it."""
         connected = (item for item in discovery_controllers(self._boot.root / "sys") if item.works)
-        return {(_portal(item.address.traddr, item.address.trsvcid), nqn) for item in connected for nqn in ("", item.nqn)}
+        return {(portal_text(item.address.traddr, item.address.trsvcid), nqn) for item in connected for nqn in ("", item.nqn)}
 
     # -- the last boot ------------------------------------------------------------------------------------------------
 
@@ -291,7 +308,7 @@ class Controllers:
     def _files(self, unit: str) -> list[str]:
         """Return the admin's files that decide what a unit connects."""
         of_unit = [host_path(self._boot.root, file) for file in self._boot.units.files(unit)] if unit else []
-        return [NVME_DIRECTORY, *_FILES_OF_DAEMONS.get(unit, ()), *(file for file in of_unit if file.startswith("/etc/"))]
+        return [NVME_DIRECTORY, *_FILES_OF_UNITS.get(unit, ()), *(file for file in of_unit if file.startswith("/etc/"))]
 
     # -- other software -----------------------------------------------------------------------------------------------
 
@@ -301,12 +318,12 @@ class Controllers:
         if not storages:
             return None
         if users := self._early_users(controller):
-            if own.unit:
+            if own.unit or own.entry is not None:
                 return own
             problem = f"only Proxmox VE connects it, which is too late for {abbreviate_list(users, 3)}"
             cure = f"A guest also starts if its `lvm` storage has the namespace as its `base`. {self._add_entry(controller)}"
             return _Origin(fails("late-for-users", problem, cure))
-        portal = _portal(controller.address.traddr, controller.address.trsvcid)
+        portal = portal_text(controller.address.traddr, controller.address.trsvcid)
         if not any(portal in storage.portals for storage in storages):
             reason = "a storage of Proxmox VE has its subsystem, but not its address"
             return own if own.unit else _Origin(not_checked("portal-missing", reason, "Add the address to the storage's `portals`"))
@@ -364,19 +381,3 @@ def _discovery_cure(controller: FabricController, cli: NvmeCli) -> str:
         f"for that. {step}. The boot then connects every subsystem in that list"
     )
     return f"{cure}. Also add the controller's key {cli.key_place}" if controller.has_key else cure
-
-
-def _may_lead_to(entry: Entry, controller: FabricController) -> bool:
-    if entry.address is None:
-        return True
-    if entry.address.transport != controller.address.transport or not entry.address.traddr:
-        return False
-    if not entry.nqn:
-        return entry.discovery_nqn != controller.nqn  # the kernel refuses to use a subsystem for discovery
-    portal = canonical_portal(_portal(entry.address.traddr, entry.address.trsvcid))  # it is empty for a host name
-    return entry.nqn == controller.nqn and portal in ("", _portal(controller.address.traddr, controller.address.trsvcid))
-
-
-def _portal(address: str, port: str) -> str:
-    text = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-    return canonical_portal(text) or text

@@ -7,6 +7,7 @@ from agent.features.audit.layers.model import Layer, fails, returns, unreadable
 from apply.cells.audit.layers import Kind, Verdict
 from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.nvme_connections import FabricController
+from apply.host.nvme_boot_file import NVME_BOOT_FILE
 from apply.host.nvme_config import HOST_ID_FILE, HOST_NQN_FILE, StoredHost, default_host, stored_hosts
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.nvme_connectors import DISCOVERY_CONF, Entry, NvmeCli
@@ -27,7 +28,8 @@ def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | Non
     if not running.nqn or not expected.nqn:
         return
     verdict = returns("the next boot uses the same host NQN and host ID", INITIATOR_NAME_CHANGED)
-    is_configured = any(host.nqn == running.nqn for host in stored_hosts(root)) and (entry is None or entry.place != DISCOVERY_CONF)
+    has_default_names = entry is not None and entry.place in (DISCOVERY_CONF, NVME_BOOT_FILE)
+    is_configured = any(host.nqn == running.nqn for host in stored_hosts(root)) and not has_default_names
     if expected.nqn != running.nqn and not is_configured:
         verdict = _other_name("other-host-nqn", "host NQN", running.nqn, expected.nqn, HOST_NQN_FILE, cli, own_host_cure)
     elif expected.nqn == running.nqn and running.id and expected.id and expected.id.lower() != running.id.lower():

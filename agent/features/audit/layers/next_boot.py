@@ -19,6 +19,7 @@ from apply.host.run_command import PROGRAM_SEARCH_PATH
 from apply.host.udev_database import handled_at, udev_record
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS
 from apply.volumes.boot.last_boot import ADMINS_PLACES, LastBoot
+from apply.volumes.boot.nvme_unit import NVME_UNIT, nvme_unit_text
 from apply.volumes.boot.order import StartOrder
 from apply.volumes.boot.tools import Tools, host_path
 from apply.volumes.boot.unit_runs import MARKS
@@ -98,7 +99,8 @@ class NextBoot:
                 code,
             )
         for file in self.units.files(unit):
-            if not self._runs_with(unit, file):
+            is_as_shipped = unit == NVME_UNIT and read_or_empty(file).strip() == nvme_unit_text().strip()
+            if not is_as_shipped and not self._runs_with(unit, file):
                 yield self._file_doubt(unit, file, code)
         yield from self._program_obstacles(self.units.programs(unit), code, unit)
 

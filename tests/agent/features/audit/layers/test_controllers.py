@@ -11,9 +11,11 @@ from agent.features.audit.facts import layers as layer_readers
 from agent.features.audit.layers.controllers import Owners
 from agent.features.audit.layers.host_nqn import cure_for_own_host
 from apply.host.kernel.nvme_connections import fabric_controllers
+from apply.host.nvme_boot_file import NVME_BOOT_FILE
 from apply.host.run_command import ProgramOutput
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.nvme_connectors import NvmeCli
+from apply.volumes.boot.nvme_unit import INSTALL_NVME_UNIT, NVME_UNIT, NVME_UNIT_FILE, nvme_unit_text
 from apply.volumes.boot.unit_runs import Run
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import RULES
@@ -54,6 +56,9 @@ SECOND_NAME = {f"{SUBSYSTEM}/nvme1/hostnqn": OTHER_NQN, f"{SUBSYSTEM}/nvme1/host
 SECOND_KEY = {f"{SUBSYSTEM}/nvme1/dhchap_secret": KEY}
 CONNECT = f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}"
 FC_UNIT = "nvmefc-boot-connections.service"
+LIST, UNIT_FILE = NVME_BOOT_FILE[1:], NVME_UNIT_FILE[1:]
+LISTED = NO_ENTRY | {LIST: lines(f"{NQN} {{}} 4420 120")}
+WITH_UNIT = {UNIT_FILE: nvme_unit_text(), f"{WANTS}/{NVME_UNIT}": ""}
 VM = "etc/pve/nodes/n1/qemu-server/150.conf"
 
 
@@ -166,6 +171,17 @@ async def warnings(host):
     return {check["code"]: check["warnings"] for check in (await host.report())["checks"] if check["warnings"]}
 
 
+@pytest.mark.parametrize(
+    "files", [{}, {UNIT_FILE: nvme_unit_text()}, {UNIT_FILE: Path("/dev/null")}], ids=["missing", "disabled", "masked"]
+)
+async def test_the_answer_is_no_until_the_unit_of_the_list_is_installed(host, files):
+    host.change(LISTED | files)
+    report = await host.report()
+    assert report["answers"]["reboot"]["answer"] == "no"
+    cures = {layer["cure"] for stack in report["layers"] for layer in stack["layers"] if layer["kind"] == "nvme-controller"}
+    assert [commands_in(cure)[-1] for cure in cures] == [INSTALL_NVME_UNIT.split()]
+
+
 async def test_a_sound_mount_shows_its_controllers_and_their_network(host):
     [stack] = [stack for stack in (await host.report())["layers"] if stack["kind"] == "mount"]
     assert (stack["luns"], stack["result"]) == ([NAMESPACE], "returns")
@@ -219,6 +235,18 @@ SETUPS = {
     "own unit for another port": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -s 4421 -n {NQN}"), FAILS),
     "own unit before the network": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}", ""), UNKNOWN),
     "own unit with a variable": (own_unit("/usr/sbin/nvme connect -t tcp -a {} -n $NQN"), UNKNOWN),
+    "the agent's list": (LISTED | WITH_UNIT, ""),
+    "the list without its unit": (LISTED, FAILS),
+    "the list with a disabled unit": (LISTED | {UNIT_FILE: nvme_unit_text()}, FAILS),
+    "the list without its unit, but with discovery.conf": (LISTED | {CONF: lines()}, ""),
+    "the unit without a list": (NO_ENTRY | WITH_UNIT, FAILS),
+    "the list has one of two portals": (LISTED | WITH_UNIT | {LIST: f"{NQN} 10.0.1.10 4420 120"}, FAILS),
+    "the list has another port": (LISTED | WITH_UNIT | {LIST: lines(f"{NQN} {{}} 4421 120")}, FAILS),
+    "the list has another subsystem": (LISTED | WITH_UNIT | {LIST: lines("nqn.other {} 4420 120")}, FAILS),
+    "an unreadable list": (NO_ENTRY | WITH_UNIT | {f"{LIST}/x": ""}, UNKNOWN),
+    "the list has no key": (LISTED | WITH_UNIT | WITH_KEY, FAILS),
+    "the list has no second name": (LISTED | WITH_UNIT | SECOND_NAME | further_host(subsystems=[]), "host-nqn!"),
+    "the list without nvme-cli": (LISTED | WITH_UNIT | {"usr/sbin/nvme": None}, "software!"),
     "a daemon": ({**NO_ENTRY, f"{UNITS}/stacd.service": "[Unit]", f"{WANTS}/stacd.service": ""}, UNKNOWN),
     "a key that is stored nowhere": (WITH_KEY, FAILS),
     "a key that nvme-cli ignores": (WITH_KEY | {CONF: lines(f"-t tcp -a {{}} -s 4420 -S {KEY}")}, FAILS),
@@ -293,6 +321,13 @@ async def test_the_verdict_from_the_files(host, name):
         (NO_ENTRY, 40, {CONF: lines()}, ""),
         (NO_ENTRY, 10, {}, UNKNOWN),
         (NO_ENTRY, 40, {}, FAILS),
+        (LISTED, 10, {}, FAILS),  # the agent has connected it
+        (NO_ENTRY, 40, LISTED | WITH_UNIT, ""),
+        (LISTED | WITH_UNIT, 40, {}, UNKNOWN),
+        (LISTED | WITH_UNIT | {LIST: ""}, 40, {LIST: LISTED[LIST]}, ""),
+        (LISTED | WITH_UNIT | {f"{UNIT_FILE}.d/x.conf": "[Service]\nExecStart=\nExecStart=-true"}, 40, {LIST: LISTED[LIST]}, UNKNOWN),
+        (LISTED | WITH_UNIT | {f"{UNIT_FILE}.d/x.conf": "[Service]\nEnvironment=SCRIPT=true"}, 40, {LIST: LISTED[LIST]}, UNKNOWN),
+        (NO_ENTRY, 40, LISTED | WITH_UNIT | {UNIT_FILE: nvme_unit_text().replace("=tcp", "=rdma")}, "service?"),
     ],
 )
 async def test_the_last_boot_is_evidence_while_its_files_are_unchanged(host, monkeypatch, before, connected_at, after, expected):

@@ -1,0 +1,64 @@
+"""The notes about the NVMe/TCP controllers of the next boot: a missing unit, and entries that are no longer allowed."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+from agent.cluster.view.cluster_view import ClusterView
+from apply.config.expected_portals import is_enabled_on
+from apply.config.login_portals import PortalPolicy
+from apply.config.nvme_targets import NvmeTarget, nvme_target_of
+from apply.host.kernel.nvme_connections import fabric_controllers, is_in_boot_table
+from apply.host.nvme_boot_file import BootEntry
+from apply.host.path_facts import NvmeAddress
+from apply.volumes.boot.nvme_connectors import installed_nvme_cli, read_connectors
+from apply.volumes.boot.nvme_unit import NVME_UNIT, nvme_unit_state
+from apply.volumes.boot.units import Units
+from store.codes.finding import encode_note
+from store.codes.host import NVME_UNIT_MISSING
+from store.errors import abbreviate_list
+from store.threads import run_in_thread
+
+_MAX_LISTED = 4
+
+
+class NvmeBootCheck:
+    """A periodic check (see `PeriodicChecks`). `allowed()` returns the approvals. A node in monitor mode connects nothing."""
+
+    def __init__(
+        self, name: str, view: ClusterView, allowed: Callable[[], Awaitable[PortalPolicy]], root: Path, *, monitor_only: bool
+    ) -> None:
+        self._name = name
+        self._view = view
+        self._allowed = allowed
+        self._root = root
+        self._monitor_only = monitor_only
+
+    async def notes(self) -> Sequence[str]:
+        """Read the host's files, and return the notes."""
+        targets = {}
+        for storage in self._view.host_config.model.storages.values():
+            target = nvme_target_of(storage)
+            if target is not None and target.connects and is_enabled_on(storage, self._name) and not self._monitor_only:
+                targets[storage.id] = target
+        return await run_in_thread(missing_unit_notes, self._root, targets) if targets else []
+
+
+def missing_unit_notes(root: Path, targets: dict[str, NvmeTarget]) -> list[str]:
+    """Return a note if the boot lacks the unit, and nothing else may connect all portals of these storages. This call blocks."""
+    units = Units(root)
+    state = nvme_unit_state(units)
+    if not state:
+        return []
+    connectors = read_connectors(root, units, installed_nvme_cli(root, units))
+    entries = [entry for connector in connectors if units.starts(connector.unit) for entry in connector.entries]
+    of_firmware = {controller.nqn for controller in fabric_controllers(root / "sys") if is_in_boot_table(root / "sys", controller)}
+
+    def is_connected(nqn: str, portal: str) -> bool:
+        wanted = BootEntry(nqn, portal, 0)
+        return nqn in of_firmware or any(entry.may_lead_to(nqn, NvmeAddress("tcp", wanted.address, wanted.port, "")) for entry in entries)
+
+    names = [name for name, target in sorted(targets.items()) if not all(is_connected(target.name, portal) for portal in target.portals)]
+    if not names:
+        return []
+    message = f"the next boot will not connect storage {abbreviate_list(names, _MAX_LISTED)} in time, because {NVME_UNIT} is {state}"
+    return [encode_note(NVME_UNIT_MISSING, message)]

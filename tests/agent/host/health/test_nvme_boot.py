@@ -1,0 +1,63 @@
+"""The notes about the NVMe/TCP controllers of the next boot."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from agent.host.health.nvme_boot import NvmeBootCheck
+from apply.config.login_portals import PortalPolicy
+from apply.config.model import build_model
+from apply.host.nvme_boot_file import NVME_BOOT_FILE
+from apply.volumes.boot.nvme_unit import NVME_UNIT, NVME_UNIT_FILE, nvme_unit_text
+from store.codes.finding import decode_note
+
+pytestmark = pytest.mark.anyio
+
+NQN, A, B = "nqn.2001-05.com.example:db", "10.0.1.1", "10.0.2.1"
+STORAGE = {"type": "nvmeof", "subsysnqn": NQN, "portals": f"{A}:4420,{B}:4420", "connect": "yes"}
+UNITS = "etc/systemd/system"
+LISTED = {NVME_BOOT_FILE[1:]: f"{NQN} {A} 4420 120\n{NQN} {B} 4420 120\n"}
+DISABLED = {NVME_UNIT_FILE[1:]: nvme_unit_text()}
+ENABLED = DISABLED | {f"{UNITS}/multi-user.target.wants/{NVME_UNIT}": ""}
+DISCOVERY = {"etc/nvme/discovery.conf": f"-t tcp -a {A}", f"{UNITS}/nvmf-autoconnect.service": "[Service]\nExecStart=nvme connect-all"}
+AUTOCONNECT = {f"{UNITS}/multi-user.target.wants/nvmf-autoconnect.service": ""}
+ONE_PORTAL = {
+    f"{UNITS}/san.service": f"[Service]\nExecStart=nvme connect -t tcp -a {A} -n {NQN}",
+    f"{UNITS}/x.target.wants/san.service": "",
+}
+MISSING = ["nvme-unit-missing"]
+
+
+async def notes(root: Path, files, storage=STORAGE, policy=PortalPolicy(), *, monitor_only=False):  # noqa: B008 (it is frozen)
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+    view = SimpleNamespace(host_config=SimpleNamespace(model=build_model({"storage/san": storage} if storage else {}, {})))
+
+    async def allowed():
+        return policy
+
+    return [decode_note(note) for note in await NvmeBootCheck("n1", view, allowed, root, monitor_only=monitor_only).notes()]
+
+
+@pytest.mark.parametrize(
+    ("files", "options", "expected"),
+    [
+        ({}, {}, MISSING),
+        (LISTED | DISABLED, {}, MISSING),
+        (LISTED | ENABLED, {}, []),
+        (DISCOVERY, {}, MISSING),
+        (DISCOVERY | AUTOCONNECT, {}, []),
+        (ONE_PORTAL, {}, MISSING),
+        (ONE_PORTAL, {"portals": f"{A}:4420"}, []),
+        ({}, {"connect": "no"}, []),
+        ({}, {"nodes": "n2"}, []),
+    ],
+)
+async def test_a_missing_unit_is_a_warning_unless_something_else_connects(tmp_path, files, options, expected):
+    assert [note.code for note in await notes(tmp_path, files, STORAGE | options)] == expected
+
+
+async def test_a_node_in_monitor_mode_needs_no_unit(tmp_path):
+    assert await notes(tmp_path, {}, monitor_only=True) == []
