@@ -48,7 +48,7 @@ from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
-from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL, STANDBY_PATHS_LEVEL, TASKS_LEVEL, TRIALS_LEVEL
+from store.replica.feature_level import ARRAYS_LEVEL, NVMEOF_LEVEL, SAN_LEVEL, STANDBY_PATHS_LEVEL, TASKS_LEVEL, TRIALS_LEVEL
 from store.replica.registers import Sibling
 from store.replica.trials import CONTINUED, OPEN, Hold, resolution_record, tokens_in
 from store.shell import shell_command
@@ -68,6 +68,7 @@ _PREFIX_LEVELS = {
     CONFIRMED_PREFIX: ARRAYS_LEVEL,
     TRIAL_KEY: TRIALS_LEVEL,
     STANDBY_PREFIX: STANDBY_PATHS_LEVEL,
+    f"{PORTAL_PREFIX}nqn.": NVMEOF_LEVEL,
 }
 """The feature level that the keys with each prefix require."""
 
@@ -100,7 +101,7 @@ class _Proposal(NamedTuple):
     is_large: bool
     covers: Covers | None = None
     approvals: Sequence[Changes] = ()
-    """The edits that allow the iSCSI portals which an admin names in the draft."""
+    """The edits that allow the portals which an admin names in the draft."""
 
 
 class EditWriter:

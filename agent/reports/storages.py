@@ -7,7 +7,15 @@ from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.cluster_view import ClusterView
 from agent.node import Node
-from agent.responses.storages import StorageDetailsJson, StorageJson, StorageStatusJson, VolumeJson, VolumesJson, VolumeUseJson
+from agent.responses.storages import (
+    IscsiSessionsJson,
+    StorageDetailsJson,
+    StorageJson,
+    StorageStatusJson,
+    VolumeJson,
+    VolumesJson,
+    VolumeUseJson,
+)
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Storage
@@ -120,7 +128,7 @@ def _combine_cells(name: str, cells: Sequence[EffectiveCell], cell: CellView | N
 
 
 def _reported_details(cell: CellView | None) -> StorageDetailsJson:
-    """Return the volume group or the iSCSI sessions that the node last reported for the storage, or an empty dict."""
+    """Return the volume group or the sessions that the node last reported for the storage, or an empty dict."""
     if cell is None:
         return {}
     match cell.read(StorageDetail).type:
@@ -139,16 +147,18 @@ def _reported_details(cell: CellView | None) -> StorageDetailsJson:
                     "active_names": group.names,
                 }
             }
-        case "iscsi" if not cell.id.startswith(PROXMOX_PREFIX):
+        case "iscsi" | "nvmeof" if not cell.id.startswith(PROXMOX_PREFIX):
             sessions = cell.read(SessionsDetail)
-            return {
-                "sessions": {
-                    "there": sessions.sessions,
-                    "expected": sessions.expected,
-                    "missing": sessions.missing,
-                    "errors": [{"code": error.code, "message": error.message, "hint": error.hint} for error in sessions.errors],
-                }
+            errors = dict.fromkeys([*sessions.errors, *(sessions.notes or ())])
+            body: IscsiSessionsJson = {
+                "there": sessions.sessions,
+                "expected": sessions.expected,
+                "missing": sessions.missing,
+                "errors": [{"code": error.code, "message": error.message, "hint": error.hint} for error in errors],
             }
+            if isinstance(sessions.wait_seconds, int):
+                body["wait_seconds"] = sessions.wait_seconds
+            return {"sessions": body}
         case _:
             return {}
 

@@ -29,12 +29,16 @@ class VolumeGroupJson(TypedDict):
 
 
 class IscsiSessionsJson(TypedDict):
-    """The iSCSI sessions of a storage on one node."""
+    """The iSCSI sessions or the live NVMe controllers of a storage on one node.
+
+    `wait_seconds` is how long I/O waits without a path to an NVMe subsystem, according to its controllers. -1 means forever.
+    """
 
     there: int
     expected: int
     missing: Sequence[str]
     errors: list[MessageJson]
+    wait_seconds: NotRequired[int]
 
 
 class StorageDetailsJson(TypedDict):

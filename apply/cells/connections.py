@@ -93,3 +93,7 @@ class ConnectionFacts(Facts, frozen=True):
     """The host NQNs by lower-case subsystem, if the node uses several."""
     reach: Sequence[Reach] | UnsetType = UNSET
     """The Fibre Channel ports, sessions and controllers, if the node sees no SAN LUN."""
+    default_nvme_names: Sequence[str] | UnsetType = UNSET
+    """The host NQN and the lower-case host ID with which nvme-cli would connect."""
+    subsystem_waits: Mapping[str, int] | UnsetType = UNSET
+    """How long I/O waits without a path to each NVMe subsystem, in seconds or as `UNLIMITED`."""

@@ -63,7 +63,7 @@ class VolumeGroupMeasures(Detail, frozen=True):
 
 
 class ReportedLoginError(Detail, frozen=True):
-    """The reason for a failed iSCSI login."""
+    """The reason for a failed login or connect, or another problem with a storage's connections."""
 
     code: str = ""
     message: str = ""
@@ -71,13 +71,33 @@ class ReportedLoginError(Detail, frozen=True):
 
 
 class SessionsDetail(StorageDetail, frozen=True):
-    """An `iscsi` storage: the number of sessions, and the portals without a session. `flags` do not affect the state."""
+    """An `iscsi` or `nvmeof` storage: the number of sessions or live controllers, and the portals without one.
+
+    `flags` and `notes` do not affect the state. `wait_seconds` is how long I/O waits without a path to an NVMe subsystem, or `UNLIMITED`.
+    """
 
     sessions: int = 0
     expected: int = 0
     missing: Sequence[str] = []
     errors: Sequence[ReportedLoginError] = []
     flags: Sequence[Code] = []
+    notes: Sequence[ReportedLoginError] | UnsetType = UNSET
+    wait_seconds: int | UnsetType = UNSET
+
+    @property
+    def is_nvme(self) -> bool:
+        return self.type == "nvmeof"
+
+    @property
+    def missing_ports(self) -> tuple[str, ...]:
+        """The `missing` portals, each with its transport as in the ID of an array port."""
+        return tuple(f"nvme:{portal}" if self.is_nvme else portal for portal in self.missing)
+
+    @property
+    def missing_text(self) -> str:
+        """A message about the `missing` portals."""
+        what = "live NVMe controller at" if self.is_nvme else "iSCSI session with"
+        return f"no {what} portal {', '.join(self.missing)}"
 
 
 PROXMOX_PREFIX = "proxmox:"

@@ -26,6 +26,10 @@ class IscsiTarget(NamedTuple):
         """All (portal, interface) pairs. Each should have one session."""
         return tuple((portal, interface) for portal in self.portals for interface in self.interfaces)
 
+    def approval(self, portal: str) -> str:
+        """Return the name under which an admin allows a portal. It covers all targets."""
+        return portal
+
 
 def target_of(storage: Storage) -> IscsiTarget | None:
     """Return the target of a storage, or None if the storage has another type or incomplete options."""

@@ -1,15 +1,22 @@
-"""The policy that decides which iSCSI portals a node may log in to as root, and the resulting problems for edits.
+"""The policy that decides which portals a node may log in to as root, and the resulting problems for edits.
 
 The server behind a portal presents disks to the host, and a disk with the WWID of a LUN becomes a path of that LUN's map. An
 editor's change alone therefore does not authorize a portal.
+
+An iSCSI portal is approved for all its targets. An NVMe/TCP portal is approved for one subsystem, under the name `NQN@PORTAL`, and only by
+a stored decision. Below, "portal" stands for both kinds of name.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
 
-from apply.config.expected_portals import is_enabled_on, target_of
+from apply.config.expected_portals import IscsiTarget, is_enabled_on, target_of
 from apply.config.model import Model, Storage, build_model
+from apply.config.nvme_targets import NvmeTarget, nvme_target_of
+from apply.options.nvme_boot_entries import remove_entry_command
+from apply.options.option import Scope
+from apply.options.portals import PAIR_SEPARATOR
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
@@ -40,14 +47,26 @@ class PortalPolicy:
     noted: Collection[str] = ()
 
     def __contains__(self, portal: str) -> bool:
+        if PAIR_SEPARATOR in portal:
+            return self.decided.get(portal, False)
         address = ip_address(portal.rpartition(":")[0].strip("[]"))
         return any(address in ip_network(network) for network in self.networks) or self.decided.get(portal, portal in self.noted)
 
 
+def login_target_of(storage: Storage) -> IscsiTarget | NvmeTarget | None:
+    """Return the target or the subsystem of a storage, or None if it has none."""
+    return target_of(storage) or nvme_target_of(storage)
+
+
+def logs_in_automatically(storage: Storage) -> bool:
+    """Return whether a storage has `login yes` or `connect yes`."""
+    return storage.options.get("connect" if storage.type == Scope.NVMEOF else "login") == "yes"
+
+
 def login_portals(storages: Iterable[Storage]) -> frozenset[str]:
-    """Return the portals of the storages that have `login yes`."""
-    targets = (target_of(storage) for storage in storages if storage.options.get("login") == "yes")
-    return frozenset(portal for target in targets if target is not None for portal in target.portals)
+    """Return the portals of the storages that log in automatically."""
+    targets = (login_target_of(storage) for storage in storages if logs_in_automatically(storage))
+    return frozenset(target.approval(portal) for target in targets if target is not None for portal in target.portals)
 
 
 def newly_named_portals(before: Document, changes: Changes) -> set[str]:
@@ -98,15 +117,15 @@ def check_unapproved_portals(
             portals.intersection_update(allowed.decided)
         if portals:
             nodes = _listed(node for node in members if is_enabled_on(storage, node)) or "its nodes"
-            message = (
-                f"storage {storage.id}: {nodes} will not log in to {_listed(portals)} until an admin allows it, "
-                "unless the node's own multipath.iscsi_portals setting allows it"
-            )
+            message = f"storage {storage.id}: {nodes} will not log in to {_listed(portals)} until an admin allows it"
+            if storage.type == Scope.ISCSI:
+                message += ", unless the node's own multipath.iscsi_portals setting allows it"
             yield finding_at(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
 
 
 def check_leftover_sessions(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:
     """Report the sessions and open-iscsi records that remain on hosts although no storage uses their target and portal any more."""
+    yield from _leftover_controllers(before, after, members)
     in_use = {(target.name, portal) for target in map(target_of, after.storages.values()) if target for portal in target.portals}
     for storage in before.storages.values():
         target = target_of(storage)
@@ -117,6 +136,31 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
         command = shell_command("iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0])
         hint = f"When their paths are no longer in use, run `{command} --logout` and then `{command} -o delete` on each node"
         hint += ". Do the same for the other portals" if len(removed) > 1 else ""
+        yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
+
+
+def _leftover_controllers(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:
+    """Report the controllers and the boot's entries that remain on hosts although no storage names them any more."""
+    remaining = [target for target in map(nvme_target_of, after.storages.values()) if target is not None]
+    for storage in before.storages.values():
+        target = nvme_target_of(storage)
+        if target is None:
+            continue
+        kept = {portal for other in remaining if other.name == target.name for portal in other.portals}
+        removed = [portal for portal in target.portals if portal not in kept]
+        if not removed:
+            continue
+        nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
+        message = f"storage {storage.id}: the controllers and any boot entries for {target.name} at {', '.join(removed)} remain on {nodes}"
+        forget = " && ".join(remove_entry_command(target.name, portal) for portal in removed)
+        if kept:
+            hint = (
+                f"When the other portals work, run `{forget}` on each node. Then find the controller with `nvme list-subsys`, "
+                "and pass its name to `nvme disconnect --device CONTROLLER`"
+            )
+        else:
+            disconnect = shell_command("nvme", "disconnect", "--nqn", target.name)
+            hint = f"When no mount, volume or guest needs its namespaces, run `{forget}` and then `{disconnect}` on each node"
         yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
 
 

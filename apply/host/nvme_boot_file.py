@@ -8,13 +8,13 @@ The agent adds entries and updates their waiting times. It never removes one, be
 
 import re
 from pathlib import Path
-from typing import NamedTuple
 
+from apply.options.nvme_boot_entries import NVME_BOOT_FILE as NVME_BOOT_FILE
+from apply.options.nvme_boot_entries import BootEntry as BootEntry
+from apply.options.nvme_boot_entries import remove_entry_command as remove_entry_command
 from apply.options.portals import SUBSYSTEM_NAME, canonical_portal
 from store import atomic_file
-from store.shell import shell_command
 
-NVME_BOOT_FILE = "/etc/multipath/pathmesh-nvme"
 _HEADER = (
     b"# pathmesh-nvme.service connects these NVMe/TCP controllers at boot. Pathmesh adds lines, and never removes one.\n"
     b"# SUBSYSTEM ADDRESS PORT FAST_IO_FAIL_TMO\n"
@@ -22,23 +22,6 @@ _HEADER = (
 _LINE = re.compile(
     rf"[ \t]*({SUBSYSTEM_NAME.pattern})[ \t]+([0-9a-f.:]+)[ \t]+([0-9]+)[ \t]+(-1|0|[1-9][0-9]{{0,8}})(?:[ \t].*)?".encode(), re.DOTALL
 )
-
-
-class BootEntry(NamedTuple):
-    """One controller. `portal` is canonical, and `fast_io_fail_tmo` is in seconds, or -1 if I/O waits forever."""
-
-    nqn: str
-    portal: str
-    fast_io_fail_tmo: int
-
-    @property
-    def address(self) -> str:
-        """The IP address, without brackets."""
-        return self.portal.rpartition(":")[0].strip("[]")
-
-    @property
-    def port(self) -> str:
-        return self.portal.rpartition(":")[2]
 
 
 def read_boot_entries(root: Path) -> list[BootEntry]:
@@ -69,14 +52,6 @@ def add_boot_entry(root: Path, entry: BootEntry) -> bool:
     atomic_file.make_directory(file.parent, 0o755)
     atomic_file.write(file, (b"" if old_lines else _HEADER) + b"\n".join(lines) + b"\n", 0o644)
     return True
-
-
-def remove_entry_command(nqn: str, portal: str) -> str:
-    """Return the command with which an admin removes an entry. It also works after Pathmesh has been uninstalled."""
-    entry = BootEntry(nqn, portal, 0)
-    fields = (re.sub(r"[][\\/.*^$]", r"\\\g<0>", field) for field in (nqn, entry.address, entry.port))
-    pattern = r"\s\+".join(fields)
-    return shell_command("sed", "-i", rf"/^\s*{pattern}\s/d", NVME_BOOT_FILE)
 
 
 def _path(root: Path) -> Path:

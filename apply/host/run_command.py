@@ -327,6 +327,7 @@ def _environment(search: str, directory: Path | None = None) -> Mapping[str, str
 _PACKAGES: Mapping[str, str] = {
     "lvm": "lvm2",
     "iscsiadm": "open-iscsi",
+    "nvme": "nvme-cli",
     "udevadm": "udev",
     "dmsetup": "dmsetup",
     "wipefs": "util-linux",

@@ -21,6 +21,8 @@ SUBSYSTEM_NAME = re.compile(r"nqn\.[!-+.-~-]{1,219}")
 """An NVMe qualified name (NVMe base specification, section 4.5; at most 223 bytes), limited to the characters that a list allows."""
 CONNECTABLE_SUBSYSTEM = re.compile(r"(?!nqn\.2014-08\.org\.nvmexpress\.discovery$)nqn\.[A-Za-z0-9._:-]{1,219}")
 """The name of a subsystem that a node may connect as root. No character is special to a shell, to systemd or to the kernel's options."""
+PAIR_SEPARATOR = "@"
+"""The character between a subsystem and a portal in the name of their approval."""
 
 
 @dataclass(frozen=True)
@@ -63,6 +65,15 @@ def canonical_portal(text: str, default_port: int = DEFAULT_PORT) -> str:
         return format_portal(host, int(port))
     except ValueError:
         return ""
+
+
+def canonical_approval(text: str) -> str:
+    """Return the canonical form of an iSCSI portal, or of an NVMe subsystem with a portal as `NQN@PORTAL`. Return "" if it is neither."""
+    name, separator, portal = text.rpartition(PAIR_SEPARATOR)
+    if not separator:
+        return canonical_portal(text)
+    portal = canonical_portal(portal, NVME_PORT)
+    return f"{name}{separator}{portal}" if portal and CONNECTABLE_SUBSYSTEM.fullmatch(name) else ""
 
 
 def format_portal(address: str, port: int) -> str:

@@ -136,12 +136,15 @@ STORAGES_NOT_LOOKED_AT = STORAGE_CODES.error(
     "See `journalctl -u pathmesh` for the cause, and check whether a process hangs in /sys or /proc",
 )
 
-ISCSI_SESSION_CODES = CodeGroup("iSCSI sessions", "These apply to storages of type iscsi. They are errors if there is no session at all.")
+ISCSI_SESSION_CODES = CodeGroup(
+    "iSCSI sessions and NVMe controllers",
+    "These apply to storages of the types iscsi and nvmeof. They are errors if they leave a node without any connection.",
+)
 
 SESSION_MISSING = ISCSI_SESSION_CODES.warning(
     "session-missing",
-    "an iSCSI session is missing",
-    "eine iSCSI-Sitzung fehlt",
+    "an iSCSI session or a live NVMe controller is missing",
+    "eine iSCSI-Sitzung oder ein aktiver NVMe-Controller fehlt",
     "Check that the node can reach the portal. Unless logins are automatic, log in manually or run `pathmesh storage set ID login=yes`",
     follows_path_loss=True,
 )
@@ -192,10 +195,54 @@ ISCSID_DOWN = ISCSI_SESSION_CODES.warning(
 )
 LOGIN_FAILED = ISCSI_SESSION_CODES.warning(
     "login-failed",
-    "the iSCSI login failed",
-    "die iSCSI-Anmeldung ist fehlgeschlagen",
-    "See the message from iscsiadm for the cause",
+    "the login failed",
+    "die Anmeldung ist fehlgeschlagen",
+    "See the message from iscsiadm or nvme-cli for the cause",
     follows_path_loss=True,
+)
+NVME_KEY_REQUIRED = ISCSI_SESSION_CODES.warning(
+    "nvme-key-required",
+    "the NVMe subsystem demands a key, which Pathmesh does not support",
+    "das NVMe-Subsystem verlangt einen Schlüssel, was Pathmesh nicht unterstützt",
+    "Connect the subsystem with nvme-cli, and set `connect=no` in the storage, so that Pathmesh only monitors it",
+)
+HOST_NAME_UNUSABLE = ISCSI_SESSION_CODES.warning(
+    "nvme-host-name-unusable",
+    "the node's NVMe host NQN or host ID is missing, or another node has it too",
+    "die NVMe-Host-NQN oder Host-ID des Knotens fehlt, oder ein anderer Knoten hat sie auch",
+    "Create the missing file with a new random UUID: /etc/nvme/hostid has the UUID alone, and /etc/nvme/hostnqn has it after "
+    "nqn.2014-08.org.nvmexpress:uuid:. Then allow that host NQN on the array",
+)
+NATIVE_MULTIPATH_OFF = ISCSI_SESSION_CODES.warning(
+    "native-multipath-off",
+    "the node does not connect the subsystem, because native NVMe multipath is off",
+    "der Knoten verbindet das Subsystem nicht, weil natives NVMe-Multipath abgeschaltet ist",
+    "If multipathd is meant to combine the paths, set `connect=no` in the storage. Otherwise, remove nvme_core.multipath=N from the "
+    "kernel's command line or /etc/modprobe.d, and reboot the host when it is empty",
+)
+CONNECTED_BY_OTHERS = ISCSI_SESSION_CODES.warning(
+    "connected-by-other-software",
+    "the node leaves the subsystem alone, because other software connects it",
+    "der Knoten lässt das Subsystem unverändert, weil andere Software es verbindet",
+    "Set `connect=no` in the storage, so that Pathmesh only monitors it",
+)
+CONNECT_DEFERRED = ISCSI_SESSION_CODES.warning(
+    "connect-deferred",
+    "the node waits with a connect until it is possible and safe",
+    "der Knoten wartet mit dem Verbinden, bis es möglich und sicher ist",
+    "Run `pathmesh storage status ID` to see the obstacle and the step",
+)
+NVME_TIMEOUTS_DIFFER = ISCSI_SESSION_CODES.warning(
+    "nvme-timeouts-differ",
+    "a controller of the subsystem lacks the storage's timeouts",
+    "einem Controller des Subsystems fehlen die Zeitlimits des Storage",
+    "If the storage lacks the controller's portal, add it to `portals`. An allowed portal gets the timeouts when its controller is live",
+)
+BOOT_ENTRY_NOT_SAVED = ISCSI_SESSION_CODES.warning(
+    "boot-entry-not-saved",
+    "the list of the NVMe controllers that the boot connects cannot be updated",
+    "die Liste der NVMe-Controller, die der Start verbindet, lässt sich nicht aktualisieren",
+    "Make /etc/multipath writable, or free some space there. The agent then tries again",
 )
 
 PROXMOX_CODES = CodeGroup(

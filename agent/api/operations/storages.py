@@ -1,4 +1,4 @@
-"""API operations for storages: status, volumes, activation, creation of volume groups and approval of iSCSI portals."""
+"""API operations for storages: status, volumes, activation, creation of volume groups and approval of portals."""
 
 from typing import Annotated
 
@@ -21,7 +21,7 @@ from agent.responses.storages import (
     VolumesJson,
 )
 from apply.config.login_portals import PORTAL_PREFIX
-from apply.options.portals import MAX_PORTALS, canonical_portal
+from apply.options.portals import MAX_PORTALS, canonical_approval
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
 from store.replica.auth.members import Role
@@ -60,9 +60,12 @@ class CreateGroupBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class AllowBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Allow nodes to log in to iSCSI portals (`ADDRESS` or `ADDRESS:PORT`). `revoke` forbids it, no matter who configured them."""
+    """Allow nodes to log in to iSCSI portals (`ADDRESS[:PORT]`), or to connect NVMe subsystems (`NQN@ADDRESS[:PORT]`).
 
-    portals: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(min_length=1, max_length=MAX_PORTALS)]
+    `revoke` forbids it, no matter who configured them.
+    """
+
+    portals: Annotated[list[Annotated[str, Meta(max_length=288)]], Meta(min_length=1, max_length=MAX_PORTALS)]
     revoke: bool = False
     reason: Annotated[str, Meta(max_length=512)] = ""
 
@@ -115,9 +118,10 @@ async def post_create_vg(node: Node, request: Request) -> JsonResponse[CreatedGr
 
 async def post_allow_portals(node: Node, request: Request) -> JsonResponse[AllowedPortalsJson]:
     body, dry_run = await body_as(request, AllowBody), query_flag(request, "dry_run")
-    engine, portals = node.runner.engine, {canonical_portal(word): word for word in body.portals}
+    engine, portals = node.runner.engine, {canonical_approval(word): word for word in body.portals}
     if "" in portals:
-        raise UsageError(f"{portals['']!r} is not a valid portal: expected an IP address with an optional port", code="malformed")
+        message = f"{portals['']!r} is not a valid portal: expected an IP address with an optional port, for NVMe after `NQN@`"
+        raise UsageError(message, code="malformed")
     if engine.member is None or engine.member.role is not Role.ADMIN:
         raise PathmeshError("only an admin node can allow or revoke portals", code="forbidden", hint="Run the command on an admin node")
     registers, value = engine.replica.registers, {"login": "no" if body.revoke else "yes"}
@@ -155,5 +159,5 @@ OPERATIONS = (
         CreateGroupBody,
         query=DRY_RUN,
     ),
-    Operation("POST", "/v1/portals/allow", post_allow_portals, "Allow or forbid logins to iSCSI portals", WRITE, AllowBody, query=DRY_RUN),
+    Operation("POST", "/v1/portals/allow", post_allow_portals, "Allow or forbid logins to portals", WRITE, AllowBody, query=DRY_RUN),
 )

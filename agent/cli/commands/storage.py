@@ -167,15 +167,17 @@ def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) 
 @click.option("--dry-run", is_flag=True, help="Run all checks without changing anything.")
 @click.pass_obj
 def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str, dry_run: bool) -> None:
-    """Allow nodes to log in to iSCSI portals.
+    """Allow nodes to log in to iSCSI or NVMe/TCP portals.
 
-    Portals that were added on an editor node need this approval. Run the command on an admin node.
+    Portals that were added on an editor node need this approval. Run the command on an admin node. An NVMe/TCP portal is allowed for
+    one subsystem, so write NQN@PORTAL.
 
     Warning: Any target at an allowed portal can present disks to the hosts. Allow only your own arrays.
 
     \b
-    Example:
+    Examples:
       pathmesh storage allow 10.0.1.10 10.0.2.10:3260
+      pathmesh storage allow nqn.2014-08.com.example:a@10.0.1.10
     """
     body = {"portals": [portal for word in portals for portal in word.split(",")], "revoke": revoke, "reason": reason}
     answer: AllowedPortalsJson = (

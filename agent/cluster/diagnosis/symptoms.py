@@ -145,7 +145,7 @@ def _explain_on_node(node: str, groups: Iterable[Mapping[str, Row]], blame: Call
         if effective is None or effective.state is not CellState.DEGRADED or (cell := effective.cell) is None:
             continue
         if sample.kind == STORAGE:
-            explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame)
+            explanation = _explain(node, _Paths((), cell.read(SessionsDetail).missing_ports), RECOVERING in cell.reasons, blame)
             has_target = False
         else:
             lun = split_cell(cell)

@@ -9,6 +9,7 @@ from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.multipath_map import MapDetail
+from apply.health.nvme.luns import disk_cells
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, Kind, describe, elsewhere, prevention
 from apply.volumes.names.model import Obstacle
 from store.health.cells import AUDIT_FACTS
@@ -40,6 +41,16 @@ def arrival_risks(cells: ReportedCells, nodes: Collection[str]) -> Iterator[Obst
         seen.update(cells.namespaces(node))
         if held := {volume for wwid, of_lun in elsewhere(volumes, node).items() if wwid not in seen for volume in of_lun}:
             yield Obstacle(f"if its LUN appears on {node}, LVM may activate {describe(held)}, which loses data", prevention(node, held))
+
+
+def subsystem_volumes(cells: ReportedCells, nqn: str, node: str, present: Collection[str]) -> set[ExclusiveVolume]:
+    """Return the other nodes' volumes on those namespaces of a subsystem that are not `present` on a node yet."""
+    volumes = elsewhere(exclusive_volumes(cells), node)
+    wwids: set[str] = set()
+    for peer in cells.node_names() if volumes else ():
+        if (subsystem := cells.subsystems(peer).get(nqn)) is not None:
+            wwids.update(disk_cells(subsystem))
+    return {volume for wwid in wwids.difference(present) for volume in volumes.get(wwid, ())}
 
 
 class PeerVolumes:

@@ -373,6 +373,6 @@ class Observation:
         """Yield the same for iSCSI storages. A session can fail before its paths, and return after them."""
         for storage in ids:
             if (cell := self._view.cell(node, STORAGE, storage)) is not None:
-                portals = set(map(normalize_port, cell.read(SessionsDetail).missing))
+                portals = set(map(normalize_port, cell.read(SessionsDetail).missing_ports))
                 if links := frozenset(link for link in self._san.links if link.node == node and link.array_port in portals):
                     yield frozenset({storage}), links, None

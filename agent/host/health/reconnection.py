@@ -1,6 +1,5 @@
 """The settings that connect a lost path again, from the host's records and its memory, unless other software owns the path."""
 
-import re
 from collections.abc import Collection, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -18,13 +17,12 @@ from apply.host.kernel.nvme_connections import namespace_devices
 from apply.host.nvme_config import StoredController, stored_controllers
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
-from apply.syntax.storage_cfg import HEADER, NVMEOF, PROXMOX_TYPES
 from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.logins import volume_platform
+from apply.volumes.connection_owners import ConfiguredOwners
 from apply.volumes.inventory.reader import Inventory
-
-_TARGET_NAME = re.compile(r"\b[in]qn\.[0-9]{4}-[0-9]{2}\.[\w.:-]+")
+from apply.volumes.nvme_tcp import mount_points
 
 
 class HostRecords(NamedTuple):
@@ -140,38 +138,24 @@ class Reconnection:
 
     def _owner(self, suspect: Suspect, target: str) -> str:
         """Return the software that connects to an iSCSI target or a subsystem, or an empty string if that is left to the admin."""
-        for entry in self._entries:
-            if entry.nqn == target and entry.application:
-                return entry.application
-        for name, storage in self._plugin_targets.items():
-            if target.lower() == name or target.lower().startswith(f"{name.rstrip(':')}:"):
-                return f"the Proxmox VE storage {storage}"
+        if owner := self._owners.of(target):
+            return owner
         places = self._mount_points(suspect)
         if any(map(PLUGIN_MOUNT.search, places)):
             return self._platform or "a storage plugin"
         return "" if places or suspect.map.id in self._records.configured else self._platform
 
     def _mount_points(self, suspect: Suspect) -> Sequence[str]:
-        inventory, lun = self._inventory, suspect.map
-        names = namespace_devices(self._root / "sys", lun.id) if lun.is_subsystem else [lun.sysfs]
-        devices = [device for name in names if name for device in inventory.with_partitions(name)]
-        return [place for device in (*devices, *inventory.above(devices)) for place in inventory.mount_points(device)]
+        lun = suspect.map
+        return mount_points(self._inventory, namespace_devices(self._root / "sys", lun.id) if lun.is_subsystem else [lun.sysfs])
 
     @cached_property
     def _platform(self) -> str:
         return volume_platform(self._root)
 
     @cached_property
-    def _plugin_targets(self) -> dict[str, str]:
-        """The `nvmeof` storages and those of plugins, by the lower-case targets and subsystems that their properties name."""
-        targets: dict[str, str] = {}
-        plugin_storage = ""
-        for line in self._records.storage_cfg.splitlines():
-            if header := HEADER.fullmatch(line):
-                plugin_storage = header[2] if header[1] == NVMEOF or header[1] not in PROXMOX_TYPES else ""
-            elif plugin_storage and not line.lstrip().startswith("#"):
-                targets |= dict.fromkeys(_TARGET_NAME.findall(line.lower()), plugin_storage)
-        return targets
+    def _owners(self) -> ConfiguredOwners:
+        return ConfiguredOwners(self._entries, self._records.storage_cfg)
 
 
 def _of_entry(entry: StoredController) -> ConnectionSettings:

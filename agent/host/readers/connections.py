@@ -17,8 +17,9 @@ from apply.health.reasons.connections import HostConnections, load_known, save_k
 from apply.host.iscsi.initiator_name import configured_initiator_name
 from apply.host.kernel import fc
 from apply.host.kernel.files import read_or_empty
-from apply.host.kernel.nvme_connections import TIMEOUT_OPTIONS
+from apply.host.kernel.nvme_connections import subsystem_wait
 from apply.host.kernel.system import shows_devices
+from apply.host.nvme_config import default_host
 from apply.multipathd.topology import sanitize
 from apply.volumes.direct.disks import HostDisks
 from store.threads import run_in_thread
@@ -69,7 +70,7 @@ def connection_facts(root: Path, connections: HostConnections, sees_no_lun: bool
     for controller in connections.controllers:
         if controller.works:
             targets[path_ends(controller.path)[1]].add(controller.nqn.lower())
-            losses[path_ends(controller.path)[1]].add(controller.timeouts.get("ctrl-loss-tmo", TIMEOUT_OPTIONS["ctrl-loss-tmo"][1]))
+            losses[path_ends(controller.path)[1]].add(controller.loss_seconds)
     loss_seconds = {port: min(seconds - {UNLIMITED}, default=UNLIMITED) for port, seconds in losses.items()}
     host_ports, remote_ports = fc.host_ports(sysfs), fc.remote_ports(sysfs)
     for port in remote_ports:
@@ -85,6 +86,7 @@ def connection_facts(root: Path, connections: HostConnections, sees_no_lun: bool
     iscsi_names = {session.initiator for session in connections.sessions} - {""}
     iscsi_names = iscsi_names or {configured_initiator_name(root)} - {""}
     host_nqns = {controller.host_nqn for controller in connections.controllers} - {""} or {read_or_empty(root / "etc/nvme/hostnqn")}
+    nvme_host = default_host(root)
     return ConnectionFacts(
         ports[:MAX_ARRAY_PORTS],
         complete=len(ports) <= MAX_ARRAY_PORTS and not has_unreadable_port and shows_devices(root),
@@ -95,7 +97,18 @@ def connection_facts(root: Path, connections: HostConnections, sees_no_lun: bool
         reach=[*_fc_reach(host_ports, remote_ports), *_connection_reach(connections, iscsi_names)][:MAX_HOST_PORTS]
         if sees_no_lun
         else UNSET,
+        default_nvme_names=_names({nvme_host.nqn, nvme_host.id.lower()}) or UNSET,
+        subsystem_waits=_subsystem_waits(connections) or UNSET,
     )
+
+
+def _subsystem_waits(connections: HostConnections) -> dict[str, int]:
+    waits = {}
+    for nqn in sorted({controller.nqn for controller in connections.controllers})[:MAX_TARGETS]:
+        wait = subsystem_wait(controller for controller in connections.controllers if controller.nqn == nqn)
+        if wait is not None:
+            waits[sanitize(nqn)] = wait
+    return waits
 
 
 def _fc_reach(host_ports: Sequence[fc.Port], remote_ports: Sequence[fc.Port]) -> Iterator[Reach]:

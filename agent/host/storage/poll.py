@@ -1,4 +1,4 @@
-"""The loop that polls the users of this host's maps: volume groups, mounts and iSCSI sessions.
+"""The loop that polls the users of this host's maps: volume groups, mounts, iSCSI sessions and NVMe controllers.
 
 The kernel is read in every poll, after events and after path failures (see `agent.host.storage.users`). LVM is queried less often (see
 `agent.host.storage.lvm_cache`), and never directly after an event, because its probes could make the next step of a detach fail.
@@ -30,9 +30,10 @@ from agent.host.storage.published_users import PublishedUsers
 from agent.host.storage.users import UserScanner
 from agent.host.storage.volume_groups import VolumeGroups
 from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
-from apply.config.expected_portals import is_enabled_on, target_of
-from apply.config.login_portals import PortalPolicy
+from apply.config.expected_portals import is_enabled_on
+from apply.config.login_portals import PortalPolicy, login_target_of
 from apply.config.model import Model, Storage
+from apply.config.nvme_targets import nvme_target_of
 from apply.health.maps.inputs import MapUsage
 from apply.host.kernel.iscsi import count_iscsi_sessions
 from apply.host.run_command import HostProgramRunner, ProgramRunner
@@ -98,7 +99,7 @@ class StorageLoop:
         self._wall = wall
         read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
         self._volume_groups = VolumeGroups(state.name, view, LvmCache(self.lvm, read_lock, root)) if self.lvm is not None else None
-        self._logins = LoginStarter(state, view, allowed, desired_config, root, monotonic)
+        self._logins = LoginStarter(state, view, allowed, desired_config, self._root, storage_cfg, monotonic)
         self._published = PublishedUsers()
         self._annotator = CellAnnotator(self._published, self._on_path_lost)
         self._missing_storages: frozenset[str] = frozenset()
@@ -278,16 +279,22 @@ class StorageLoop:
         await volume_groups.refresh(model, local_storages, self.usage, self.maps, self._missing_storages)
         session_counts = await run_in_own_thread(count_iscsi_sessions, self._root)
         self.targets = frozenset(target for target, _, _ in session_counts)
+        await self._logins.read_controllers(local_storages)
         await self._logins.update(programs, session_counts)
         volume_groups.update_history()
         self._store_result(model, local_storages, volume_groups, started)
 
     async def _poll_simulated_host(self) -> None:
-        """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
+        """Poll the users of a simulated host's maps, if it shows them, and its NVMe controllers. It has no LVM and no iSCSI."""
         started = self._monotonic()
         if self.users.shows_users:
             await self.users.poll()
-            self._publish([], started)
+            storages = self._local_storages()
+            await self._logins.read_controllers(storages)
+            targets = [(storage, target) for storage in storages if (target := nvme_target_of(storage)) is not None]
+            if targets:
+                await self._logins.read_approvals()
+            self._publish([self._logins.cell(storage, target, self._wall()) for storage, target in targets], started)
 
     def _local_storages(self) -> list[Storage]:
         return [storage for storage in self._view.host_config.model.storages.values() if is_enabled_on(storage, self._state.name)]
@@ -298,7 +305,7 @@ class StorageLoop:
         groups, copies, twins = groups_by_lun(lvm_state, model)
         cells = []
         for storage in local_storages:
-            target = target_of(storage)
+            target = login_target_of(storage)
             if storage.type == Scope.LVM:
                 cells.append(volume_groups.cell(storage, model, lvm_state, self._wall()))
             elif target is not None:
@@ -326,7 +333,7 @@ class StorageLoop:
         """Return the cells to publish when polls fail or hang. Each storage is unknown, with its last known state attached."""
         cells_by_id = {cell.id: cell for cell in self._cells if cell.kind == STORAGE}
         for storage in self._local_storages():
-            if storage.type == Scope.LVM or target_of(storage) is not None:
+            if storage.type == Scope.LVM or login_target_of(storage) is not None:
                 unknown = Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).to_plain(), {}, self._wall())
                 cells_by_id.setdefault(storage.id, unknown)
         stale = (mark_unknown(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())

@@ -1,7 +1,7 @@
 """Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node.
 
 The LUNs of a shared volume group are found in the storage's `base` and in the other nodes' reports. A new storage is `pending` for up to
-a minute, and an iSCSI storage for up to 15 seconds while its first login runs (`agent.host.storage.iscsi_logins`).
+a minute, and an iSCSI storage for up to 15 seconds while its first login runs (`agent.host.storage.logins`).
 """
 
 import time

@@ -156,7 +156,7 @@ def _check_portal_approvals(node: Node) -> Iterator[Finding]:
     policy = node.host.portals.cached()
     if policy is None:
         return
-    configured = login_portals(node.view.config.model.storages.values())
+    configured = {portal for portal in login_portals(node.view.config.model.storages.values()) if portal in policy}
     if portals := configured.intersection(policy.noted).difference(policy.decided):
         message = f"no approval is stored for {list_names(portals)}, so a node that joins later may not log in there"
         hint = f"{allow_portals_hint(portals)}. Add `--revoke` for a portal that you do not know"

@@ -1,18 +1,20 @@
 """The settings with which the NVMe controllers of a fabric were connected (drivers/nvme/host/{sysfs,fabrics}.c)."""
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.cells.audit.boot import UNLIMITED
 from apply.host.identity.path_identity import nvme_identity
 from apply.host.identity.transports import Medium, medium_of
 from apply.host.kernel import disks
-from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty
+from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty, read_timeout
 from apply.host.kernel.iscsi import Connection
 from apply.host.kernel.nvme import CONTROLLER_NAME, controller_works
 from apply.host.path_facts import NvmeAddress, nvme_address
+from apply.options.portals import canonical_portal
 
 FABRIC_TRANSPORTS = frozenset({"tcp", "rdma", "fc"})
 TIMEOUT_OPTIONS = {"ctrl-loss-tmo": ("ctrl_loss_tmo", 600), "reconnect-delay": ("reconnect_delay", 10), "keep-alive-tmo": ("kato", 5)}
@@ -40,6 +42,26 @@ class FabricController(NamedTuple):
     address: NvmeAddress
     source: str
     """The host's address. Unless it was given, only TCP shows it, since Linux 6.1 and while the controller is connected."""
+    fail_seconds: int | None = None
+    """Its `fast_io_fail_tmo`, which can be `UNLIMITED`, or None if that is unreadable."""
+
+    @property
+    def portal(self) -> str:
+        """The canonical portal of a TCP controller, or an empty string."""
+        return canonical_portal(f"[{self.address.traddr}]:{self.address.trsvcid}") if self.address.transport == "tcp" else ""
+
+    @property
+    def loss_seconds(self) -> int:
+        """How long it tries to reconnect, which can be `UNLIMITED`."""
+        return self.timeouts.get("ctrl-loss-tmo", TIMEOUT_OPTIONS["ctrl-loss-tmo"][1])
+
+    @property
+    def reconnects_forever(self) -> bool:
+        return self.loss_seconds == UNLIMITED
+
+    def has_timeouts(self, fail_seconds: int) -> bool:
+        """Return whether it reconnects forever, and has this `fast_io_fail_tmo`."""
+        return self.reconnects_forever and self.fail_seconds == fail_seconds
 
     @property
     def needs_network(self) -> bool:
@@ -69,6 +91,19 @@ def discovery_controllers(sysfs: Path) -> Iterator[FabricController]:
 def connected_subsystems(sysfs: Path) -> frozenset[str]:
     """Return the NQNs of the subsystems that have a controller in any state. It is cheap enough for every poll."""
     return frozenset(nqn for directory, nqn in _subsystems(sysfs) if any(map(CONTROLLER_NAME.fullmatch, list_names(directory))))
+
+
+def subsystem_wait(controllers: Iterable[FabricController]) -> int | None:
+    """Return how long I/O waits after these controllers of a subsystem have failed together, or `UNLIMITED`. None means unknown.
+
+    I/O waits as long as any controller may still return.
+    """
+    waits = []
+    for controller in controllers:
+        if controller.fail_seconds is None:
+            return None
+        waits.append(min({controller.fail_seconds, controller.loss_seconds} - {UNLIMITED}, default=UNLIMITED))
+    return UNLIMITED if UNLIMITED in waits else max(waits, default=None)
 
 
 def is_in_boot_table(sysfs: Path, controller: FabricController) -> bool:
@@ -117,7 +152,15 @@ def _controllers(sysfs: Path, *, for_discovery: bool) -> Iterator[FabricControll
                 number=read_attribute(f"{directory}/dev"),
                 address=address,
                 source=address.host_traddr or text.partition("src_addr=")[2].partition(",")[0],
+                fail_seconds=_fail_seconds(directory),
             )
+
+
+def _fail_seconds(directory: str) -> int | None:
+    try:
+        return read_timeout(f"{directory}/fast_io_fail_tmo")
+    except ValueError:
+        return None
 
 
 def _subsystems(sysfs: Path, *, for_discovery: bool = False) -> Iterator[tuple[str, str]]:

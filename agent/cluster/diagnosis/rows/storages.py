@@ -1,11 +1,11 @@
-"""Diagnosis of a storage from the nodes' reports on its volume group or its iSCSI sessions. This module does no I/O."""
+"""Diagnosis of a storage from the nodes' reports on its volume group, sessions or controllers. This module does no I/O."""
 
 from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, unhealthy_cells
-from apply.cells.storage import SessionsDetail, VolumeGroupDetail
+from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from store.codes.advice import Advice, Hint
 from store.codes.entry import Code, Severity
@@ -15,6 +15,7 @@ from store.codes.published import advice_from_text
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, LVM_BLOCKED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
 from store.codes.table import advice_for, lookup_condition
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
+from store.shell import shell_command
 
 
 def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
@@ -34,6 +35,7 @@ def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation:
             findings += _session_findings(name, cells, expectation, excluded)
         elif code == CHAP_FILE_REFUSED or SESSION_MISSING not in {reason for node in problem.nodes for reason in cells[node].reasons}:
             findings += _volume_group_findings(problem, groups)
+    findings += _note_findings(name, cells, excluded)
     unknown = {
         node: msgspec.structs.replace(cell, state=CellState.UNKNOWN) for node, cell in cells.items() if cell.reasons == (LVM_BLOCKED,)
     }
@@ -75,8 +77,8 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
         detail = cell.cell.read(SessionsDetail)
         severity = Severity.ERROR if cell.state is CellState.MISSING else None
         if not detail.errors:
-            message, hint = f"no iSCSI session with portal {', '.join(detail.missing)}", advice_for(SESSION_MISSING, ID=name)
-            nodes_by_problem.setdefault((SESSION_MISSING, severity, message, hint), []).append(node)
+            hint = _controller_advice(name) if detail.is_nvme else advice_for(SESSION_MISSING, ID=name)
+            nodes_by_problem.setdefault((SESSION_MISSING, severity, detail.missing_text, hint), []).append(node)
         for error in detail.errors:
             code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
             nodes_by_problem.setdefault((code, severity, error.message, advice_from_text(code, error.hint)), []).append(node)
@@ -84,3 +86,26 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
         finding(code, message, hint, severity, about=Subject.STORAGE, ids=(name,), nodes=nodes)
         for (code, severity, message, hint), nodes in nodes_by_problem.items()
     ]
+
+
+def _controller_advice(name: str) -> Advice:
+    command = shell_command("pathmesh", "storage", "set", name, "connect=yes")
+    return Advice.of(
+        "Check that the node can reach the portal. The kernel runs one connect at a time, so this one may also wait for another portal",
+        f"If no software connects the subsystem, run `{command}`",
+    )
+
+
+def _note_findings(name: str, cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> Iterator[Finding]:
+    """Yield the problems that the nodes report with existing controllers."""
+    nodes_by_note: dict[ReportedLoginError, list[str]] = {}
+    for node, cell in sorted(cells.items()):
+        if node in excluded or cell.cell is None or cell.state is CellState.UNKNOWN:
+            continue
+        detail = cell.cell.read(SessionsDetail)
+        for note in detail.notes or ():
+            if note not in detail.errors and lookup_condition(note.code):
+                nodes_by_note.setdefault(note, []).append(node)
+    for note, nodes in nodes_by_note.items():
+        code = Code(note.code)
+        yield finding(code, note.message, advice_from_text(code, note.hint), about=Subject.STORAGE, ids=(name,), nodes=nodes)

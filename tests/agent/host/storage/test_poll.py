@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import lvm_cache, poll, users
-from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
+from agent.host.storage.logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, may_block_io, refresh_polls
 from apply.cells.storage import VolumeGroupDetail
 from apply.cells.storage_lock import StorageLock
