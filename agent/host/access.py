@@ -23,6 +23,8 @@ from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.names import host_names
+from apply.host.nvme_controllers import NvmeControllers, ask_simulated
+from apply.host.nvme_identify import ask_controller
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.host.scsi.simulated import SimulatedScsiDevices
@@ -156,6 +158,7 @@ class HostAccess:
             root=root,
             daemon=daemon,
             devices=devices,
+            controllers=NvmeControllers(root, read_only=read_only, ask=ask_controller if real else ask_simulated),
             udev=self._udev(runner) if real else NoUdev(),
             programs=programs,
             inspect=inspect,

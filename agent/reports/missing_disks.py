@@ -15,14 +15,12 @@ from agent.responses.status import AffectedLunJson
 from apply.cells.audit.facts import read_facts
 from apply.cells.connections import ConnectionFacts
 from apply.cells.multipath_map import MapDetail
-from apply.cells.nvme_subsystem import SubsystemDetail, SubsystemMeasures
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.unmapped import UnmappedFacts
 from apply.health.nvme.luns import lists_all, omits_losses
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, medium_of
-from apply.host.kernel.nvme_records import controller_works
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, NVME_SUBSYSTEM
-from store.health.detail import read_detail
 
 _NOT_CURRENT = "its report is not current"
 
@@ -120,11 +118,9 @@ def namespace_absences(view: ClusterView, nqn: str, namespace: str = "") -> list
         missing = sorted({wwid for wwid in routes if routes[wwid]} - _present_disks(view, node))
         if not missing:
             continue
-        devs = read_detail(cells[node].measures, SubsystemMeasures).devs if node in cells else {}
-        live = [devs.get(path.id, "") for path in detail.path_list if controller_works(path.state)]
         is_partial = not lists_all(detail) or omits_losses(detail) or view.node_facts(node).omits_maps
         gap = _NOT_CURRENT if node not in fresh else "it does not list all its namespaces" if is_partial else ""
-        lacking = _lacking_node(view, san, node)._replace(gap=gap, controller=next(iter(live), ""))
+        lacking = _lacking_node(view, san, node)._replace(gap=gap)
         all_routes = set[Route]().union(*(routes[wwid] for wwid in missing))
         absences.append(_absence_json(node, missing, explain_absence(lacking, all_routes, san.port_name)))
     return absences

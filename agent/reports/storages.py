@@ -72,7 +72,9 @@ def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, r
     config = view.config
     luns = set(volumes_of(storage, config.model))
     luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
-    if storage.base is None and storage.enabled:  # a namespace is never configured
+    if namespace := config.model.base_namespace(storage):
+        luns.add(namespace)
+    if (storage.base is None or namespace) and storage.enabled:  # a namespace is never configured
         group = storage.options.get("vgname")
         luns |= {wwid for wwid, groups in view.volume_groups.groups.items() if group in groups and wwid in rows} - config.expected.keys()
     status = {name: _node_status(name, storage, sorted(luns), row, rows, view) for name in sorted(expectation.nodes)}

@@ -27,12 +27,14 @@ class BaseVolumeGroupDetail(StorageDetail, frozen=True):
 
     `luns` are the WWIDs that a reason refers to: the LUNs on which LVM should find the volume group, or those that contain a copy
     of it. `elsewhere` lists the nodes that have the volume group. `aliases` has the aliases of the reported LUNs.
+    `are_namespaces` means that the `luns` are native NVMe namespaces, which have no map.
     """
 
     vg: str = ""
     luns: Sequence[str] = []
     elsewhere: Sequence[str] = []
     aliases: Mapping[str, str] = {}
+    are_namespaces: bool | UnsetType = UNSET
 
 
 class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):

@@ -16,7 +16,7 @@ from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, sectio
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES, STORAGE_TYPE_INFO
 from apply.options.values import STORAGE_ID, split_list
-from apply.options.wwid import check_wwid
+from apply.options.wwid import check_wwid, is_namespace_wwid
 from apply.syntax import overrides as overrides_text
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -83,6 +83,11 @@ class Storage:
         """Whether its volumes are multipath maps."""
         return self.type in _MAP_TYPES or (self.type == Scope.ISCSI and self.options.get("multipath") == "1")
 
+    @property
+    def offers_namespaces(self) -> bool:
+        """Whether its volumes are namespaces of native NVMe multipath, which are never configured as LUNs."""
+        return self.type == Scope.NVMEOF
+
     def exposes(self, wwid: str) -> bool:
         """Return whether this storage's volumes are maps and the LUN is one of them."""
         return self.offers_maps and (self.wwids is None or wwid in self.wwids)
@@ -117,6 +122,11 @@ class Model:
     def enabled_wwids(self) -> frozenset[str]:
         """The WWIDs that may become maps: those of the enabled LUNs."""
         return frozenset([wwid for wwid, lun in self.luns.items() if lun.enabled])
+
+    def base_namespace(self, storage: Storage) -> str:
+        """Return the WWID of a storage's base if that is a native NVMe namespace, or else ""."""
+        base = self.storages.get(storage.base[0]) if storage.base is not None else None
+        return storage.base[1] if storage.base is not None and base is not None and base.offers_namespaces else ""
 
     def alias_or_wwid(self, wwid: str) -> str:
         """Return the short name of a LUN, which is also valid as a command argument."""
@@ -389,6 +399,8 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
             yield warn("broken-base", f"its base {base.id!r} is disabled", "base")
         if base.type == Scope.ISCSI and not base.offers_maps:
             yield warn("broken-base", f"its base {base.id!r} does not provide multipath maps, because `multipath 1` is not set", "base")
+        elif base.offers_namespaces and not is_namespace_wwid(volume):
+            yield warn("broken-base", f"its base {base.id!r} has namespaces, and {volume} is not the WWID of one", "base")
         elif base.offers_maps and not base.exposes(volume):
             yield warn("broken-base", f"its base {base.id!r} does not provide LUN {volume}", "base")._replace(value=volume)
         elif base.offers_maps and (volume not in luns or not luns[volume].enabled):

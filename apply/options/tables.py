@@ -166,7 +166,7 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
                 "a volume of another storage, '<storage>:<volume>'",
                 re.compile(r"[a-zA-Z][a-zA-Z0-9._-]*[a-zA-Z0-9]:[!-~]+"),
             ),
-            note="the volume that contains the volume group; for a LUN, use '<multipath storage>:<WWID>'",
+            note="the volume that contains the volume group; for a LUN or a namespace, use '<storage>:<WWID>'",
             rendered=False,
         ),
         Option(

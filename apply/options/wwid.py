@@ -90,6 +90,11 @@ def device_path(wwid: str) -> str:
     return f"/dev/disk/by-id/dm-uuid-mpath-{mangled}"
 
 
+def namespace_path(wwid: str) -> str:
+    """Return the stable device path of a native NVMe namespace (60-persistent-storage.rules of systemd)."""
+    return f"/dev/disk/by-id/nvme-{wwid}"
+
+
 @dataclass(frozen=True)
 class AliasType:
     """The name of a map. libdevmapper mangles an invalid name, which sends multipathd into a loop or causes the loss of the map."""

@@ -13,6 +13,7 @@ from typing import NamedTuple, Protocol
 
 from apply.cells.tasks import Answers, LunInspection, StepState, TaskProgress
 from apply.files.host_paths import HostPaths
+from apply.host.nvme_controllers import NvmeControllers
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevices
 from apply.host.scsi.scan_scope import ExpectedLinks
@@ -51,6 +52,7 @@ class TaskHost:
     """The directory that contains /sys, /proc, /dev and /etc."""
     daemon: DaemonControl
     devices: ScsiDevices
+    controllers: NvmeControllers
     udev: UdevNotifier
     programs: ProgramRunner | None
     """None on a simulated host, which has no LVM."""

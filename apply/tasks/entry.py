@@ -26,8 +26,8 @@ _ORIGIN_OPTIONS = ("created", "created-by", "created-reason")
 """The options in which a cancellation preserves the metadata of the edit that it replaces."""
 _COMMON_OPTIONS = frozenset({"operation", "nodes", "ignored-nodes", "cancelled", *_ORIGIN_OPTIONS})
 _OPERATION_OPTIONS: Mapping[Operation, frozenset[str]] = {
-    Operation.RESCAN: frozenset(),
-    Operation.RESIZE: frozenset({"wwid", "name", "pvresize-node"}),
+    Operation.RESCAN: frozenset({"namespaces"}),
+    Operation.RESIZE: frozenset({"wwid", "name", "pvresize-node", "namespaces"}),
     Operation.RETIRE: frozenset({"wwid", "name", "confirmed-volumes"}),
     Operation.RETIRE_DEAD: frozenset({"wwid", "name", "confirmed-volumes", "lose-queued-writes"}),
 }
@@ -83,6 +83,7 @@ def task_options(task: Task) -> dict[str, str]:
         "pvresize-node": task.pvresize_node,
         "confirmed-volumes": ",".join(task.confirmed_volumes),
         "lose-queued-writes": "yes" if task.lose_queued_writes else "",
+        "namespaces": "yes" if task.namespaces else "",
         "cancelled": "yes" if task.cancelled else "",
     }
     return {name: value for name, value in options.items() if value}
@@ -127,6 +128,7 @@ def parse_task(key: str, options: Options) -> Task:
         pvresize_node=options.get("pvresize-node", ""),
         confirmed_volumes=_parse_list(options, "confirmed-volumes", _VOLUME, limit("value_bytes")),
         lose_queued_writes=_parse_flag(options, "lose-queued-writes"),
+        namespaces=_parse_flag(options, "namespaces"),
         cancelled=_parse_flag(options, "cancelled"),
     )
     _check_consistency(task, options)

@@ -18,6 +18,7 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.friendly_names import parse_bindings
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
+from apply.host.kernel.disks import whole_disk
 from apply.host.kernel.files import KernelFiles, read_or_empty
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevice, ScsiDevices
@@ -36,6 +37,7 @@ from apply.tasks.inspection.boot_files import (
 )
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
 from apply.tasks.inspection.hypervisors import HypervisorFacts
+from apply.tasks.inspection.namespaces import NamespaceDevices, read_namespace_devices
 from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, PathVerdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
@@ -104,7 +106,7 @@ class LunInspector:
         """Return the entries of the guests that have the LUN as their disk, as far as known without multipathd. This call blocks."""
         try:
             names = LunNames(wwid, self._read_multipath_files(wwid, None)[0], set(), set())
-            stack = replace(read_stack(wwid, (), self._root), above=())
+            stack = replace(read_stack(wwid, read_namespace_devices(wwid, self._root).names, self._root), above=())
             return references_to([entry for entry in hypervisors.references if entry.guest], names, stack)
         except (PathmeshError, OSError):
             return ()
@@ -123,12 +125,13 @@ class LunInspector:
             unknown.append(f"the kernel has blocked {abbreviate_list(blocked, 4)}, until the port or session returns or is given up")
         # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
         probes_hang = mpath is not None and mpath.queues and not usable
-        stack, users = await self._find_users(wwid, [*devices, *others], with_probes=probes_hang)
+        nvme = await run_in_thread(read_namespace_devices, wwid, self._root, others)
+        stack, users = await self._find_users(wwid, [*devices, *others, *nvme.names], with_probes=probes_hang)
         unknown += users.unknown
         file_references, unread_files = await run_in_thread(self._read_references)
         references = [*file_references, *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
-        contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
+        contents, volumes = await self._read_lun(stack, mpath, verdicts, nvme, inside_volumes=inside_volumes)
         map_names, foreign_entry = await run_in_thread(self._read_multipath_files, wwid, live)
         listed = await run_in_thread(references_to, references, _lun_names(wwid, map_names, contents, volumes), stack)
         # A guest whose disk is a logical volume does not have the LUN as its disk.
@@ -155,7 +158,7 @@ class LunInspector:
             volume_group=sanitize(", ".join(volumes.groups)),
             other_disks=_texts(volumes.other_disks),
             inactive_volumes=(*volumes.inactive, *described),
-            usable_paths=_texts(sorted({*usable, *blocked})),
+            usable_paths=_texts(sorted({*usable, *blocked, *nvme.readable})),
             unmapped=PathVerdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= STALE,
             foreign_allow_list_entry=foreign_entry,
             contents=described,
@@ -164,7 +167,7 @@ class LunInspector:
             rescanned_by=_texts(storage for target, storage in hypervisors.scanned_targets.items() if target in targets),
             disk_users=self._disk_users(stack, users, guest_entries, listed, hypervisors),
             map_restored_by=_texts(storage for target, storage in hypervisors.managed_targets.items() if live and target in targets),
-            lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root),
+            lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root, bool(nvme.names)),
             activation=activation,
         )
 
@@ -229,14 +232,15 @@ class LunInspector:
         return parse_open_counts(text)
 
     async def _read_lun(
-        self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, PathVerdict], *, inside_volumes: bool
+        self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, PathVerdict], nvme: NamespaceDevices, *, inside_volumes: bool
     ) -> tuple[Sequence[Content], LunVolumes]:
         """Return the LUN's contents and the facts of LVM. If the LUN cannot be read, the latter have the reason."""
         answering = sorted(name for name, result in verdicts.items() if result in ANSWERING)
-        if not answering and _is_gone(stack, verdicts):
+        if not answering and not nvme.names and _is_gone(stack, verdicts):
             return (), volumes_without_lvm(stack)
         if stack.map is not None and self._programs is not None:
             answering = [name for name in answering if mpath is not None and _serves_io(mpath, name)]
+        answering += nvme.readable
         if not answering:
             return (), volumes_without_lvm(stack, unknown="no path serves I/O, so its contents cannot be read")
         if self._programs is None:
@@ -289,7 +293,7 @@ def _physical_volumes(stack: LunStack, path: str, contents: Sequence[Content]) -
     partition_maps = [device for device in stack.maps if device.partition]
     if partition_maps and 0 not in places:
         return partition_maps
-    return [device for device in stack.paths if device.kernel.rstrip("0123456789") == path]
+    return [device for device in stack.paths if whole_disk(device.kernel) == path]
 
 
 def _lun_names(wwid: str, map_names: set[str], contents: Sequence[Content], volumes: LunVolumes) -> LunNames:

@@ -4,17 +4,13 @@ A scan leaves no trace unless it finds a LUN. New devices alone prove nothing, b
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from pathlib import Path
 
 from apply.health.unconfigured_luns import is_local
-from apply.host.kernel.nvme_connections import fabric_controllers
 from apply.host.scsi.devices import ScsiDevice
 from apply.host.scsi.scan_scope import ScanScope
 from store.shell import shell_command
 
 SCAN_COMMAND = "echo '- - -' | tee /sys/class/scsi_host/host*/scan"
-CONTROLLERS_PER_LINE = 8
-"""A report has a limited number of lines, so the commands of many controllers share one."""
 
 
 def scan_commands(scope: ScanScope) -> list[str]:
@@ -25,15 +21,6 @@ def scan_commands(scope: ScanScope) -> list[str]:
         f"{shell_command('echo', pattern)} | {shell_command('tee', f'/sys/class/scsi_host/{host}/scan')}"
         for host, pattern in scope.requests
     ]
-
-
-def namespace_scan_commands(root: Path) -> list[str]:
-    """Return a command for each working controller of an NVMe fabric. Each one finds only its own paths. This call blocks."""
-    names = sorted(controller.name for controller in fabric_controllers(root / "sys") if controller.works)
-    commands = [shell_command("nvme", "ns-rescan", f"/dev/{name}") for name in names]
-    if len(commands) <= CONTROLLERS_PER_LINE:
-        return commands
-    return ["; ".join(commands[start : start + CONTROLLERS_PER_LINE]) for start in range(0, len(commands), CONTROLLERS_PER_LINE)]
 
 
 def running_targets(disks: Iterable[ScsiDevice]) -> set[str]:

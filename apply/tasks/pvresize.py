@@ -1,4 +1,4 @@
-"""The LVM part of a resize: growing the physical volume on a LUN's map, or showing the command for that.
+"""The LVM part of a resize: growing the physical volume on a LUN's map or namespace, or showing the command for that.
 
 The first matching row decides:
 
@@ -18,8 +18,10 @@ from msgspec.structs import replace
 
 from apply.cells.tasks import StepState, TaskProgress
 from apply.host.run_command import ProgramRunner
+from apply.options.wwid import namespace_path
 from apply.tasks.context import Outcome, TaskContext
-from apply.tasks.lun_sizes import CannotContinue, LunSizes, read_sizes
+from apply.tasks.lun_sizes import CannotContinue, read_sizes
+from apply.tasks.namespaces.sizes import read_namespace_sizes
 from apply.tasks.resize_record import add_notes, read_record, update_record
 from apply.tasks.storage_lock import StorageLock, pvresize_command, read_storage_lock
 from apply.tasks.writes.guard import CheckedWrite, WriteGuard
@@ -35,14 +37,14 @@ from store.shell import shell_command
 _MAX_NAMED = 8
 
 
-async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress) -> Outcome:
-    """Make one pass after this node's map has grown, which `progress` describes. Raises CannotContinue and UnavailableError.
+async def pvresize(context: TaskContext, name: str, size_bytes: int, progress: TaskProgress) -> Outcome:
+    """Make one pass after the map or namespace `name` has grown, which `progress` describes. Raises CannotContinue and UnavailableError.
 
     LVM runs without the lock of the applies, because it hangs while any other LUN does.
     """
-    if not sizes.map_name:
+    if not name:
         raise _refusal("the LUN has no map on this node")
-    _require_all_nodes(context, sizes.map_bytes)
+    _require_all_nodes(context, size_bytes)
     context.report("pvresize")
     task = context.task
     guard = WriteGuard(
@@ -51,9 +53,10 @@ async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress
         name=task.name or task.wwid,
         inspect_everywhere=context.inspect_everywhere,
         ignored=task.ignored_nodes,
+        is_namespace=task.namespaces,
     )
     try:
-        return await _resize_volume(context, guard, sizes, progress)
+        return await _resize_volume(context, guard, name, size_bytes, progress)
     except LunInUse as error:
         hint = GUEST_DISK_HINT if error.by_guest else f"When the LUN is free, run `{_repeat_command(context)}` again"
         raise _refusal(error.message, hint) from None
@@ -67,18 +70,18 @@ async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress
         raise
 
 
-async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSizes, progress: TaskProgress) -> Outcome:
+async def _resize_volume(context: TaskContext, guard: WriteGuard, name: str, size_bytes: int, progress: TaskProgress) -> Outcome:
     programs = context.host.programs
     try:
         if programs is None or not await programs.has("lvm"):
             raise _refusal("LVM is not installed on this node")
         lvm = Lvm(programs, context.host.root)
         report = await lvm.report()
-        device = _only_volume(report, context.task.wwid)
+        device = _only_volume(await guard.as_map(report), context)
         if device.kind == "partition":
-            raise _partition_refusal(context, sizes.map_name, device, await _storage_lock(context, programs, device.group))
+            raise _partition_refusal(context, name, device, await _storage_lock(context, programs, device.group))
         volume = await lvm.physical_volume(device.name)
-        _require_no_shrinking(volume, sizes.map_bytes)
+        _require_no_shrinking(volume, size_bytes)
     except CannotContinue:
         await guard.check_host_may_resize()  # the advice of these refusals would damage a guest's disk
         raise
@@ -88,7 +91,7 @@ async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSize
         write = None if read_record(context.journal).left_to_admin else await guard.resize_volume(lvm, device, report)
         await add_notes(context.journal, write.warnings if write else ())
         lock = await _storage_lock(context, programs, device.group)
-        await _confirm_sizes(context, sizes.map_bytes)
+        await _confirm_sizes(context, size_bytes)
         reason = _reason_to_leave(context, device.group, lock)
         if reason or write is None:
             await update_record(context.journal, left_to_admin=True)
@@ -106,17 +109,23 @@ def _require_all_nodes(context: TaskContext, size_bytes: int) -> None:
         return
     nodes = abbreviate_list([f"{node} ({reason})" for node, reason in sorted(behind.items())], _MAX_NAMED)
     size = format_precise_size(size_bytes)
+    noun = _noun(context)
     if context.is_recent() is False:
-        message = f"the map has {size}, but pvresize was not run, because ten minutes have passed and these nodes are behind: {nodes}"
+        message = f"the {noun} has {size}, but pvresize was not run, because ten minutes have passed and these nodes are behind: {nodes}"
         raise CannotContinue(StepState.FAILED, PVRESIZE_TOO_LATE, message, f"When they are done, run `{_repeat_command(context)}` again")
-    raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, f"the map has {size}, and pvresize is waiting for {nodes}")
+    raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, f"the {noun} has {size}, and pvresize is waiting for {nodes}")
 
 
 async def _confirm_sizes(context: TaskContext, map_bytes: int) -> None:
     """Ask the array and the peers again. `pvresize` sets the volume to this node's size of the map, even if that is smaller."""
     async with context.exclusive():
-        now = await read_sizes(context.host, context.task.wwid)
-    if not now.map_bytes == now.lun_bytes == map_bytes:
+        if context.task.namespaces:
+            namespace = await read_namespace_sizes(context.host, context.task.wwid)
+            is_unchanged = namespace is not None and not namespace.lagging and namespace.array_bytes == map_bytes
+        else:
+            now = await read_sizes(context.host, context.task.wwid)
+            is_unchanged = now.map_bytes == now.lun_bytes == map_bytes
+    if not is_unchanged:
         raise CannotContinue(StepState.WAITING, RESIZE_SIZES_DIFFER, "the LUN's size has changed again, so pvresize was not run")
     _require_all_nodes(context, map_bytes)
 
@@ -158,10 +167,12 @@ def _manual(context: TaskContext, progress: TaskProgress, reason: str, device: L
     hint = f"Run the command on {context.host.node}. {_precaution(lock)}"
     if agentless := abbreviate_list(context.nodes_without_agent(), _MAX_NAMED):
         message = f"the nodes with an agent have the new size, but pvresize was not run, because {reason}"
-        hint = f"First grow the map on {agentless}, where no agent runs. {hint}"
+        hint = f"First grow the {_noun(context)} on {agentless}, where no agent runs. {hint}"
     # The nodes are not asked again while the command is shown, and the LUN can get another user meanwhile.
     hint += f". If you run it much later, check the LUN again with `{_repeat_command(context)} --dry-run` first"
-    commands = [pvresize_command(device.name, device.group, lock)]
+    # A name such as nvme0n1 can belong to another namespace after a reconnection.
+    path = namespace_path(context.task.wwid) if context.task.namespaces else device.name
+    commands = [pvresize_command(path, device.group, lock)]
     return Outcome(
         StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, hint=hint, commands=commands)
     )
@@ -190,15 +201,17 @@ async def _grow(lvm: Lvm, volume: PhysicalVolume, write: CheckedWrite) -> Physic
     return after
 
 
-def _only_volume(report: LvmReport, wwid: str) -> LvmDevice:
+def _only_volume(report: LvmReport, context: TaskContext) -> LvmDevice:
     """Return the physical volume on the LUN's map, or on its last partition that has one."""
+    wwid, noun = context.task.wwid, _noun(context)
     volumes = [device for device in report.devices if device.wwid == wwid and device.is_pv]
     if partitions := [device for device in volumes if device.kind == "partition"]:
         return max(partitions, key=lambda device: (len(device.name), device.name))
     if path := next((device for device in volumes if device.kind != "map"), None):
         raise _refusal(f"LVM uses path {path.name} instead of the map")
     if not volumes:
-        raise _refusal("LVM finds no physical volume on the map", "The maps have the new size. Grow the LUN's content with its own tools")
+        hint = f"The {noun}s have the new size. Grow the LUN's content with its own tools"
+        raise _refusal(f"LVM finds no physical volume on the {noun}", hint)
     volume = volumes[0]
     if copy := next((device for device in report.devices if device.uuid == volume.uuid and device.number != volume.number), None):
         raise _refusal(f"{copy.name} has the same LVM identifier as {volume.name}")
@@ -214,6 +227,12 @@ def _require_no_shrinking(volume: PhysicalVolume, map_bytes: int) -> None:
 
 
 def _partition_refusal(context: TaskContext, map_name: str, partition: LvmDevice, lock: StorageLock) -> CannotContinue:
+    reason = f"the physical volume is on partition {partition.name}, which does not grow with the LUN"
+    if context.task.namespaces:
+        update = shell_command("partx", "--update", namespace_path(context.task.wwid))
+        grow = pvresize_command(partition.name, partition.group, lock)
+        steps = f"Grow the partition on one node, and run `{update}` on every node. Only then run `{grow}` on {context.host.node}"
+        return _refusal(reason, f"{steps}. {_precaution(lock)}")
     # kpartx renames the partitions, even those in use, unless it is given the delimiter that they have.
     name = re.fullmatch(rf"/dev/mapper/{re.escape(map_name)}(\D*)\d+", partition.name)
     delimiter = name[1] if name else "-part"
@@ -226,7 +245,11 @@ def _partition_refusal(context: TaskContext, map_name: str, partition: LvmDevice
         "Where the partitions' names have another text before the number, give that text to -p, because a rename can unmount them. "
         f"Only then run `{grow}` on {context.host.node}. {_precaution(lock)}"
     )
-    return _refusal(f"the physical volume is on partition {partition.name}, which does not grow with the LUN", hint)
+    return _refusal(reason, hint)
+
+
+def _noun(context: TaskContext) -> str:
+    return "namespace" if context.task.namespaces else "map"
 
 
 def _repeat_command(context: TaskContext) -> str:

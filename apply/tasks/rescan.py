@@ -1,4 +1,4 @@
-"""The operation `rescan`: scan the SCSI hosts and iSCSI sessions, and report the LUNs that are not configured."""
+"""The operation `rescan`: scan the SCSI hosts, iSCSI sessions and NVMe controllers, and report the LUNs that are not configured."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -12,12 +12,14 @@ from apply.host.scsi.scan_scope import scan_scope, unreachable_ports
 from apply.multipathd.topology import sanitize
 from apply.tasks.activation import ActiveVolumes, activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
-from apply.tasks.manual_scan import namespace_scan_commands, running_targets, scan_commands, was_scanned
+from apply.tasks.manual_scan import running_targets, scan_commands, was_scanned
+from apply.tasks.namespaces.scan import NamespaceScan, scan_namespaces
 from apply.tasks.retire.manual import delete_command
 from apply.tasks.retire.stale_paths import check_before_scan
 from store.codes.resize import SCAN_INCOMPLETE
 from store.errors import UnavailableError, abbreviate_list, amount
 from store.failpoints import failpoint
+from store.replica.feature_level import NVMEOF_LEVEL
 from store.shell import shell_command
 from store.threads import run_in_thread
 
@@ -57,12 +59,19 @@ async def rescan(context: TaskContext) -> Outcome:
             await check_before_scan(context.host, context.configured())
             down = await _down_ports(context)
             notes = await context.host.devices.scan_hosts()
+            nvme = await scan_namespaces(context.host.controllers, by_hand=not context.task.namespaces)
             down += await _down_ports(context)  # a port can return or fail during the scan
         failpoint("task.rescan.scanned")
         await context.host.udev.settle()
-        return await _finish(context, await context.host.devices.disks(), record, [*dict.fromkeys(down), *notes])
+        return await _finish(
+            context, await context.host.devices.disks(), record, [*dict.fromkeys(down), *notes, *_left_to_admin(nvme)], nvme
+        )
     except UnavailableError as error:
         return Outcome(StepState.FAILED, TaskProgress(step="scan", code=error.code, message=error.message, hint=error.hint))
+
+
+def _left_to_admin(nvme: NamespaceScan) -> list[str]:
+    return [f"NVMe is scanned only from feature level {NVMEOF_LEVEL} on, so run the commands yourself"] if nvme.commands else []
 
 
 async def _down_ports(context: TaskContext) -> list[str]:
@@ -84,21 +93,25 @@ async def _watch_manual_scan(context: TaskContext, record: RescanRecord) -> Outc
     disks = await context.host.devices.disks()
     scope = await run_in_thread(scan_scope, context.host.root)
     commands = scan_commands(scope)
-    for_nvme = await run_in_thread(namespace_scan_commands, context.host.root)
-    if for_nvme and not scope.requests and not scope.excluded:  # the task sees only SCSI disks, so it would wait forever
-        message = "this node has only NVMe, which the task does not scan: run the commands there if a namespace is missing"
-        return Outcome(StepState.DONE, TaskProgress(message=message, commands=for_nvme))
+    nvme = await scan_namespaces(context.host.controllers, by_hand=True)
+    if nvme.has_controllers and not scope.requests and not scope.excluded:  # the task watches only SCSI disks, so it would wait forever
+        message = "this node is in monitor mode and has only NVMe: run the commands there if a namespace is missing or outdated"
+        code = SCAN_INCOMPLETE if nvme.skipped else ""
+        return Outcome(StepState.DONE, TaskProgress(code=code, message=message, commands=nvme.commands, notes=nvme.skipped[:MAX_NOTES]))
     if len(disks) != record.last_total:
         await context.journal.save(msgspec.json.encode(msgspec.structs.replace(record, last_total=len(disks))))
     elif not commands or was_scanned(disks, record.paths_before, record.targets_before, context.configured()):
-        return await _finish(context, disks, record, [*await _down_ports(context), *scope.excluded])
-    progress = await _result(context, disks, record.paths_before, scope.excluded)
+        return await _finish(context, disks, record, [*await _down_ports(context), *scope.excluded], nvme)
+    progress = await _result(context, disks, record.paths_before, [*scope.excluded, *nvme.skipped])
     message = "this node is in monitor mode: run the command there to scan for LUNs"
-    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=[*commands, *for_nvme]))
+    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=[*commands, *nvme.commands]))
 
 
-async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: RescanRecord, not_scanned: Sequence[str]) -> Outcome:
-    added, activated = _added_paths(disks, record.paths_before), list[str]()
+async def _finish(
+    context: TaskContext, disks: Sequence[ScsiDevice], record: RescanRecord, not_scanned: Sequence[str], nvme: NamespaceScan
+) -> Outcome:
+    not_scanned = [*not_scanned, *nvme.skipped]
+    added, activated = [*_added_paths(disks, record.paths_before), *nvme.found], list[str]()
     if added and record.active_before is not None:
         activated = await activation_notes(context, record.active_before, added)
     progress = await _result(context, disks, record.paths_before, not_scanned)
@@ -106,6 +119,11 @@ async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: Res
     explanations = await context.explain_found(addable) if context.explain_found is not None else []
     blacklisted = [sanitize(note) for note in explanations[:MAX_BLACKLIST_NOTES]]
     code = SCAN_INCOMPLETE if not_scanned else ""
+    progress = msgspec.structs.replace(progress, commands=[*progress.commands, *nvme.commands])
+    if nvme.found:  # a namespace needs no `lun add`, so it is not among the found LUNs
+        namespaces = f"{amount(len(nvme.found), 'new namespace')}: {abbreviate_list(nvme.found, 4)}"
+        message = f"{progress.message}, and {namespaces}" if progress.found else f"found {namespaces}"
+        progress = msgspec.structs.replace(progress, message=message)
     return Outcome(StepState.DONE, msgspec.structs.replace(progress, code=code, notes=[*activated, *blacklisted, *progress.notes]))
 
 

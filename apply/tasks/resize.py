@@ -14,6 +14,7 @@ from apply.tasks.activation import activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_sizes
 from apply.tasks.pvresize import pvresize
+from apply.tasks.resize_namespace import resize_namespace
 from apply.tasks.resize_record import add_notes, read_record, update_record
 from store.codes.maps import PATH_LEFT_OUT
 from store.codes.resize import PVRESIZE_FAILED, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER, RESIZE_WOULD_ACTIVATE
@@ -26,7 +27,7 @@ _NOT_GROWN_HINT = "If you expected a larger size, grow the LUN on the array and 
 
 async def resize(context: TaskContext) -> Outcome:
     """Make one pass. Every outcome names the volumes that have become active so far."""
-    state, progress = await _resize(context)
+    state, progress = await (resize_namespace(context) if context.task.namespaces else _resize(context))
     return Outcome(state, replace(progress, notes=[*read_record(context.journal).notes, *progress.notes]))
 
 
@@ -58,7 +59,7 @@ async def _resize(context: TaskContext) -> Outcome:
         progress = _result(sizes, former_bytes=read_record(context.journal).map_bytes)
         if context.task.pvresize_node == context.host.node:
             step = "pvresize"
-            return await pvresize(context, sizes, progress)
+            return await pvresize(context, sizes.map_name, sizes.map_bytes, progress)
         return Outcome(StepState.DONE, progress)
     except CannotContinue as stop:
         state, cause = stop.state, stop.progress

@@ -45,4 +45,6 @@ class Task:
     """The inactive logical volumes whose loss the admin confirmed, as `group/volume`, and the IDs of other contents."""
     lose_queued_writes: bool = False
     """Whether queueing may be ended although the array does not confirm that the LUN is gone."""
+    namespaces: bool = False
+    """Whether a rescan includes the NVMe controllers, or the LUN of a resize is a native namespace. Older versions reject such a task."""
     cancelled: bool = False

@@ -12,7 +12,8 @@ from pathlib import Path
 
 from apply.config.expected_portals import is_enabled_on
 from apply.config.model import Model, Storage
-from apply.options.wwid import device_path
+from apply.host.kernel import disks
+from apply.options.wwid import device_path, namespace_path
 from apply.volumes.usage import classify_device
 from store.codes.storages import DEVICE_MISSING, WRONG_DEVICE
 from store.errors import UnavailableError, UsageError
@@ -52,7 +53,7 @@ def base_wwid(model: Model, storage: Storage) -> str:
         hint = f"Run `{shell_command('pathmesh', 'storage', 'set', storage.id, 'base=STORAGE:WWID')}`"
         raise UsageError(f"storage {storage.id} has no underlying LUN, because its base is not set", code="no-base", hint=hint)
     base, wwid = model.storages[storage.base[0]], storage.base[1]
-    if wwid not in volumes_of(base, model):
+    if not base.offers_namespaces and wwid not in volumes_of(base, model):
         reason = f"storage {base.id} does not provide it" if wwid in model.luns else "it is not configured"
         raise UsageError(f"base LUN {wwid} of storage {storage.id} cannot be used: {reason}", code="broken-base")
     return wwid
@@ -109,4 +110,18 @@ def check_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], 
         description = f"the {actual[0]} of {actual[1]}" if actual[1] else "another device"
         message = f"{path} points to {node.name}, which is {description} and not the map of this LUN"
         raise UnavailableError(message, code=WRONG_DEVICE)
+    return path
+
+
+def check_namespace_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], str] = device_number) -> str:
+    """Like `check_device`, for a native NVMe namespace. udev's link can outlast the device, whose name another namespace then gets."""
+    path = namespace_path(wwid)
+    link = root / path.lstrip("/")
+    if not link.exists():
+        raise UnavailableError(f"device {path} does not exist on this node", code=DEVICE_MISSING)
+    node = link.resolve()
+    number = number_of(node)
+    name = disks.name_of(root / "sys", number)
+    if classify_device(number, root) != ("namespace", wwid) or disks.whole_disk(name) != name:
+        raise UnavailableError(f"{path} points to {node.name}, which is not this namespace", code=WRONG_DEVICE)
     return path

@@ -111,7 +111,8 @@ def group_cell(
             storage.type, name, luns[:_MAX_LISTED], sorted(remote_luns)[:_MAX_LISTED], _aliases(model, luns[:_MAX_LISTED])
         )
         lock = {"lock": lvm_state.locks[name].to_plain()} if name in lvm_state.locks else {}
-        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain() | still_active | lock, {}, wall)
+        native = {"are_namespaces": True} if model.base_namespace(storage) else {}
+        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain() | still_active | lock | native, {}, wall)
     [group] = groups
     members = lvm_state.report.members(group)
     twins = find_twins(lvm_state, model, {device.uuid for device in members})
@@ -126,6 +127,7 @@ def group_cell(
     flags = [SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else []
     if lvm_state.is_blocked_by_other_than(device.wwid for device in members if device.wwid):
         flags.append(LVM_BLOCKED)  # the reason stays `io-hangs`, as in the stored fingerprints of alerts
+    has_copied_namespace = bool(copies) and any(item.kind == "namespace" and item.wwid in copies for item in lvm_state.report.devices)
     detail = VolumeGroupDetail(
         type=storage.type,
         vg=name,
@@ -138,6 +140,7 @@ def group_cell(
         on=backing,
         names=active[: limit("active_volumes")],
         flags=flags,
+        are_namespaces=has_copied_namespace or UNSET,
         lock=lvm_state.locks.get(name, UNSET),
         needed=lvm_state.needed.get(name, ())[:_MAX_LISTED] or UNSET,
         volume_list=lvm_state.volume_list if lvm_state.volume_list is not None and SHARED_AUTOACTIVATION in flags else UNSET,
@@ -156,7 +159,7 @@ def _aliases(model: Model, wwids: Iterable[str]) -> dict[str, str]:
 def _expected_luns(storage: Storage, model: Model, remote_luns: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the LUNs on which the group is expected: the storage's base, or else the LUNs that other nodes report."""
     base = model.storages.get(storage.base[0]) if storage.base is not None else None
-    if storage.base is not None and base is not None and base.offers_maps:
+    if storage.base is not None and base is not None and (base.offers_maps or base.offers_namespaces):
         return [storage.base[1]]
     return sorted({wwid for luns in remote_luns.values() for wwid in luns if wwid in model.luns})
 
@@ -215,7 +218,7 @@ def find_twins(lvm_state: LvmState, model: Model, uuids: Collection[str] | None 
 def is_on_base(storage: Storage, model: Model, members: Iterable[LvmDevice]) -> bool:
     """Return whether these physical volumes include the storage's base LUN. Return True if it has no base LUN."""
     base = model.storages.get(storage.base[0]) if storage.base is not None else None
-    if storage.base is None or base is None or not base.offers_maps:
+    if storage.base is None or base is None or not (base.offers_maps or base.offers_namespaces):
         return True
     return any(device.wwid == storage.base[1] for device in members)
 

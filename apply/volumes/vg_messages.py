@@ -6,7 +6,7 @@ from msgspec import UNSET
 
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.cells.storage_lock import StorageLock
-from apply.options.wwid import device_path
+from apply.options.wwid import device_path, namespace_path
 from apply.volumes.activation.list_step import list_step
 from apply.volumes.vg_commands import Locks, change_advice, separate_copy, stop_autoactivation
 from store.codes.advice import Hint
@@ -30,6 +30,10 @@ from store.shell import shell_command
 _MAX_LISTED = 3
 _CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, VG_ON_TWO_LUNS, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING})
 """The codes whose message lists the affected LUNs."""
+_REMOVE_COPY = (
+    "Unmap the copy, because LVM activates no volume of the group until then. If a guest needs the copy, reject it with "
+    "`global_filter` in the hosts' lvm.conf instead"
+)
 
 
 def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> tuple[str, Hint]:
@@ -47,10 +51,11 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
         facts = f"{abbreviate_list(detail.elsewhere, _MAX_LISTED)}{f', on {luns}' if luns else ''}"
     entry = lookup_condition(code)
     description = (entry.description if entry is not None else code) + (f" ({facts})" if facts else "")
+    path_of = namespace_path if detail.are_namespaces else device_path
     placeholders = {
         "ID": storage,
         "STORAGE": storage.removeprefix(PROXMOX_PREFIX),
-        **({"LUN": detail.luns[0], "DEVICE": device_path(detail.luns[0])} if detail.luns else {}),
+        **({"LUN": detail.luns[0], "DEVICE": path_of(detail.luns[0])} if detail.luns else {}),
     }
     return description, advice_for(code, **placeholders)
 
@@ -64,6 +69,8 @@ def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mappi
         locks = {node: _reported_lock(storage, groups[node]) for node in (*affected, *sorted(groups)) if node in groups}
         advice = change_advice(stop_autoactivation(detail.vg), locks)
         return f"To turn this off, {advice}. Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead"
+    if code == COPIED_LUN and detail.are_namespaces:  # no dry run of a retirement can show that the copy is unused
+        return _REMOVE_COPY
     if code == COPIED_LUN and detail.vg and detail.luns:
         # The other nodes may not see the copy.
         return _copy_hint(detail.luns[0], detail.vg, {node: _reported_lock(storage, groups[node]) for node in affected if node in groups})
@@ -91,8 +98,7 @@ def _copy_hint(wwid: str, group: str, locks: Locks) -> str:
     inspect = shell_command("pathmesh", "lun", "retire", wwid, "--dry-run")
     advice = change_advice(separate_copy(device_path(wwid), group), locks)
     return (
-        "Unmap the copy, because LVM activates no volume of the group until then. If a guest needs the copy, reject it with "
-        "`global_filter` in the hosts' lvm.conf instead. Turning it into a separate group writes to the copy. Only if "
+        f"{_REMOVE_COPY}. Turning it into a separate group writes to the copy. Only if "
         f"`{inspect}` has checked all nodes and lists no guest, mount or active volume, {advice}"
     )
 

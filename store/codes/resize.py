@@ -9,6 +9,12 @@ SCSI_FAILED = RESIZE_CODES.warning(
     "die SCSI-Geräte des Kernels konnten nicht gelesen oder geändert werden",
     "Check the node's kernel log, and its paths with `pathmesh matrix`",
 )
+NVME_FAILED = RESIZE_CODES.warning(
+    "nvme-failed",
+    "the kernel's NVMe controllers could not be read or rescanned",
+    "die NVMe-Controller des Kernels konnten nicht gelesen oder neu durchsucht werden",
+    "Check the node's kernel log, and its controllers with `nvme list-subsys`",
+)
 SCAN_INCOMPLETE = RESIZE_CODES.info(
     "scan-incomplete",
     "some ports or sessions were not scanned",

@@ -85,7 +85,7 @@ TASK_ERRORS = described_codes(
         "task-open": "a node is still working on another task for the same LUN",
         "storage-depends": "a storage, or the multipath configuration of Proxmox VE, depends on the LUN",
         "local-disk": "the disk to retire is a host's internal disk",
-        "native-namespace": "the LUN is a namespace of native NVMe multipath, to which tasks do not apply",
+        "native-namespace": "the command does not apply to a namespace or a subsystem of native NVMe multipath",
         "confirmation-required": "the command needs a confirmation that was not given",
     },
 )

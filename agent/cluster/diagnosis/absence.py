@@ -33,8 +33,6 @@ class LackingNode(NamedTuple):
     working_ports: Collection[str] = ()
     """The array ports through which its other disks work."""
     gap: str = ""
-    controller: str = ""
-    """The name of one of its live controllers of the subsystem."""
 
 
 class Absence(NamedTuple):
@@ -62,11 +60,10 @@ def explain_absence(node: LackingNode, routes: Collection[Route], port_name: Cal
     if node.gap:
         return absence(UNKNOWN, f"it is not known whether the node sees it, because {node.gap}", "")
     is_connected = f"the other nodes reach it through {where}, to which the node is connected too"
-    if any(route.uses_nvme for route in connected):
-        rescan = shell_command("nvme", "ns-rescan", f"/dev/{node.controller or 'CONTROLLER'}")
-        hint = f"If the node needs it, attach it on the array to {host}. If it does not appear, run `{rescan}` on {node.name}"
-        return absence(NOT_PRESENTED, f"{is_connected}, so it is not attached to the node or has not been scanned", hint)
     rescan = shell_command("pathmesh", "lun", "rescan", "--node", node.name)
+    if any(route.uses_nvme for route in connected):
+        hint = f"If the node needs it, attach it on the array to {host}. If it does not appear, run `{rescan}`"
+        return absence(NOT_PRESENTED, f"{is_connected}, so it is not attached to the node or has not been scanned", hint)
     if connected:
         hint = f"If the node needs it, map it on the array to {host}, and run `{rescan}`"
         return absence(NOT_PRESENTED, f"{is_connected}, so it is not mapped to the node or has not been scanned", hint)

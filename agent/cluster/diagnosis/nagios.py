@@ -13,11 +13,14 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, rank_affected_nodes, usable_paths
+from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import WRONG_SIZE, SubsystemDetail
+from apply.health.nvme.luns import namespace_cells
 from store.codes.entry import Severity
 from store.codes.maps import NAMESPACE_NOT_VISIBLE
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import NVME_SUBSYSTEM
-from store.health.matrix import CellState, Freshness, RollUp, Row
+from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
 _MAX_LISTED = 3
 _MAX_MESSAGE_CHARS = 260
@@ -125,10 +128,20 @@ def _describe_paths(row: Row, affected: Sequence[tuple[float, int, str]], eviden
 def _usable_by_node(row: Row, evidence: Evidence) -> dict[str, int]:
     """Return the number of usable paths on each node where that number is relevant and known."""
     return {
-        node: usable
+        node: min([usable, *_usable_by_namespace(cell)])
         for node, cell in row.nodes.items()
         if node in evidence.reporters and _paths_matter(row, node) and (usable := usable_paths(cell)) is not None
     }
+
+
+def _usable_by_namespace(effective: EffectiveCell) -> list[int]:
+    """Return the usable paths of a subsystem's namespaces that have a path with the wrong size. Its controller still counts as live."""
+    cell = effective.cell
+    if cell is None or cell.kind != NVME_SUBSYSTEM:
+        return []
+    wwids = [item.wwid for item in cell.read(SubsystemDetail).namespaces or () if WRONG_SIZE in item.paths.values()]
+    cells = namespace_cells(cell) if wwids else {}
+    return [cells[wwid].read(MapDetail).paths["usable"] for wwid in wwids if wwid in cells]
 
 
 def _last_path_nodes(row: Row, paths: dict[str, int], node_count: int) -> str:

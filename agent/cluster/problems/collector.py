@@ -411,6 +411,10 @@ def storages_on(view: ClusterView) -> StoragesOn:
     """
     config, proxmox_users, groups = view.config, view.proxmox.users, view.volume_groups.groups
     subsystems = dict(view.matrix.rows(NVME_SUBSYSTEM))
+    on_namespaces: dict[str, set[str]] = {}
+    for storage in config.model.storages.values():
+        if base := config.model.base_namespace(storage):
+            on_namespaces.setdefault(base, set()).add(storage.id)
 
     def find(wwid: str, node: str) -> list[str]:
         if wwid not in subsystems:
@@ -423,6 +427,7 @@ def storages_on(view: ClusterView) -> StoragesOn:
         names = {consumer.storage for consumer in expected.consumers} & storages.keys() if expected else set()
         if expected is None and wwid in groups:  # a namespace is never configured
             names = {name for name, storage in storages.items() if storage.base is None and storage.options.get("vgname") in groups[wwid]}
+        names |= on_namespaces.get(wwid, set())
         proxmox = {consumer.storage for consumer, nodes in proxmox_users.get(wwid, {}).items() if node in nodes.reporting}
         return sorted(proxmox.union(name for name in names if is_enabled_on(storages[name], node)))
 
@@ -432,6 +437,8 @@ def storages_on(view: ClusterView) -> StoragesOn:
     def users_of(wwid: str) -> int:
         expected = config.expected.get(wwid)
         users = (tuple(expected.consumers) if expected else (), tuple(proxmox_users.get(wwid, {}).items()))
-        return kinds.setdefault((users, groups.get(wwid), wwid if wwid in subsystems else ""), len(kinds))  # a number is cheaper to hash
+        return kinds.setdefault(
+            (users, groups.get(wwid), wwid if wwid in subsystems or wwid in on_namespaces else ""), len(kinds)
+        )  # a number is cheaper to hash
 
     return StoragesOn(find, users_of)

@@ -12,7 +12,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.health.nvme.luns import disk_cells
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, Kind, describe, elsewhere, prevention
 from apply.volumes.names.model import Obstacle
-from store.health.cells import AUDIT_FACTS
+from store.health.cells import AUDIT_FACTS, CellView
 
 FIRST_REPORTS_SECONDS = 10.0
 """How long after its start an agent waits for its peers' reports, because a change can arrive before them."""
@@ -94,9 +94,10 @@ def _of_node(cells: ReportedCells, node: str) -> Iterator[tuple[ExclusiveVolume,
 
 
 def _luns_by_group(cells: ReportedCells, node: str) -> dict[str, set[str]]:
-    """Return the LUNs of each volume group that a node has found on its maps."""
+    """Return the LUNs of each volume group that a node has found on its maps and namespaces."""
     luns: dict[str, set[str]] = {}
-    for wwid, cell in cells.maps(node).cells.items():
+    disks: list[tuple[str, CellView]] = [*cells.maps(node).cells.items(), *cells.namespaces(node).items()]
+    for wwid, cell in disks:
         for use in cell.read(MapDetail).used_by or ():
             if use.startswith("pv:"):
                 luns.setdefault(use.removeprefix("pv:"), set()).add(wwid)

@@ -15,4 +15,6 @@ def agentless_warnings(view: ClusterView, task: Task) -> list[str]:
         return []
     users = agentless_nodes(view, view.config.members, view.fresh_nodes()).using([task.wwid] if task.wwid else None)
     advice = _PVRESIZE_ADVICE if task.pvresize_node else _ADVICE.get(task.operation, _RETIRE_ADVICE)
+    if task.namespaces and task.operation is Operation.RESIZE:
+        advice = "Check there that the namespace has the new size, before its contents grow"
     return [*(f"{node.describe()}. {advice}" for node in users.certain), *(f"not checked: {reason}" for reason in users.unknown)]

@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.exclusive_volumes import arrival_risks
+from agent.cluster.view.queries.disk_cells import has_namespace
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.lun_names import lun_names, resolve_task_lun
+from agent.cluster.view.queries.lun_names import lun_names, native_namespace, resolve_task_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.cluster.view.queries.retired_luns import has_map
 from agent.cluster.view.queries.too_old import refuse_if_too_old
@@ -20,18 +21,21 @@ from agent.features.tasks.resize_risks import (
     pvresize_refusal,
     pvresize_warnings,
 )
-from agent.host.tasks.peer_sizes import nodes_without_size
+from agent.host.tasks.peer_sizes import nodes_without_namespace_size, nodes_without_size
 from agent.responses.tasks import PlanJson
 from apply.cells.tasks import Answers, LunInspection, StepState
 from apply.tasks.task import Operation, Task
 from apply.tasks.writes.users import disk_users, is_guest_disk
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import NODE_FACTS
+from store.replica.feature_level import NVMEOF_LEVEL
 from store.shell import shell_command
 
 MAX_NAMED = 8
 _MAX_NAME_CHARS = 128
 _ACTIVE_STEPS = frozenset({StepState.PENDING, StepState.RUNNING, StepState.WAITING})
+_MAP_STEPS = ("Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size.")
+_NAMESPACE_STEPS = ("Wait until all live controllers report the same size.", "Rescan the controllers whose path has a smaller size.")
 _MONITOR_ACTION = "Report the commands that you must run by hand, because the node is in monitor mode."
 
 
@@ -69,14 +73,23 @@ class Plan:
 def plan_rescan(view: ClusterView, task_id: str, nodes: Collection[str]) -> Plan:
     """Plan a scan on these nodes, or on all nodes if none are given."""
     check_node_names(nodes, view.config.members)
-    task = Task(id=task_id, operation=Operation.RESCAN, nodes=tuple(sorted(set(nodes) or view.config.members)))
-    actions = {name: actions_on(view, name, ["Scan all SCSI hosts and iSCSI sessions."]) for name in task.nodes}
+    with_nvme = view.config.level >= NVMEOF_LEVEL
+    task = Task(id=task_id, operation=Operation.RESCAN, nodes=tuple(sorted(set(nodes) or view.config.members)), namespaces=with_nvme)
+    actions = {}
+    for name in task.nodes:
+        steps = ["Scan all SCSI hosts and iSCSI sessions."]
+        if with_nvme and view.subsystems(name):
+            steps.append("Scan the live NVMe controllers, unless that would shrink a namespace or disable a path.")
+        actions[name] = actions_on(view, name, steps)
     risks = [f"{risk.reason}. {risk.step}" for risk in arrival_risks(view, task.nodes)]
     return Plan(task=task, actions=actions, warnings=[*_unreachable_warnings(view, task), *risks])
 
 
 def resizable_wwid(view: ClusterView, lun: str) -> str:
     """Return the WWID of a LUN for which a resize can be planned. Raises `UsageError` and `ConflictError`."""
+    if namespace := native_namespace(view, lun):
+        _check_namespace(view, namespace)
+        return namespace
     wwid, nodes = resolve_task_lun(view, lun), sorted(view.config.members)
     if not any(has_map(view, name, wwid) for name in nodes):
         if wwid not in view.config.monitored.luns:
@@ -84,6 +97,17 @@ def resizable_wwid(view: ClusterView, lun: str) -> str:
         raise _no_map_error(view, wwid, nodes)
     check_no_active_task(view, wwid)
     return wwid
+
+
+def _check_namespace(view: ClusterView, wwid: str) -> None:
+    if view.config.level < NVMEOF_LEVEL:
+        message = f"the cluster is at feature level {view.config.level}, and the resize of a namespace requires level {NVMEOF_LEVEL}"
+        command = shell_command("pathmesh", "cluster", "level", "--raise", NVMEOF_LEVEL, "--dry-run")
+        raise UsageError(message, code="level-too-low", hint=f"Upgrade all nodes, then check the effects with `{command}`")
+    if not any(has_namespace(view, node, wwid) for node in view.config.members):
+        hint = f"Run `{shell_command('pathmesh', 'lun', 'show', wwid)}` to see why"
+        raise UsageError(f"no node has namespace {wwid}", code="not-found", hint=hint)
+    check_no_active_task(view, wwid)
 
 
 def plan_resize(
@@ -100,9 +124,13 @@ def plan_resize(
             view, view.config.members, "take part in pvresize", "Upgrade Pathmesh there. To grow only the maps, omit --pvresize"
         )
     inspections = {name: answer for name, answer in answers.items() if isinstance(answer, LunInspection)}
-    with_map = {name: inspections.get(name, LunInspection()) for name in sorted(view.config.members) if has_map(view, name, wwid)}
+    is_namespace = bool(native_namespace(view, wwid))
+    has_device = has_namespace if is_namespace else has_map
+    with_map = {name: inspections.get(name, LunInspection()) for name in sorted(view.config.members) if has_device(view, name, wwid)}
+    # LVM's udev rule ignores the resize of a namespace.
+    activating = {} if is_namespace else with_map
     users = {name: disk_users(answer) for name, answer in complete_answers(view, wwid, answers).items()}
-    waits = check_activation(view, wwid, {name: answers.get(name, "it was not asked") for name in with_map})
+    waits = check_activation(view, wwid, {name: answers.get(name, "it was not asked") for name in activating})
     runner = choose_pvresize_node(view, wwid, with_map) if pvresize else ""
     ignored = tuple(name for name in sorted(set(ignore_nodes)) if name != runner and not users[name].known)
     nodes = tuple(sorted({*view.config.members, *ignored}))
@@ -114,16 +142,19 @@ def plan_resize(
         name=lun_name(view, wwid),
         pvresize_node=runner,
         ignored_nodes=ignored,
+        namespaces=is_namespace,
     )
-    awaited = set(nodes_without_size(view, wwid, 0)).difference(view.fresh_nodes()) if runner else set()
+    behind = nodes_without_namespace_size(view, task, 0) if is_namespace else nodes_without_size(view, wwid, 0)
+    awaited = set(behind).difference(view.fresh_nodes()) if runner else set()
     refusal = pvresize_refusal(task, users, awaited) if runner else ""
+    idle = f"Nothing, unless the node has {'the namespace' if is_namespace else 'a map of the LUN'} by then."
     actions = {}
     for name in nodes:
-        steps = ["Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size."]
+        steps = list(_NAMESPACE_STEPS if is_namespace else _MAP_STEPS)
         steps += [pvresize_action(with_map[name])] if name == runner and not refusal else []
-        actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
+        actions[name] = actions_on(view, name, steps if name in with_map else [idle])
     of_guest = is_guest_disk(users.values())
-    warnings = [*_unreachable_warnings(view, task), *waits, *activation_warnings(with_map, len(view.config.members), of_guest=of_guest)]
+    warnings = [*_unreachable_warnings(view, task), *waits, *activation_warnings(activating, len(view.config.members), of_guest=of_guest)]
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.exclusive_volumes import exclusive_volumes
+from agent.cluster.view.queries.disk_cells import disk_cell
 from agent.cluster.view.queries.proxmox_nodes import proxmox_nodes
 from agent.edits.activation_checks import WARNED, MapEvent, lun_findings
 from agent.edits.write_errors import EditRejected
@@ -18,7 +19,6 @@ from apply.volumes.activation.guard import activation_in
 from apply.volumes.vg_commands import autoactivation_advice
 from store.codes.entry import Severity
 from store.errors import ConflictError, UnavailableError, abbreviate_list, list_nodes
-from store.health.cells import MULTIPATH_MAP
 from store.shell import shell_command
 
 _MAX_NAMED = 8
@@ -48,7 +48,7 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
         task = entry.task
         if task is None or task.cancelled or task.pvresize_node in ("", runner):
             continue
-        cell = view.cell(task.pvresize_node, MULTIPATH_MAP, task.wwid)
+        cell = disk_cell(view, task.pvresize_node, task.wwid)
         uses = cell.read(MapDetail).used_by if cell is not None else ()
         groups = [use.removeprefix("pv:") for use in uses or () if use.startswith("pv:")]
         if group and groups and group not in groups:
@@ -63,12 +63,13 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
 
 def pvresize_refusal(task: Task, users: Mapping[str, DiskUsers], awaited: Collection[str]) -> str:
     """Return the warning that the check before `pvresize` would refuse it now, or "". The `awaited` nodes must return before that check."""
+    noun = "devices" if task.namespaces else "maps"
     try:
         check_users(users, lun=task.name or task.wwid, writer=task.pvresize_node, ignored=task.ignored_nodes, awaited=awaited)
     except LunInUse as error:
-        return f"only the maps will grow, because {error.message}" + (f". {GUEST_DISK_HINT}" if error.by_guest else "")
+        return f"only the {noun} will grow, because {error.message}" + (f". {GUEST_DISK_HINT}" if error.by_guest else "")
     except UnavailableError as error:
-        return f"only the maps will grow, because Pathmesh {error.message}. {error.hint}"
+        return f"only the {noun} will grow, because Pathmesh {error.message}. {error.hint}"
     return ""
 
 

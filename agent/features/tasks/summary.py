@@ -65,7 +65,7 @@ def _progress(task: Task, done: _Nodes, node_count: int) -> list[str]:
     unchanged = [node for node in done if task.operation is Operation.RESIZE and not _has_grown(node)]
     groups = (
         (_VERBS[task.operation], [node for node in done if node not in unchanged]),
-        ("No map had to grow", unchanged),
+        ("Nothing to do" if task.namespaces else "No map had to grow", unchanged),
         ("Finished before a restore", forgotten),
         ("Some ports or sessions were not scanned", [node for node in done if node["code"] == SCAN_INCOMPLETE]),
     )
@@ -89,6 +89,8 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     if task.operation is Operation.RESIZE:
         if any(node["code"] == TASK_DONE_BEFORE_RESTORE for node in nodes):  # it is unknown whether their maps grew
             return Summary(progress)
+        if task.namespaces:  # the kernel usually grows a namespace before the task, so only the size is known
+            return Summary(f"All live paths have {format_precise_size(sized[0][0])}." if sized else "No node has the namespace.")
         if not sized:
             return Summary("No node has a map of the LUN.")
         if not any(map(_has_grown, nodes)):

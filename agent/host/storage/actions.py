@@ -6,6 +6,7 @@ For activation, a node that may be out of date treats every volume group as shar
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import structlog
@@ -32,11 +33,11 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import DiskUsers
 from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
+from apply.health.nvme.luns import namespace_cells
 from apply.options.option import Scope
-from apply.options.wwid import device_path
 from apply.tasks.writes.guard import WriteGuard
 from apply.tasks.writes.users import check_users
-from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
+from apply.volumes.checks import base_wwid, check_device, check_namespace_device, resolve_logical_volumes, resolve_volumes, usable_storage
 from apply.volumes.lv_activate_checks import check_activation
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
@@ -58,7 +59,7 @@ from store.codes.storages import (
 from store.codes.table import CODE_TABLE, hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import MonitorModeError, UnavailableError, UsageError, abbreviate_list
-from store.health.cells import MULTIPATH_MAP
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import Freshness
 from store.shell import shell_command
 from store.threads import run_in_thread
@@ -198,7 +199,7 @@ class StorageActions:
     async def create_group(
         self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), overwrite_unknown_data: bool = False, reason: str = ""
     ) -> CreatedGroupJson:
-        """Create the volume group of an `lvm` storage on the map of its base LUN, if all checks pass. `dry_run` only runs the checks.
+        """Create the volume group of an `lvm` storage on its base LUN or namespace, if all checks pass. `dry_run` only runs the checks.
 
         `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
         """
@@ -216,11 +217,12 @@ class StorageActions:
             agentless = agentless_users(self._view, wwid)
             unseen = {node.name: DiskUsers(unknown=[node.describe()]) for node in agentless.certain}
             self._check_other_nodes(set(ignored) - unseen.keys())
-            device = await run_in_thread(check_device, wwid, self._root)
+            is_namespace = bool(model.base_namespace(storage))
+            device = await run_in_thread(check_namespace_device if is_namespace else check_device, wwid, self._root)
             others = self._other_nodes(model, storage)
             shared = bool(others)
             autoactivate = not shared or not await lvm.supports_autoactivation_flag()
-            guard = self._write_guard(wwid, ignored)
+            guard = replace(self._write_guard(wwid, ignored), is_namespace=is_namespace)
             write = await guard.create_group(lvm, group, device, autoactivate=autoactivate, overwrite_unknown_data=overwrite_unknown_data)
             # The state may have changed during the slow checks above. Repeat the fast ones.
             await self._check_caught_up()
@@ -228,7 +230,7 @@ class StorageActions:
                 message = f"storage {storage_id} was changed while its LUN was being checked"
                 raise UsageError(message, code="changed-meanwhile", hint="Check the storage with `pathmesh storage ls`, then try again")
             self._check_name_is_free(storage, ignored)
-            reported = remote_users(self._view, self._name, wwid, ignored)
+            reported = remote_users(self._view, self._name, wwid, ignored, is_namespace=is_namespace)
             check_users(unseen | reported, lun=self._lun_name(wwid), writer=self._name, ignored=ignored)
             if not dry_run:
                 request = {"ignored": sorted(ignored), "overwrite_unknown_data": overwrite_unknown_data, "reason": reason}
@@ -240,7 +242,7 @@ class StorageActions:
                 log.info("volume group created", storage=storage_id, group=group, device=device)
         warnings = [_autoactivation_warning(group)] if shared and autoactivate else []
         if lacking := sorted(others.intersection(write.lacking_lvm_entry)):
-            warnings.append(_devices_file_warning(group, wwid, lacking))
+            warnings.append(_devices_file_warning(group, device, lacking))
         warnings += [
             {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""}
             for text in (*write.warnings, *agentless.unknown)
@@ -279,8 +281,20 @@ class StorageActions:
         group, wwid = _vg_name(storage), base_wwid(model, storage)
         self._checked_lvm()
         self._check_no_conflict(storage, wwid)
-        self._check_paths(wwid)
+        if storage.base is not None and model.base_namespace(storage):
+            self._check_subsystem(model.storages[storage.base[0]], wwid)
+        else:
+            self._check_paths(wwid)
         return group, wwid
+
+    def _check_subsystem(self, base: Storage, wwid: str) -> None:
+        """Refuse to write to a namespace that is not in the base storage's subsystem. The guard checks its paths."""
+        nqn = base.options.get("subsysnqn", "")
+        subsystem = self._view.cell(self._name, NVME_SUBSYSTEM, nqn)
+        cell = namespace_cells(subsystem).get(wwid) if subsystem is not None else None
+        if cell is None or cell.state == "missing":
+            hint = f"Run `{shell_command('pathmesh', 'lun', 'show', nqn)}` to list the subsystem's namespaces"
+            raise UnavailableError(f"storage {base.id} has no namespace {wwid} on this node", code=DEVICE_MISSING, hint=hint)
 
     async def _is_caught_up(self) -> bool:
         """Return whether this node has all the configuration that determines which other nodes may use a LUN."""
@@ -410,10 +424,10 @@ def _autoactivation_warning(group: str) -> NoticeJson:
     return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.description}", "hint": hint}
 
 
-def _devices_file_warning(group: str, wwid: str, nodes: Sequence[str]) -> NoticeJson:
+def _devices_file_warning(group: str, device: str, nodes: Sequence[str]) -> NoticeJson:
     """Return the warning for the other nodes whose devices file lacks the LUN. `vgcreate` changes only that of its own host."""
     message = f"LVM will not find {group} on {abbreviate_list(nodes, _MAX_LISTED)}, because the devices file there does not list the LUN"
-    hint = f"On each of these nodes, run `{shell_command('lvmdevices', '--adddev', device_path(wwid))}`"
+    hint = f"On each of these nodes, run `{shell_command('lvmdevices', '--adddev', device)}`"
     return {"code": LVM_IGNORES_MAP, "severity": CODE_TABLE[LVM_IGNORES_MAP].severity, "message": message, "hint": hint}
 
 

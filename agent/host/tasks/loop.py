@@ -28,7 +28,7 @@ from agent.host.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_do
 from agent.host.tasks.inspections import InspectionExchange
 from agent.host.tasks.journal import OperationJournal, TaskRecord, TaskStore
 from agent.host.tasks.passes import Exclusive, run_pass, skipped
-from agent.host.tasks.peer_sizes import nodes_without_size
+from agent.host.tasks.peer_sizes import nodes_without_namespace_size, nodes_without_size
 from agent.host.tasks.peers import PeerReports
 from agent.host.tasks.recency import answered_age, is_recent
 from agent.host.tasks.report import TaskReport, open_retirements
@@ -336,7 +336,9 @@ class TaskLoop:
             report=partial(self._show_step, task.id),
             configured=lambda: {wwid: lun.alias or "" for wwid, lun in self._view.host_config.model.luns.items()},
             retired=lambda: tuple(self._store.retired),
-            nodes_without_size=partial(nodes_without_size, self._view, task.wwid),
+            nodes_without_size=partial(nodes_without_namespace_size, self._view, task)
+            if task.namespaces
+            else partial(nodes_without_size, self._view, task.wwid),
             inspect_everywhere=partial(self.inspect_before_write, task.wwid),
             proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
             nodes_without_agent=lambda: [node.name for node in agentless_users(self._view, task.wwid).certain],

@@ -3,7 +3,12 @@
 from collections.abc import Mapping
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.disk_cells import disk_cell
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.cells.tasks import TASK_PROGRESS, StepState, TaskProgress
+from apply.health.nvme.luns import lists_all
+from apply.tasks.task import Task
 from store.errors import format_precise_size
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 
@@ -30,6 +35,30 @@ def nodes_without_size(view: ClusterView, wwid: str, size: int) -> Mapping[str, 
             reasons[node] = "it is unreachable"
         elif reason := _size_problem(cell, size, used_directly=used_directly):
             reasons[node] = reason
+    return reasons
+
+
+def nodes_without_namespace_size(view: ClusterView, task: Task, size: int) -> Mapping[str, str]:
+    """Like `nodes_without_size`, for the resize of a native namespace. A node that lacks it reads the size when it connects.
+
+    A report shows only what the kernel has cached, so a node must also have asked its controllers in this task.
+    """
+    fresh, reasons = set(view.fresh_nodes()), {}
+    for node in sorted(view.config.members - {view.own_name}):
+        cell = disk_cell(view, node, task.wwid)
+        has_device = cell is not None and cell.state != "missing"
+        report = view.cell(node, TASK_PROGRESS, task.id)
+        verified = report.read(TaskProgress).size_bytes if report is not None else None
+        if node not in fresh:
+            lists_namespaces = all(lists_all(item.read(SubsystemDetail)) for item in view.subsystems(node).values())
+            if has_device or not lists_namespaces or view.cell(node, NODE_FACTS, "node") is None:
+                reasons[node] = "it is unreachable"
+        elif report is None or report.state != StepState.DONE:
+            reasons[node] = "it has not confirmed the size on all live paths"
+        elif verified and verified != size:
+            reasons[node] = f"its controllers reported {format_precise_size(verified)}"
+        elif cell is not None and has_device and cell.read(MapDetail).size_bytes != size:
+            reasons[node] = "its device has another size"
     return reasons
 
 

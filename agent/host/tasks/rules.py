@@ -15,7 +15,7 @@ from store.codes import tasks as codes
 from store.codes.entry import MaybeCode
 from store.codes.finding import Finding
 from store.errors import abbreviate_list
-from store.replica.feature_level import TASKS_LEVEL
+from store.replica.feature_level import NVMEOF_LEVEL, TASKS_LEVEL
 
 DAY_SECONDS = 86_400
 AGE_STEP_SECONDS = 3600
@@ -115,6 +115,8 @@ def withdrawal(entry: TaskEntry | None, level: int) -> Eligibility | None:
         return _never(codes.TASK_INVALID, entry.error)
     if level < TASKS_LEVEL:
         return _never(codes.TASK_INVALID, f"the cluster is at feature level {level}, and tasks require level {TASKS_LEVEL}")
+    if entry.task.namespaces and level < NVMEOF_LEVEL:
+        return _never(codes.TASK_INVALID, f"the cluster is at feature level {level}, and tasks for namespaces require level {NVMEOF_LEVEL}")
     if entry.in_conflict:
         return _never(codes.TASK_CONFLICT, "the task has conflicting changes")
     if entry.task.cancelled:

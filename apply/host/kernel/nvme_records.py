@@ -1,7 +1,7 @@
 """The records of NVMe subsystems, and the meaning of a controller's state. They are apart from the readers, because they are pure."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 RECONNECTING_STATES = frozenset({"connecting", "resetting"})
@@ -42,6 +42,8 @@ class Namespace:
     """The names of the controllers whose path has another size than the namespace."""
     read_only: bool | None = None
     """Whether its block device refuses writes, or None if that is unknown."""
+    path_sizes: Mapping[str, int] = field(default_factory=dict, compare=False)
+    """The size in bytes of each path in `other_sizes`."""
 
 
 @dataclass(frozen=True)
@@ -64,3 +66,22 @@ class NvmeScan(NamedTuple):
     omitted: int = 0
     not_native: frozenset[str] = frozenset()
     """The NQNs of the subsystems that are connected while native multipath is turned off. Their namespaces are ordinary disks."""
+
+
+class NamespaceAnswer(NamedTuple):
+    """What a controller has under an NSID now. The size is 0 if it has nothing there."""
+
+    size_bytes: int
+    wwids: frozenset[str] = frozenset()
+    """Each of its identifiers in the form of the kernel's `wwid`."""
+
+
+class ControllerAnswer(NamedTuple):
+    """The answers of one controller by NSID, without the rejected questions, and the first 1,024 NSIDs that it presents."""
+
+    namespaces: Mapping[int, NamespaceAnswer]
+    active: frozenset[int] = frozenset()
+
+
+Answers = Mapping[str, ControllerAnswer | None]
+"""The answer of each live controller by name, or None if it gave none."""

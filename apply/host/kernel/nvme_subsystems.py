@@ -45,6 +45,10 @@ class NvmeSysfs:
             return NvmeScan()
         if nvme.is_multipath_off(self.root):
             return NvmeScan(not_native=connected_subsystems(self.root))
+        return self.read_subsystems()
+
+    def read_subsystems(self) -> NvmeScan:
+        """Like `scan`, but also without native multipath. A namespace is then listed once for each controller."""
         try:
             directories = _matching(self.root / "class" / "nvme-subsystem", _SUBSYSTEM)
         except OSError:
@@ -115,14 +119,16 @@ def _read_namespace(device: Path, paths: dict[str, _Path]) -> Namespace | None:
     size, nsid = read_attribute(device / "size"), read_attribute(device / "nsid")
     if not nsid.isdecimal():
         return None
+    others = {name: path.size for name, path in paths.items() if size and path.size not in ("", size)}
     return Namespace(
         int(nsid),
         read_attribute(device / "wwid"),
         int(size) * SECTOR_BYTES if size.isdigit() else None,
         {name: path.ana_state for name, path in paths.items()},
         device.name,
-        frozenset(name for name, path in paths.items() if size and path.size not in ("", size)),
+        frozenset(others),
         {"0": False, "1": True}.get(read_attribute(device / "ro")),
+        {name: int(sectors) * SECTOR_BYTES for name, sectors in others.items() if sectors.isdecimal()},
     )
 
 

@@ -17,8 +17,11 @@ from functools import partial
 from typing import NamedTuple
 
 from apply.cells.tasks import Answers, DiskUsers, LunInspection
+from apply.host.kernel import disks as kernel_disks
+from apply.host.kernel.nvme_records import Namespace, Subsystem
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.contents import probe_contents
+from apply.tasks.inspection.controllers import live_paths, path_verdict, reported_sizes, serving_paths
 from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, PathVerdict, map_uuid, verdict_before_change
 from apply.tasks.lun_sizes import device_list, read_map
 from apply.tasks.writes.new_group import check_blank, check_new_group
@@ -29,10 +32,12 @@ from apply.volumes.vg_report import LvmDevice, LvmReport
 from store.codes.storages import DEVICE_MISSING, MAP_UNKNOWN, NO_USABLE_PATH, STORAGE_TOOLS_OFF
 from store.errors import UnavailableError, UsageError
 from store.shell import shell_command
+from store.threads import run_in_thread
 
 LOCK_RETRIES = 10
 LOCK_PAUSE_SECONDS = 1.0
 """Reports, including the agent's own, hold LVM's locks for a moment. A longer wait would outdate the nodes' answers."""
+_VERIFIABLE = ("map", "partition", "namespace")
 
 
 class CheckedWrite(NamedTuple):
@@ -54,6 +59,8 @@ class WriteGuard:
     inspect_everywhere: Callable[[], Awaitable[Answers]]
     ignored: Collection[str] = ()
     """The nodes whose users may be unknown, because an admin has checked them."""
+    is_namespace: bool = False
+    """Whether the LUN is a namespace of native NVMe multipath, whose device takes the place of the map."""
 
     async def create_group(self, lvm: Lvm, group: str, device: str, *, autoactivate: bool, overwrite_unknown_data: bool) -> CheckedWrite:
         """Check the creation of a volume group on the LUN's map, whose path is `device`."""
@@ -62,9 +69,9 @@ class WriteGuard:
             raise UnavailableError(message, code=STORAGE_TOOLS_OFF, hint="Remove multipath.socket from this node's settings")
         # Without this check, the others would describe whichever disk answers, and advise erasing it.
         warnings = await self._check_paths()
-        report = await lvm.report()
+        report = await self.as_map(await lvm.report())
         contents = await probe_contents(self.host.programs, device)
-        check_new_group(report, self.wwid, group, contents)
+        check_new_group(report, self.wwid, group, contents, is_namespace=self.is_namespace)
         answers = await self.inspect_everywhere()
         warnings += self._check_users(answers, all_users)
         # This comes last, because its hints are safe only for a LUN without users.
@@ -78,18 +85,37 @@ class WriteGuard:
         LVM writes the group's metadata to all of its physical volumes, so the paths of its other LUNs are checked too.
         """
         members = [device for device in report.devices if volume.group_uuid and device.group_uuid == volume.group_uuid]
-        mapped = {device.wwid: device.name for device in members if device.kind in ("map", "partition") and device.wwid != self.wwid}
-        others = [replace(self, wwid=wwid, name=f"{wwid} ({name}, in the same volume group)") for wwid, name in sorted(mapped.items())]
+        by_lun = {device.wwid: device for device in members if device.kind in _VERIFIABLE and device.wwid != self.wwid}
+        others = [
+            replace(self, wwid=wwid, name=f"{wwid} ({device.name}, in the same volume group)", is_namespace=device.kind == "namespace")
+            for wwid, device in sorted(by_lun.items())
+        ]
         warnings = await self.check_host_may_resize()
         for other in others:
             warnings += await other._check_paths()
-        if unmapped := [device.name for device in members if device.number and device.kind not in ("map", "partition")]:
+        if unmapped := [device.name for device in members if device.number and device.kind not in _VERIFIABLE]:
             warnings.append(f"the disk behind {device_list(unmapped)} was not verified, because it is not a multipath map")
         return CheckedWrite(warnings, partial(self._write, partial(lvm.pvresize, volume.name), others))
 
     async def check_host_may_resize(self) -> list[str]:
         """Check that the LUN's contents are the hosts' own, and return the warnings. Advice on growing them needs this check too."""
         return [*self._check_users(await self.inspect_everywhere(), disk_users), *await self._check_paths()]
+
+    async def as_map(self, report: LvmReport) -> LvmReport:
+        """Return the report with this LUN's namespace as a `map`, and its partitions as such, so that the rules for maps apply."""
+        if not self.is_namespace:
+            return report
+        _, namespace = await self._find_namespace()
+        number = await run_in_thread(kernel_disks.number, self.host.root / "sys", namespace.dev)
+        devices = []
+        for device in report.devices:
+            if device.wwid != self.wwid:
+                devices.append(device)
+            elif device.kind == "namespace":
+                devices.append(replace(device, kind="map" if device.number == number else "partition"))
+            else:
+                raise UsageError(f"LVM uses {device.name} instead of namespace {self.name}", code="lvm-sees-paths")
+        return replace(report, devices=tuple(devices))
 
     async def _write(self, write: Callable[[], Awaitable[None]], others: Sequence["WriteGuard"] = ()) -> None:
         for retries_left in reversed(range(LOCK_RETRIES + 1)):
@@ -115,6 +141,8 @@ class WriteGuard:
 
         Neither the map's UUID nor the kernel notices that the array has given the LUN's number to another disk.
         """
+        if self.is_namespace:
+            return await self._check_controllers()
         mpath = await read_map(self.host, self.wwid)
         if mpath is None:
             raise UnavailableError(f"LUN {self.name} has no map on this node", code=DEVICE_MISSING)
@@ -150,3 +178,33 @@ class WriteGuard:
         if unverifiable := [name for name in working if verdicts.get(name) is PathVerdict.UNVERIFIABLE]:
             warnings.append(f"the disk behind {device_list(unverifiable)} was not verified, because udev assigns its WWID")
         return warnings
+
+    async def _find_namespace(self) -> tuple[Subsystem, Namespace]:
+        devices = await self.host.controllers.find(self.wwid)
+        if len(devices) != 1:
+            raise UnavailableError(f"namespace {self.name} has no device of native multipath on this node", code=DEVICE_MISSING)
+        return devices[0]
+
+    async def _check_controllers(self) -> list[str]:
+        """Like `_check_paths`, for a namespace. The kernel compares its identifiers only in a scan, and so before it reconnects a path."""
+        subsystem, namespace = await self._find_namespace()
+        show = shell_command("pathmesh", "lun", "show", self.wwid)
+        if not serving_paths(subsystem, namespace):
+            message = f"namespace {self.name} has no usable path"
+            raise UnavailableError(message, code=NO_USABLE_PATH, hint=f"Run `{show}` to check its paths")
+        answers = await self.host.controllers.ask(subsystem, [namespace.nsid])
+        verdicts = {name: path_verdict(namespace, answers[name]) for name in live_paths(subsystem, namespace)}
+        if other_disk := [name for name, result in verdicts.items() if result is PathVerdict.OTHER_DISK]:
+            message = f"another disk than namespace {self.name} answers on {device_list(other_disk)}"
+            hint = f"Do not use the device. Check on the array which disk has NSID {namespace.nsid} now, and restore the former one"
+            raise UsageError(message, code="other-disk", hint=hint)
+        if silent := [name for name, result in verdicts.items() if result not in ANSWERING]:
+            message = f"namespace {self.name} does not answer on {device_list(silent)}, although the kernel still has these paths"
+            raise UnavailableError(message, code=MAP_UNKNOWN, hint=f"Try again when `{show}` shows these paths as restored or as lost")
+        # LVM would record the device's size, which ends beyond the disk for a controller or a node that has less.
+        if smaller := [name for name, size in reported_sizes(namespace, answers).items() if size < (namespace.size_bytes or 0)]:
+            message = f"namespace {self.name} is smaller than its device on {device_list(smaller)}"
+            raise UnavailableError(message, code=MAP_UNKNOWN, hint="Make all controllers of the array report the same size")
+        if PathVerdict.UNVERIFIABLE in verdicts.values():
+            return [f"the disk behind {namespace.dev} was not verified, because the array gives it no identifier"]
+        return []

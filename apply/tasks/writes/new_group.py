@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from apply.options.wwid import device_path
+from apply.options.wwid import device_path, namespace_path
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content
 from apply.volumes.vg_report import LvmReport
 from store.codes.storages import LVM_IGNORES_MAP
@@ -10,7 +10,7 @@ from store.codes.table import hint_for
 from store.errors import UsageError
 
 
-def check_new_group(report: LvmReport, wwid: str, name: str, contents: Sequence[Content]) -> None:
+def check_new_group(report: LvmReport, wwid: str, name: str, contents: Sequence[Content], *, is_namespace: bool = False) -> None:
     """Raise UsageError unless LVM would create the volume group `name` on the LUN's map, and finds no group there."""
     lun_devices = [device for device in report.devices if device.wwid == wwid]
     paths = [device.name for device in lun_devices if device.kind == "path"]
@@ -23,11 +23,13 @@ def check_new_group(report: LvmReport, wwid: str, name: str, contents: Sequence[
         hint = "Choose another LUN. This one may belong to a guest, or to a volume group with another host's system ID or with lvmlockd"
         raise UsageError(message, code=LVM_IGNORES_MAP, hint=hint)
     if map_device is None:
+        path = namespace_path(wwid) if is_namespace else device_path(wwid)
         hint = (
-            f"{hint_for(LVM_IGNORES_MAP, DEVICE=device_path(wwid))}. Run that command on each other node of the storage that uses a "
+            f"{hint_for(LVM_IGNORES_MAP, DEVICE=path)}. Run that command on each other node of the storage that uses a "
             "devices file too, or LVM will not find the new volume group there"
         )
-        raise UsageError(f"LVM ignores the map of LUN {wwid}", code=LVM_IGNORES_MAP, hint=hint)
+        subject = "namespace" if is_namespace else "the map of LUN"
+        raise UsageError(f"LVM ignores {subject} {wwid}", code=LVM_IGNORES_MAP, hint=hint)
     if map_device.group == name:
         raise UsageError(f"volume group {name} already exists on LUN {wwid}", code="exists", hint="No action is needed")
     if map_device.group:

@@ -148,7 +148,7 @@ def test_why_a_node_lacks_a_namespace():
         night.cluster.wait(SECONDS)
         [absence] = night.cluster.get(route)["not_visible"]
         assert (absence["node"], absence["reason"], absence["initiators"]) == ("n2", "not-presented", ["nqn.2001-04.com.example:n2"])
-        assert "`nvme ns-rescan /dev/nvme" in night.cluster.run("lun", "show", night.hosts.wwids["vm-02"]).stdout
+        assert "`pathmesh lun rescan --node n2`" in night.cluster.run("lun", "show", night.hosts.wwids["vm-02"]).stdout
         assert not night.cluster.get(f"/v1/luns/{night.hosts.wwids['vm-01']}")["not_visible"]
         subsystem.unlink()
         (sysfs / "block").mkdir(exist_ok=True)

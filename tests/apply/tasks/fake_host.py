@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from apply.cells.tasks import Answers, DiskUsers, LunInspection
+from apply.host.nvme_controllers import NvmeControllers
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.udev import NoUdev
@@ -87,6 +88,7 @@ class FakeHost:
     agentless: tuple[str, ...] = ()
     other_disks: list[str] = field(default_factory=list)
     inspection_count: int = 0
+    controllers: NvmeControllers | None = None
     activation: ActivationGuard = field(default_factory=ActivationGuard)
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
@@ -108,6 +110,7 @@ class FakeHost:
             root=self.root,
             daemon=DaemonControl(client or self, DaemonTiming()),
             devices=devices or self,
+            controllers=self.controllers or NvmeControllers(self.root, read_only=self.read_only),
             udev=NoUdev(),
             programs=programs or self.lvm,
             inspect=unused,

@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from apply.cells.tasks import FoundLun, StepState
-from apply.tasks.manual_scan import SCAN_COMMAND
 from apply.tasks.rescan import MAX_FOUND_LUNS, MAX_NOTES
 from apply.tasks.task import Operation
 from store.codes.resize import SCSI_FAILED
@@ -127,19 +126,3 @@ async def test_monitor_mode_does_not_take_returning_paths_for_a_scan(before, arr
             host.table |= {wwid + port: FakeDisk(wwid + port, wwid, MIB, wwid, MIB, address=f"{port}:0:0:1") for port in ports}
         outcome = await host.run(Operation.RESCAN)
     assert outcome.state == state
-
-
-@pytest.mark.parametrize("has_scsi_host", [False, True])
-@pytest.mark.parametrize("controllers", [2, 20])
-async def test_monitor_mode_shows_the_commands_for_nvme(tmp_path, has_scsi_host, controllers):
-    for number in range(controllers + 1):
-        controller = tmp_path / f"sys/class/nvme-subsystem/nvme-subsys0/nvme{number}"
-        controller.mkdir(parents=True)
-        (controller / "transport").write_text("tcp\n")
-        (controller / "state").write_text("live\n" if number < controllers else "connecting\n")
-    if has_scsi_host:
-        (tmp_path / "sys/class/scsi_host/host0").mkdir(parents=True)
-    state, progress = await FakeHost(read_only=True, root=tmp_path).run(Operation.RESCAN)
-    expected = {f"nvme ns-rescan /dev/nvme{number}" for number in range(controllers)} | ({SCAN_COMMAND} if has_scsi_host else set())
-    assert set("; ".join(progress.commands).split("; ")) == expected and len(progress.commands) <= 4
-    assert state is (StepState.MANUAL if has_scsi_host else StepState.DONE)

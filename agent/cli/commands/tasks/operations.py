@@ -69,6 +69,8 @@ def rescan(console: Console, nodes: tuple[str, ...], options: TaskOptions) -> No
     Each node scans its SCSI hosts and iSCSI sessions. The command lists the LUNs that are not configured with their paths per node, and
     warns if a node sees fewer paths than the others. Add a LUN with `pathmesh lun add WWID`.
 
+    From feature level 11 on, a node also scans its NVMe controllers, except those whose scan would shrink a namespace or disable a path.
+
     To list the LUNs that the nodes already see, without a search, run `pathmesh lun scan`.
 
     \b
@@ -91,11 +93,14 @@ def rescan(console: Console, nodes: tuple[str, ...], options: TaskOptions) -> No
 @task_options
 @click.pass_obj
 def resize(console: Console, lun: str, pvresize: bool, ignored: tuple[str, ...], options: TaskOptions) -> None:
-    """Grow a LUN's map on all nodes.
+    """Grow a LUN's map, or an NVMe namespace, on all nodes.
 
     Grow the LUN on the array first. Each node waits until all paths are up, rescans them, and resizes the map if they all report the
     same larger size. The LUN can stay in use. A map is never shrunk. A resize can make LVM activate volumes, and --dry-run names the
     groups at risk.
+
+    For a native NVMe namespace, each node waits until its live controllers report the same size, and rescans those that lag. This
+    requires feature level 11.
 
     With --pvresize, one node runs pvresize if every node has the new size within ten minutes. A change to the group's volumes on another
     node at that moment can destroy the group. For a shared storage of Proxmox VE, Pathmesh only prints a command that takes the storage's

@@ -120,7 +120,7 @@ DETAILS: Mapping[str, str] = {
         "Each node remembers the size of every configured LUN, also across reboots. It uses an accepted size once, so a LUN that grows and "
         "shrinks again raises the error again."
     ),
-    "map-read-only": "Native NVMe namespaces are compared too. For those, run `nvme ns-rescan` instead of reloading a map.",
+    "map-read-only": "Native NVMe namespaces are compared too. For those, run `pathmesh lun rescan` instead of reloading a map.",
     "path-size-mismatch": (
         "The path stays live and keeps its ANA state, but carries no I/O. It is shown as `wrong-size`, and immediately stops counting for "
         "`san ok-to-stop`. The warning follows after 10 seconds. The same applies to a standby path, which could not take over."

@@ -35,6 +35,7 @@ from store.shell import shell_command
 
 _LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
 _MAX_LISTED = 4
+_MAX_CHECKED_PATHS = 8
 _RECONNECT = Advice.of(
     "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again", is_general=True
 )
@@ -71,9 +72,9 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
     findings = tuple(specific for finding in findings for specific in _with_path_rescans(finding, cells))
     if of_sizes is not None:
-        findings += tuple(_with_sizes(of_sizes, node, smaller.get(node, []), cells[node]) for node in of_sizes.nodes)
+        findings += tuple(_with_sizes(of_sizes, node, smaller.get(node, [])) for node in of_sizes.nodes)
     if of_access is not None:
-        findings += tuple(_with_access(of_access, node, read_only.get(node, []), cells[node]) for node in of_access.nodes)
+        findings += tuple(_with_access(of_access, node, read_only.get(node, [])) for node in of_access.nodes)
     counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
     lacking = {node: _without_namespaces(cells[node], details[node]) for node in lacking_namespaces(cells, details)}
     return RowDiagnosis({**cells, **lacking}, findings, roll_up(counted, expectation))
@@ -118,27 +119,22 @@ def _read_only_namespaces(
     return protected
 
 
-def _with_access(finding: Finding, node: str, namespaces: Sequence[str], effective: EffectiveCell) -> Finding:
+def _with_access(finding: Finding, node: str, namespaces: Sequence[str]) -> Finding:
     """Return the finding of one node. The kernel reads the write protection of a namespace when it scans a controller."""
     message = _with_names("a namespace is read-only although other nodes can write to it", namespaces)
-    hint = f"Remove the write protection for this host on the array. {_rescan_step(effective)}. If it was set with `blockdev`, undo that"
+    hint = f"Remove the write protection for this host on the array. {_rescan_step(node)}. If it was set with `blockdev`, undo that"
     return finding._replace(message=message, advice=hint, nodes=(node,))
 
 
-def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str], effective: EffectiveCell) -> Finding:
+def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str]) -> Finding:
     """Return the finding of one node."""
-    hint = f"{_rescan_step(effective)}. If the size stays smaller, check that all controllers of the array report the same size"
+    hint = f"{_rescan_step(node)}. If the size stays smaller, check that all controllers of the array report the same size"
     return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
 
 
-def _rescan_step(effective: EffectiveCell) -> str:
-    """Return the step that rescans a node's subsystem. Only a live controller can rescan, and one may not present all namespaces."""
-    cell, commands = effective.cell, []
-    if cell is not None:
-        devices = read_detail(cell.measures, SubsystemMeasures).devs
-        live = [devices[path.id] for path in cell.read(SubsystemDetail).path_list if controller_works(path.state) and path.id in devices]
-        commands = [shell_command("nvme", "ns-rescan", f"/dev/{device}") for device in sorted(live)]
-    return f"Run `{'; '.join(commands)}` on NODE" if commands else "Rescan the subsystem's controllers on NODE"
+def _rescan_step(node: str) -> str:
+    """Return the step that rescans a node's controllers. A plain `nvme ns-rescan` of an outdated one would shrink its namespaces."""
+    return f"Run `{shell_command('pathmesh', 'lun', 'rescan', '--node', node)}`, which leaves out a controller with an outdated size"
 
 
 def _with_path_rescans(finding: Finding, cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
@@ -148,7 +144,7 @@ def _with_path_rescans(finding: Finding, cells: Mapping[str, EffectiveCell]) -> 
         return
     others = []
     for node in finding.nodes:
-        if hint := _path_rescan(cells[node], only_failed=finding.code != PATH_SIZE_MISMATCH):
+        if hint := _path_rescan(node, cells[node], only_failed=finding.code != PATH_SIZE_MISMATCH):
             yield finding._replace(advice=hint, nodes=(node,))
         else:
             others.append(node)
@@ -156,22 +152,26 @@ def _with_path_rescans(finding: Finding, cells: Mapping[str, EffectiveCell]) -> 
         yield finding._replace(nodes=tuple(others))
 
 
-def _path_rescan(effective: EffectiveCell, *, only_failed: bool) -> str:
+def _path_rescan(node: str, effective: EffectiveCell, *, only_failed: bool) -> str:
     """Return the step for a node's paths with the wrong size, if it has any. Rescanning an outdated controller shrinks the device."""
     if effective.cell is None:
         return ""
     devices = read_detail(effective.cell.measures, SubsystemMeasures).devs
-    nsids: dict[str, int] = {}
-    for namespace in _with_wrong_size(effective.cell.read(SubsystemDetail)):
-        if only_failed and namespace.state != CellState.FAILED:
-            continue
-        for controller, state in namespace.paths.items():
-            if state == WRONG_SIZE and controller in devices:
-                nsids.setdefault(f"/dev/{devices[controller]}", namespace.nsid)
-    if not nsids:
+    paths = [
+        (f"/dev/{devices[controller]}", namespace)
+        for namespace in _with_wrong_size(effective.cell.read(SubsystemDetail))
+        for controller, state in namespace.paths.items()
+        if state == WRONG_SIZE and controller in devices
+    ]
+    wanted = {device for device, namespace in paths if namespace.state == CellState.FAILED or not only_failed}
+    if not wanted:
         return ""
-    checks = "; ".join(shell_command("nvme", "id-ns", device, "-n", str(nsid)) for device, nsid in sorted(nsids.items()))
-    rescans = "; ".join(shell_command("nvme", "ns-rescan", device) for device in sorted(nsids))
+    # A controller scans all namespaces, so each one whose size differs on it must be checked.
+    checked = sorted((device, namespace.nsid) for device, namespace in paths if device in wanted)
+    if len(checked) > _MAX_CHECKED_PATHS:
+        return _rescan_step(node)
+    checks = "; ".join(shell_command("nvme", "id-ns", device, "-n", str(nsid)) for device, nsid in checked)
+    rescans = "; ".join(shell_command("nvme", "ns-rescan", device) for device in sorted(wanted))
     return (
         f"Check on NODE that `{checks}` shows the new size as `nsze`, and then bring the path back with `{rescans}`. "
         "If it shows the old size, correct that on the array first, because the rescan would shrink the device"

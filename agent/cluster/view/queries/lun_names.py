@@ -81,6 +81,15 @@ def find_namespace_device(view: ClusterView, text: str) -> tuple[str, str] | Non
     return view.namespace_devices().get(match[1])
 
 
+def native_namespace(view: ClusterView, text: str) -> str:
+    """Return the WWID of the namespace that a task is to change, or "" if `text` names none or a node has a map of it."""
+    wwid = resolve_lun(view, text, writing=True)
+    namespace = find_namespace(view, text) or find_namespace(view, wwid)
+    if namespace is None or any(has_map(view, node, namespace[1]) for node in view.node_names()):
+        return ""
+    return namespace[1]
+
+
 def resolve_task_lun(view: ClusterView, text: str) -> str:
     """Return the WWID of the LUN that a task is to change, like `resolve_lun`. Raises UsageError also for native NVMe."""
     wwid = resolve_lun(view, text, writing=True)
@@ -89,8 +98,8 @@ def resolve_task_lun(view: ClusterView, text: str) -> str:
     if is_native and not any(has_map(view, node, wwid) for node in view.node_names()):
         name, noun = (namespace[1], "namespace") if namespace else (text, "subsystem")
         show = shell_command("pathmesh", "lun", "show", name)
-        hint = f"The kernel follows the array's changes without a task. Run `{show}` to see its nodes and guests before you change it"
-        raise UsageError(f"{name} is a native NVMe {noun}, and tasks do not apply to namespaces", code="native-namespace", hint=hint)
+        hint = f"Run `{show}` to see its nodes and guests before you change it on the array"
+        raise UsageError(f"{name} is a native NVMe {noun}, to which this command does not apply", code="native-namespace", hint=hint)
     return wwid
 
 

@@ -12,11 +12,12 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.disk_cells import disk_cell
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
 from apply.cells.tasks import Answers, DiskUsers, LunInspection
 from store.codes.maps import NOT_VISIBLE
-from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
+from store.health.cells import STORAGE, CellView
 from store.health.matrix import Freshness
 from store.limits import limit
 
@@ -29,17 +30,22 @@ _NOT_FRESH_REASONS: Mapping[Freshness, str] = {
 }
 
 
-def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collection[str] = ()) -> dict[str, DiskUsers]:
-    """Return the users of a LUN in the health reports of all nodes except `local_name`. An `ignored` node's old report does not count."""
+def remote_users(
+    view: ClusterView, local_name: str, wwid: str, ignored: Collection[str] = (), *, is_namespace: bool = False
+) -> dict[str, DiskUsers]:
+    """Return the users of a LUN in the health reports of all nodes except `local_name`. An `ignored` node's old report does not count.
+
+    No node reports that it lacks a namespace. The caller must therefore also have each node's inspection of it.
+    """
     users = {}
     for node, freshness in view.freshness_by_node().items():
         if node == local_name:
             continue
-        cell, fresh = view.cell(node, MULTIPATH_MAP, wwid), freshness is Freshness.FRESH
+        cell, fresh = disk_cell(view, node, wwid), freshness is Freshness.FRESH
         uses, unknown = _map_users(cell), []
         if not fresh:
             unknown = [_NOT_FRESH_REASONS.get(freshness, "it is unreachable")]
-        elif uses is None and not _is_invisible(cell, wwid):
+        elif uses is None and not is_namespace and not _is_invisible(cell, wwid):
             unknown = ["it does not report the LUN" if cell is None else "it does not report the LUN's users"]
         users[node] = DiskUsers(known=not unknown, unknown=unknown, others=uses if uses and (fresh or node not in ignored) else ())
     return users
@@ -54,7 +60,7 @@ def complete_answers(view: ClusterView, wwid: str, answers: Answers) -> Answers:
     complete: dict[str, LunInspection | str] = {}
     for node, freshness in view.freshness_by_node().items():
         answer = complete[node] = answers.get(node, _NOT_FRESH_REASONS.get(freshness, "it did not answer"))
-        reported = _map_users(view.cell(node, MULTIPATH_MAP, wwid))
+        reported = _map_users(disk_cell(view, node, wwid))
         users = [use for use in reported or () if not use.startswith(("pv:", "copy:", "twin:"))]
         if not isinstance(answer, str) or not users:
             continue

@@ -177,10 +177,10 @@ def test_another_disk_proves_the_connection_of_a_node_without_facts():
     assert explain_absence(LackingNode("n2", ConnectionFacts(), ["sas:5000"]), [Route("sas:5000")], str).reason == "not-presented"
 
 
-def test_a_namespace_below_a_map_is_not_scanned_like_a_lun():
+def test_a_namespace_below_a_map_is_attached_and_not_mapped():
     port = path_ends("nvme:tcp:->10.0.1.200:4420")[1]
     hint = explain_absence(LackingNode("n2", ConnectionFacts([ReachedPort(port)])), [Route(port)], str).hint
-    assert "nvme ns-rescan" in hint and "lun rescan" not in hint
+    assert "attach it" in hint and "`pathmesh lun rescan --node n2`" in hint
 
 
 def test_of_several_host_nqns_only_that_of_the_subsystem_is_named(tmp_path):

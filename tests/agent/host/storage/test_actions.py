@@ -17,6 +17,7 @@ from agent.host.shared_state import HostState
 from agent.host.storage import actions
 from agent.host.storage.actions import StorageActions
 from agent.host.storage.poll import STORAGE_STALE_SECONDS
+from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.cells.tasks import DiskUsers, LunInspection
 from apply.config.agentless_nodes import AgentlessNode, AgentlessNodes, StorageUse
 from apply.config.expected_nodes import ExpectedNodes
@@ -24,16 +25,17 @@ from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
 from apply.options.wwid import device_path
 from apply.tasks.writes.guard import WriteGuard
-from apply.volumes.checks import check_device
+from apply.volumes.checks import check_device, check_namespace_device
 from apply.volumes.usage import HostUsage
 from apply.volumes.vg_report import PVS_FIELDS
 from scripts.cluster.patience import patient
 from store.codes.finding import Finding
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.clocks import Dot
+from tests.apply.tasks import nvme_host
 from tests.apply.tasks.fake_host import UNUSED, FakeHost
 from tests.support.stand_ins import make_storage_loop
 
@@ -853,3 +855,79 @@ async def test_the_volumes_of_a_storage_of_maps_are_checked(rig: Rig) -> None:
 async def test_invalid_requests_are_refused(rig: Rig, act: tuple[Any, ...], code: str) -> None:
     fault = await refused(getattr(rig.actions, act[0])(*act[1:]))
     assert fault.code == code and fault.hint
+
+
+# -- a namespace as the base -------------------------------------------------------------------------------------------
+
+NAMESPACE = nvme_host.wwid(1)
+ON_NAMESPACE = {"pv_major": "259", "pv_minor": "1"}
+
+
+@pytest.fixture
+def nvme(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> nvme_host.FakeControllers:
+    """Put the storage `vm` on a namespace, which n2 does not have."""
+    controllers = nvme_host.FakeControllers(rig.root)
+    guard = rig.actions._write_guard(NAMESPACE, ())
+    guard = dataclasses.replace(guard, host=dataclasses.replace(guard.host, controllers=controllers, root=rig.root))
+    monkeypatch.setattr(rig.actions, "_write_guard", lambda wwid, ignored: guard)
+    numbered = lambda node: node.name.replace("nvme0n", "259:")  # noqa: E731
+    monkeypatch.setattr(actions, "check_namespace_device", lambda wwid, root: check_namespace_device(wwid, root, numbered))
+    shelf = {"type": "nvmeof", "subsysnqn": nvme_host.NQN, "portals": "10.0.0.1:4420"}
+    storages = {"storage/shelf": shelf, "storage/vm": {**DOCUMENT["storage/vm"], "base": f"shelf:{NAMESPACE}"}}
+    rig.view.config.model = build_model({**DOCUMENT, **storages}, {})
+    detail = SubsystemDetail(namespaces=[ListedNamespace(1, NAMESPACE, nvme_host.OLD, "healthy")])
+    rig.cells["n1", nvme_host.NQN] = Cell(NVME_SUBSYSTEM, nvme_host.NQN, "healthy", (), detail.to_plain())
+    rig.view.namespaces = lambda node: {}
+    rig.reports(ON_NAMESPACE)
+    return controllers
+
+
+async def test_a_volume_group_is_created_on_a_namespace(rig: Rig, nvme: nvme_host.FakeControllers) -> None:
+    answer = await rig.actions.create_group("vm", dry_run=False)
+    assert (answer["autoactivation"], answer["warnings"]) == (False, [])
+    assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg /dev/disk/by-id/nvme-{NAMESPACE} --config global/wait_for_locks=0"]
+
+
+def _misdirect_link(rig: Rig) -> None:
+    link = rig.root / f"dev/disk/by-id/nvme-{NAMESPACE}"
+    link.unlink()
+    link.symlink_to("../../nvme0n2")
+
+
+def _add_partition(rig: Rig) -> None:
+    partition = rig.root / "sys/block/nvme0n1/nvme0n1p1"
+    partition.mkdir()
+    (partition / "partition").touch()
+    (rig.root / "sys/dev/block/259:9").symlink_to(partition)
+    rig.reports(ON_NAMESPACE, ON_NAMESPACE | {"pv_minor": "9"})
+
+
+@pytest.mark.parametrize(
+    ("prepare", "code"),
+    [
+        (lambda rig, nvme: nvme.identities.update({("nvme1", 1): nvme_host.wwid(9)}), "other-disk"),
+        (lambda rig, nvme: rig.host.after.update(inspection=lambda: nvme.identities.update({("nvme0", 1): "eui.9"})), "other-disk"),
+        (lambda rig, nvme: nvme.silent.add("nvme1"), "map-unknown"),
+        (lambda rig, nvme: nvme.grow(1, "nvme1", size=512), "map-unknown"),
+        (lambda rig, nvme: nvme.ana.update(nvme0="inaccessible", nvme1="inaccessible") or nvme.write(), "no-usable-path"),
+        (lambda rig, nvme: rig.cells.pop(("n1", nvme_host.NQN)), "device-missing"),
+        (lambda rig, nvme: _misdirect_link(rig), "wrong-device"),
+        (lambda rig, nvme: _add_partition(rig), "foreign-signature"),
+        (lambda rig, nvme: rig.starts_with("yes | head -c 4M"), "unknown-data"),
+        (lambda rig, nvme: rig.reporters.update(n2=Freshness.OFFLINE), "users-unknown"),
+        (lambda rig, nvme: setattr(rig.view, "namespaces", lambda node: {NAMESPACE: rig.map_cell(used_by=["swap"])}), "in-use-elsewhere"),
+    ],
+)
+async def test_a_namespace_gets_no_group_unless_it_is_verified_and_free(rig: Rig, nvme: Any, prepare: Any, code: str) -> None:
+    prepare(rig, nvme)
+    assert ((await refused(rig.actions.create_group("vm", dry_run=False))).code, rig.changes()) == (code, [])
+
+
+async def test_a_volume_on_a_namespace_is_activated_only_on_its_base_and_on_one_node(rig: Rig, nvme: nvme_host.FakeControllers) -> None:
+    rig.reports(ON_NAMESPACE | GROUP | {"pv_minor": "2"})
+    assert (await refused(rig.actions.activate("vm", ["a"]))).code == "vg-not-on-base"
+    rig.reports(ON_NAMESPACE | GROUP)
+    rig.unsent["n2", "vm"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "names": ["a"]})
+    assert (await refused(rig.actions.activate("vm", ["a"]))).code == "active-elsewhere"
+    await rig.actions.activate("vm", ["b"])
+    assert rig.changes() == ["lvm lvchange --activate y vg/b"]

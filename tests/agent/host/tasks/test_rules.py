@@ -47,6 +47,11 @@ def test_the_standing_of_the_node_decides(facts: dict[str, Any], verdict: Cleara
     assert eligibility(ENTRY, replace(READY, **facts))[:2] == (verdict, code)
 
 
+def test_a_task_for_namespaces_runs_only_at_their_feature_level() -> None:
+    entry = replace(ENTRY, task=replace(TASK, namespaces=True))
+    assert [eligibility(entry, replace(READY, level=level)).verdict for level in (10, 11)] == [Clearance.NEVER, Clearance.RUN]
+
+
 def test_an_age_is_unknown_without_a_plausible_report() -> None:
     assert known_age(None, [None, 0, -5]) is None and reported_age(None) is None
     assert known_age(None, [AGE_STEP_SECONDS]) == 0 and known_age(10.0, [AGE_STEP_SECONDS]) == 10

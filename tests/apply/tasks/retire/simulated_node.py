@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from apply.files.host_paths import HostPaths
+from apply.host.nvme_controllers import NvmeControllers
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.host.udev import NoUdev
@@ -81,6 +82,7 @@ class Node(SimulatedHost):
         daemon, devices = DaemonControl(self, DaemonTiming()), _Devices(self, read_only=read_only)
         inspector = LunInspector(root=self.tree, paths=self.paths, daemon=daemon, devices=devices, programs=None, is_real=False)
         return TaskHost(
+            controllers=NvmeControllers(self.tree, read_only=True),
             node="n1",
             read_only=read_only,
             paths=self.paths,

@@ -22,11 +22,11 @@ def diagnosed(peer, own, excluded=()):
     return diagnose_subsystem("nqn.a", {"n1": peer, "n2": own}, Expectation(frozenset(), wanted=True), excluded)
 
 
-def test_only_the_smaller_namespace_is_degraded_and_a_live_controller_rescans():
+def test_only_the_smaller_namespace_is_degraded_and_its_step_cannot_shrink_it():
     diagnosis = diagnosed(node(2048), node(1024))
     [finding] = diagnosis.findings
     assert (finding.code, finding.nodes) == ("sizes-differ", ("n2",))
-    assert "`nvme ns-rescan /dev/nvme1`" in finding.instructions()
+    assert "`pathmesh lun rescan --node n2`" in finding.instructions() and "ns-rescan" not in finding.instructions()
     rows = namespace_rows(Row(NVME_SUBSYSTEM, "nqn.a", RollUp.DEGRADED, diagnosis.nodes, (finding,)))
     assert {name: (row.state, len(row.findings)) for name, row in rows.items()} == {"a": ("degraded", 1), "b": ("healthy", 0)}
 

@@ -20,7 +20,9 @@ def fake_view(reporter: Freshness, cell: Cell | None, kind: str = MULTIPATH_MAP)
     mine = Cell(kind, A, "healthy", (), {"used_by": ["mount:/own"], "size_bytes": 5})
     cells = {"n1": mine, "n2": packed}
     return SimpleNamespace(
-        freshness_by_node=lambda: {"n1": Freshness.FRESH, "n2": reporter}, cell=lambda node, of, _: cells[node] if of == kind else None
+        namespaces=lambda node: {},
+        freshness_by_node=lambda: {"n1": Freshness.FRESH, "n2": reporter},
+        cell=lambda node, of, _: cells[node] if of == kind else None,
     )
 
 
