@@ -23,7 +23,7 @@ class WriteResult:
     renames: Renames
     """The input of `agent.reports.used_names`."""
     activations: tuple[Finding, ...] = ()
-    """The warnings about LVM's autoactivation."""
+    """The warnings about LVM's autoactivation and about NVMe connects."""
 
     @property
     def edit(self) -> Dot | None:

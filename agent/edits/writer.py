@@ -27,6 +27,7 @@ from agent.edits.empty_input_check import check_config_not_emptied, check_overri
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
 from agent.edits.names.checks import check_none_too_old, moves_a_name, rename_errors
 from agent.edits.names.guests import guest_errors, takes_a_name
+from agent.edits.nvme_warnings import nvme_warnings
 from agent.edits.renames import Renames, find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
@@ -348,6 +349,7 @@ class EditWriter:
         self._reject(rename_errors(renames, self._view, proposal.draft.after))
         self._reject([finding for finding in findings if finding.severity is Severity.ERROR])
         findings += login_warnings(self._view.config.document, proposal.draft.changes, self._view)
+        findings += nvme_warnings(self._view.config.document, proposal.draft.after, proposal.draft.changes, self._view)
         result = await self._submit(self._with_trial(proposal, request), renames, request.reason, dry_run=request.dry_run)
         return replace(result, activations=tuple(findings_with_aliases(findings, result.after))) if findings else result
 

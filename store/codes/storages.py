@@ -238,6 +238,12 @@ NVME_TIMEOUTS_DIFFER = ISCSI_SESSION_CODES.warning(
     "einem Controller des Subsystems fehlen die Zeitlimits des Storage",
     "If the storage lacks the controller's portal, add it to `portals`. An allowed portal gets the timeouts when its controller is live",
 )
+WAIT_GETS_SHORTER = ISCSI_SESSION_CODES.warning(
+    "wait-gets-shorter",
+    "the change makes I/O without a path to the subsystem fail sooner",
+    "die Änderung lässt I/O ohne Pfad zum Subsystem früher fehlschlagen",
+    "If the array needs longer for a failover, raise `fast-io-fail-tmo` in the storage",
+)
 BOOT_ENTRY_NOT_SAVED = ISCSI_SESSION_CODES.warning(
     "boot-entry-not-saved",
     "the list of the NVMe controllers that the boot connects cannot be updated",

@@ -741,6 +741,14 @@ def test_an_unhealthy_storage_shows_the_cause(nodes: list[Node], panel: Any, acc
     expect(other.locator(".node-facts li")).to_have_text(["n3: 1 of 2 sessions"])
     accessible(page)
 
+    [storage] = (storage for storage in reported["storages"] if storage["id"] == "san")
+    storage["type"] = "nvmeof"
+    storage["status"]["n3"]["sessions"]["wait_seconds"] = 120
+    page.reload()
+    go(page, "storages")
+    expect(other).to_contain_text("n3: no live controller at 10.0.0.2:3260")
+    expect(other.locator(".node-facts li")).to_have_text(["n3: 1 of 2 portals have a live controller · I/O waits 120 s without a path"])
+
 
 @pytest.mark.nightly
 def test_an_error_is_shown_once_in_the_preview(nodes: list[Node], panel: Any) -> None:

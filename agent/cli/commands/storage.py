@@ -213,7 +213,7 @@ def status(console: Console, storage_id: str | None) -> None:
         console.table(("STORAGE", "TYPE", "STATE", "NODES", "BASE", "LUNS"), rows, empty="no storage is configured")
     else:
         nodes = entries[0]["status"]
-        rows = [_node_row(name, nodes[name]) for name in sorted(nodes)]
+        rows = [_node_row(name, nodes[name], "live controller" if entries[0]["type"] == "nvmeof" else "session") for name in sorted(nodes)]
         header = (
             "NODE",
             "STATE",
@@ -227,11 +227,25 @@ def status(console: Console, storage_id: str | None) -> None:
         for name, node_status in sorted(nodes.items()):
             if "vg" in node_status and (active := node_status["vg"]["active_names"]):
                 console.info(f"active on {name}: {format_value(active)}")
+        for line in _wait_lines(nodes):
+            console.info(line)
     for entry in entries:
         for problem in entry["problems"]:
             console.problem(problem)
         for finding in entry["findings"] if storage_id is not None else ():
             console.problem({**finding, "message": f"{format_value(finding['nodes'])}: {finding['message']}"})
+
+
+def _wait_lines(nodes: Mapping[str, "StorageStatusJson"]) -> list[str]:
+    """Return how long I/O waits without a path to an NVMe subsystem, with the nodes that have each time."""
+    nodes_by_wait: dict[int, list[str]] = {}
+    for name, node_status in sorted(nodes.items()):
+        if "sessions" in node_status and "wait_seconds" in node_status["sessions"] and node_status["state"] != "unknown":
+            nodes_by_wait.setdefault(node_status["sessions"]["wait_seconds"], []).append(name)
+    return [
+        f"without a path, I/O waits {'forever' if seconds < 0 else f'{seconds} s'} on {abbreviate_list(names, _MAX_LISTED)}"
+        for seconds, names in nodes_by_wait.items()
+    ]
 
 
 def _summary_row(entry: "StorageJson") -> list[TableCell]:
@@ -247,11 +261,11 @@ def _summary_row(entry: "StorageJson") -> list[TableCell]:
     ]
 
 
-def _node_row(name: str, node_status: "StorageStatusJson") -> list[TableCell]:
+def _node_row(name: str, node_status: "StorageStatusJson", connection: str) -> list[TableCell]:
     group, reasons = node_status.get("vg"), node_status["reasons"]
     portals = node_status["sessions"]["missing"] if "sessions" in node_status else ()
     explanation = FormattedValue(
-        format_value(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
+        format_value(reasons + [f"no {connection} at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
     )
     state = node_status["state"]
     if group is None or not group["size_bytes"]:

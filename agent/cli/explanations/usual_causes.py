@@ -203,6 +203,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "connected-by-other-software": "Proxmox VE, a storage plugin or nvme-stas has the same subsystem.",
     "connect-deferred": "Another node has a thin pool or a snapshot active on the subsystem, or the module nvme-tcp is not loaded.",
     "nvme-timeouts-differ": "The controller leads to a portal that the storage lacks, or has not been live since the storage was changed.",
+    "wait-gets-shorter": "The controllers were connected manually, and the kernel's default of 600 seconds exceeds the storage's.",
     "boot-entry-not-saved": "The root file system is full or read-only.",
     "portal-not-allowed": "The portal was added on an editor node, or an admin revoked its approval.",
     "portal-unreachable": "The portal address is wrong, the storage network is down, or the target is not listening.",

@@ -287,14 +287,18 @@ class StorageLoop:
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them, and its NVMe controllers. It has no LVM and no iSCSI."""
         started = self._monotonic()
+        storages = self._local_storages()
+        targets = [(storage, target) for storage in storages if (target := nvme_target_of(storage)) is not None]
+        if targets:
+            await self._logins.read_controllers(storages)
+            await self._logins.read_approvals()
+        cells = [self._logins.cell(storage, target, self._wall()) for storage, target in targets]
         if self.users.shows_users:
             await self.users.poll()
-            storages = self._local_storages()
-            await self._logins.read_controllers(storages)
-            targets = [(storage, target) for storage in storages if (target := nvme_target_of(storage)) is not None]
-            if targets:
-                await self._logins.read_approvals()
-            self._publish([self._logins.cell(storage, target, self._wall()) for storage, target in targets], started)
+            self._publish(cells, started)
+        elif [*map(content_hash, cells)] != [*map(content_hash, self._cells)]:
+            self._cells = cells
+            self._state.poll.set()
 
     def _local_storages(self) -> list[Storage]:
         return [storage for storage in self._view.host_config.model.storages.values() if is_enabled_on(storage, self._state.name)]

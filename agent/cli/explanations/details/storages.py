@@ -40,12 +40,26 @@ DETAILS: Mapping[str, str] = {
     "portal-not-allowed": (
         "Adding a portal with login=yes on an admin node allows it. While a storage has a portal that is not allowed, an admin's change "
         "to that storage is rejected, so that it does not allow the portal by accident. A node needs no approval for the networks in its "
-        "setting `multipath.iscsi_portals`, even if the portal is revoked."
+        "setting `multipath.iscsi_portals`, even if the portal is revoked. An NVMe/TCP portal with connect=yes is allowed for one "
+        "subsystem, as NQN@PORTAL, and that setting does not apply to it."
     ),
     "session-missing": (
         "With login=yes, the node creates a missing record from iscsid.conf, writes the CHAP credentials into the record, and changes "
         "nothing else. It never runs a discovery. It does not update the record of a session that is logged in. Credentials that you "
-        "remove from chap.toml stay in the record, so that a host that loses the file still has its LUNs at the next boot."
+        "remove from chap.toml stay in the record, so that a host that loses the file still has its LUNs at the next boot. "
+        "With connect=yes, the node connects each NVMe/TCP portal that has no controller in any state, one at a time. It leaves a portal "
+        "that hangs alone for five minutes."
+    ),
+    "connect-deferred": (
+        "LVM may activate a volume as soon as its namespace appears. So a node waits with its first connect while another node has a thin "
+        "pool or a snapshot active on the subsystem, unless its `auto_activation_volume_list` has neither that group nor a tag. Like the "
+        "checks of the host's names, of native multipath and of other software, this never applies to a subsystem and portal that are in "
+        "the node's /etc/multipath/pathmesh-nvme."
+    ),
+    "nvme-timeouts-differ": (
+        "I/O waits as long as any controller allows, so all need the limit before the outage. The node sets it only at the storage's "
+        "allowed portals, and never below its root file system. It also adds an existing controller to the boot's list, unless that has "
+        "a key, an interface, a source address or another host NQN."
     ),
     "proxmox-missing": (
         "A storage belongs to the hosts in its `nodes` line, matched by host name, or else to all nodes that read storage.cfg. An "

@@ -223,7 +223,7 @@ class StorageCard {
         attr(item, "title", stateLabel(state));
         attr(item, "aria-label", `${node}: ${stateLabel(state)}`);
       });
-    this.#paintReasons(nodes);
+    this.#paintReasons(nodes, report?.type === "nvmeof");
     const scope = options.nodes ? t("configuration.nodes-named", { nodes: options.nodes.replaceAll(",", ", ") }) : t("configuration.nodes-all");
     const baseLun = /:(.+)$/.exec(options.base ?? "");
     const expected = baseLun && this.matrix.get(`multipath.map ${baseLun[1]}`)?.expected;
@@ -232,16 +232,22 @@ class StorageCard {
   }
 
   /** Render the problems on each node, and each node's volume group or sessions. */
-  #paintReasons(nodes) {
+  #paintReasons(nodes, isNvme) {
     const reasons = nodes.flatMap(([node, { state, reasons: codes, sessions }]) => [
       ...(codes.length ? [{ severity: "warning", message: `${node}: ${stateLabel(state)}: ${codes.map(codeText).join("; ")}` }] : []),
-      ...(sessions?.missing.length ? [{ severity: "warning", message: `${node}: ${t("configuration.portals-missing", { portals: sessions.missing.join(", ") })}` }] : []),
+      ...(sessions?.missing.length ? [{ severity: "warning", message: `${node}: ${t(isNvme ? "configuration.controllers-missing" : "configuration.portals-missing", { portals: sessions.missing.join(", ") })}` }] : []),
       ...(sessions?.errors ?? []).map(({ message, hint }) => ({ severity: "warning", message: `${node}: ${message}`, hint })),
     ]);
     paintFindings(this.reasons, reasons);
-    const facts = nodes.flatMap(([node, { vg, sessions }]) => [vg && [node, this.#volumeGroupText(vg)], sessions && [node, t("configuration.sessions", sessions)]]).filter(Boolean);
+    const facts = nodes.flatMap(([node, { vg, sessions }]) => [vg && [node, this.#volumeGroupText(vg)], sessions && [node, isNvme ? this.#controllersText(sessions) : t("configuration.sessions", sessions)]]).filter(Boolean);
     syncChildren(this.factList, facts, ([node]) => node, () => h("li"), (item, [node, fact]) => text(item, `${node}: ${fact}`));
     this.facts.hidden = facts.length === 0;
+  }
+
+  /** Describe the live NVMe controllers, and how long I/O waits without any. */
+  #controllersText({ there, expected, wait_seconds: seconds }) {
+    const wait = seconds === undefined ? "" : seconds < 0 ? t("configuration.waits-forever") : t("configuration.waits", { seconds });
+    return [t("configuration.controllers", { there, expected }), wait].filter(Boolean).join(" · ");
   }
 
   /** Describe the active logical volumes, listing the first few by name. */

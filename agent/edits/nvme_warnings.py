@@ -1,0 +1,88 @@
+"""The warnings for a write that makes nodes connect an NVMe subsystem, or changes how long its I/O waits. This module does no I/O."""
+
+from collections.abc import Iterator
+
+from agent.cluster.view.exclusive_volumes import subsystem_volumes
+from agent.cluster.view.reported_cells import ReportedCells
+from agent.edits.activation_checks import WARNED
+from apply.cells.audit.boot import UNLIMITED
+from apply.cells.audit.facts import read_facts
+from apply.cells.connections import ConnectionFacts
+from apply.cells.storage import SessionsDetail
+from apply.config.expected_portals import is_enabled_on
+from apply.config.model import Storage, build_model
+from apply.config.nvme_targets import NvmeTarget, connected_targets, is_shorter, nvme_target_of
+from apply.options.option import Scope
+from apply.volumes.activation.exclusive import describe, prevention
+from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
+from store.codes.storages import WAIT_GETS_SHORTER
+from store.document import STORAGE_PREFIX, Changes, Document
+from store.errors import abbreviate_list
+from store.health.cells import AUDIT_FACTS, STORAGE
+
+_MAX_LISTED = 8
+
+
+def nvme_warnings(before: Document, after: Document, changes: Changes, cells: ReportedCells) -> Iterator[Finding]:
+    """Yield each wait that gets shorter, and each node that will defer its first connect. Neither is a reason to refuse."""
+    written = {key: document[key] for document in (before, after) for key in changes if document.get(key, {}).get("type") == Scope.NVMEOF}
+    if not written:
+        return
+    old = _storages(before)
+    new = _storages(after)
+    names = {options.get("subsysnqn") for options in written.values()}
+    nodes_by_change: dict[tuple[str, int, int], list[str]] = {}
+    for node in cells.node_names():
+        if cells.node_facts(node).monitor_only:
+            continue
+        previous = _connected_on(node, old)
+        for name, (storage, target) in _connected_on(node, new).items():
+            if name not in names or previous.get(name) == (storage, target):
+                continue
+            wait = _reported_wait(cells, node, name, old)
+            if wait is None and name in previous:
+                wait = previous[name][1].fail_seconds
+            if wait is not None and is_shorter(target.fail_seconds, wait):
+                nodes_by_change.setdefault((storage, wait, target.fail_seconds), []).append(node)
+            if name not in previous:
+                yield from _deferral(cells, node, storage, name)
+    for (storage, wait, seconds), nodes in nodes_by_change.items():
+        yield _shorter_wait(storage, nodes, wait, seconds)
+
+
+def _storages(document: Document) -> list[Storage]:
+    sections = {key: options for key, options in document.items() if options.get("type") == Scope.NVMEOF}
+    return list(build_model(sections, {}).storages.values())
+
+
+def _connected_on(node: str, storages: list[Storage]) -> dict[str, tuple[str, NvmeTarget]]:
+    """Return the subsystems that a node connects, by NQN, each with the ID of one of its storages."""
+    enabled = [storage for storage in storages if is_enabled_on(storage, node)]
+    ids = {target.name: storage.id for storage in enabled if (target := nvme_target_of(storage)) is not None and target.connects}
+    return {target.name: (ids[target.name], target) for target in connected_targets(enabled)}
+
+
+def _reported_wait(cells: ReportedCells, node: str, nqn: str, storages: list[Storage]) -> int | None:
+    """Return a node's present waiting time. The cell of a storage is more recent than the facts about its connections."""
+    for storage in storages:
+        cell = cells.cell(node, STORAGE, storage.id) if storage.options.get("subsysnqn") == nqn else None
+        if cell is not None and isinstance(seconds := cell.read(SessionsDetail).wait_seconds, int):
+            return seconds
+    facts = read_facts(cells.cell(node, AUDIT_FACTS, ConnectionFacts.SUBJECT), ConnectionFacts).facts or ConnectionFacts()
+    return (facts.subsystem_waits or {}).get(nqn)
+
+
+def _shorter_wait(storage: str, nodes: list[str], old: int, new: int) -> Finding:
+    now = "never" if old == UNLIMITED else f"after {old} s"
+    message = f"storage {storage}: on {abbreviate_list(nodes, _MAX_LISTED)}, I/O without a path will fail after {new} s instead of {now}"
+    keep = "off" if old == UNLIMITED else old
+    hint = f"To keep the present time, set fast-io-fail-tmo={keep}. A subsystem with a host's root file system keeps its time in any case"
+    return finding_at(WAIT_GETS_SHORTER, STORAGE_PREFIX + storage, message, "fast-io-fail-tmo", hint, Severity.WARNING)
+
+
+def _deferral(cells: ReportedCells, node: str, storage: str, nqn: str) -> Iterator[Finding]:
+    present = [wwid for wwid, cell in cells.namespaces(node).items() if cell.state != "missing"]
+    if held := subsystem_volumes(cells, nqn, node, present):
+        message = f"storage {storage}: {node} connects for the first time only if its LVM settings exclude {describe(held)}"
+        yield finding_at(WARNED, STORAGE_PREFIX + storage, message, hint=prevention(node, held), severity=Severity.WARNING)
