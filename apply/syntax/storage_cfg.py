@@ -24,7 +24,20 @@ PROXMOX_TYPES = BLOCK_TYPES | frozenset(
     {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"}
 )
 """All storage types in current and past Proxmox VE documentation."""
-READ_PROPERTIES = ("vgname", "pool", "base", "portal", "target", "subsysnqn", "portals", "nodes", "shared", "disable", "managed-multipath")
+READ_PROPERTIES = (
+    "vgname",
+    "pool",
+    "base",
+    "portal",
+    "target",
+    "subsysnqn",
+    "portals",
+    "nodes",
+    "shared",
+    "disable",
+    "managed-multipath",
+    "fast-io-fail-tmo",
+)
 """The properties that are read in addition to type and ID."""
 
 HEADER = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
@@ -65,6 +78,7 @@ class ProxmoxStorage:
     subsysnqn: str = ""
     portals: tuple[str, ...] = ()
     """The subsystem of an `nvmeof` storage, and its portals as `address:port`."""
+    fast_io_fail_tmo: str = ""
 
     def is_enabled_on(self, names: Collection[str]) -> bool:
         """Return whether the storage is enabled for the host with these names."""
@@ -230,6 +244,7 @@ def _build_storage(kind: str, name: str, line: int, options: Mapping[str, str]) 
         shared=kind in _ALWAYS_SHARED or parse_bool(options.get("shared", "")) is True,
         disable=parse_bool(options.get("disable", "")) is True,
         managed_multipath=parse_bool(options.get("managed-multipath", "")) is True,
+        fast_io_fail_tmo=word("fast-io-fail-tmo"),
         subsysnqn=word("subsysnqn"),
         portals=tuple(filter(None, (canonical_portal(portal, NVME_PORT) for portal in split_list(options.get("portals", ""))))),
     )

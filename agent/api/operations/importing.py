@@ -46,7 +46,7 @@ async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
     config, hosts, models = node.view.config, node.writer.hosts.snapshot(), node.view.model_cache
     before = config.model
     with _with_format_hint(kind):
-        parsed = await parse_in_worker(lambda text: read_import_file(kind, text, len(config.members)), text)
+        parsed = await parse_in_worker(lambda text: read_import_file(kind, text, len(config.members), config.level), text)
         node.writer.check_digests(ExpectedDigests(config=digest))
         if isinstance(parsed, ImportedSections):
             if not parsed.sections:

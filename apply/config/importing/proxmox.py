@@ -12,24 +12,29 @@ from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
 from apply.options.wwid import parse_wwid
 from apply.syntax.reader import Statement
-from apply.syntax.storage_cfg import ProxmoxStorage, read_storage_cfg, wwid_in_base
+from apply.syntax.storage_cfg import NVMEOF, ProxmoxStorage, namespace_in_base, read_storage_cfg, wwid_in_base
 from store.codes.entry import Severity
 from store.document import STORAGE_PREFIX, Document
 from store.errors import UsageError
+from store.replica.feature_level import MAX_LEVEL, NVMEOF_LEVEL
 
 
-def read_proxmox(text: str, node_count: int = 1) -> Importer:
-    """Return the volume groups and iSCSI targets of the file as storages, and a note with the line for each storage that is skipped.
+def read_proxmox(text: str, node_count: int = 1, level: int = MAX_LEVEL) -> Importer:
+    """Return the volume groups, targets and subsystems of the file as storages, and a note with the line for each that is skipped.
 
-    `node_count` is the number of nodes that a storage without a `nodes` line is on.
+    `node_count` is the number of nodes that a storage without a `nodes` line is on. `level` is the cluster's feature level.
     """
     file = read_storage_cfg(text)
 
     def importer(document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
         imported = ImportedFile()
         luns = _luns_by_base(file.storages)
-        for storage in file.storages:
-            if storage.nodes == frozenset():  # without the option, the storage would be on all nodes
+        # The subsystems come first, because a volume group keeps its namespace as its base only if that storage is imported.
+        for storage in sorted(file.storages, key=lambda storage: storage.type != NVMEOF):
+            if storage.type == NVMEOF and level < NVMEOF_LEVEL:
+                message = f"storage {storage.id} is skipped: the type nvmeof needs feature level {NVMEOF_LEVEL}"
+                imported.note("import-storage", "", Statement("", None, storage.line), message, severity=Severity.INFO)
+            elif storage.nodes == frozenset():  # without the option, the storage would be on all nodes
                 message = f"storage {storage.id} is skipped: its `nodes` line contains no valid node name"
                 hint = "Use short host names that consist of letters, digits and hyphens, then import the file again"
                 imported.note("import-storage", "", Statement("", None, storage.line), message, hint)
@@ -65,6 +70,8 @@ def _import_storage(imported: ImportedFile, storage: ProxmoxStorage, document: D
         options["nodes"] = ",".join(sorted(storage.nodes))
     if storage.type == "lvm":
         base, wwid = storage.base.partition(":")[0], _wwid_of(storage.base)
+        if imported.sections.get(STORAGE_PREFIX + base, {}).get("type") == NVMEOF:
+            wwid = namespace_in_base(storage.base)
         options |= {"vgname": storage.vgname, "shared": "1" if storage.shared else "", "base": f"{base}:{wwid}" if wwid else ""}
         if storage.base and not wwid:
             imported.note(
@@ -80,6 +87,8 @@ def _import_storage(imported: ImportedFile, storage: ProxmoxStorage, document: D
             options |= {"multipath": "1", "wwids": ",".join(sorted(luns[storage.id]))}
         elif storage.managed_multipath:
             options["multipath"] = "1"
+    elif storage.type == NVMEOF:  # without `connect`, because Proxmox VE connects it
+        options |= {"subsysnqn": storage.subsysnqn, "portals": ",".join(storage.portals), "fast-io-fail-tmo": storage.fast_io_fail_tmo}
     else:
         message = f"storage {storage.id} is skipped: Pathmesh does not manage storages of type {storage.type}"
         imported.note("import-storage", "", position, message, severity=Severity.INFO)

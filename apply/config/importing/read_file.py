@@ -27,6 +27,7 @@ from apply.syntax.reader import Statement, read_conf
 from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
+from store.replica.feature_level import MAX_LEVEL
 from store.text_decoding import InvalidText, Issue, check_controls
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
@@ -123,7 +124,7 @@ def _detect_section_format(rows: list[str]) -> FileFormat | None:
     return FileFormat.STORAGE_CFG if options - supported or any(map(_PROXMOX_VOLUME.search, rows)) else FileFormat.SECTION_CONFIG
 
 
-def read_import_file(kind: FileFormat, text: str, node_count: int = 1) -> Importer | ImportedSections:
+def read_import_file(kind: FileFormat, text: str, node_count: int = 1, level: int = MAX_LEVEL) -> Importer | ImportedSections:
     """Parse a file of the given format. Raise UsageError, listing all errors, if the file cannot be used."""
     if kind is not FileFormat.LUN_TABLE:  # a listing from a terminal may have colours or a pager's backspaces
         check_controls(text)
@@ -139,7 +140,7 @@ def read_import_file(kind: FileFormat, text: str, node_count: int = 1) -> Import
         case FileFormat.TOPOLOGY:
             return read_topology(text)
         case FileFormat.STORAGE_CFG:
-            return read_proxmox(text, node_count)
+            return read_proxmox(text, node_count, level)
         case FileFormat.MULTIPATH_CFG:
             return read_proxmox_luns(text)
         case FileFormat.JSON:

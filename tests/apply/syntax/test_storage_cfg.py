@@ -137,7 +137,7 @@ def test_no_other_property_is_read(sections: list[tuple[str, dict[str, str], str
 def test_written_sections_are_read_back(options: dict[str, str], reverse: bool) -> None:
     lines = [f"\t{key} {value}" for key, value in options.items()]
     [storage] = read_storage_cfg("\n".join(["lvm: ab", *(reversed(lines) if reverse else lines)])).storages
-    assert all(getattr(storage, key) == value for key, value in options.items())
+    assert all(getattr(storage, key.replace("-", "_")) == value for key, value in options.items())
     assert storage.type in BLOCK_TYPES
 
 

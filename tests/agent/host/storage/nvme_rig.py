@@ -5,20 +5,39 @@ import shutil
 
 from agent.host.storage.nvme_connects import NvmeConnects
 from agent.host.storage.nvme_guard import FirstConnectGuard
+from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
+from apply.cells.audit.facts import facts_cell
 from apply.cells.storage import SessionsDetail
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
 from apply.config.nvme_targets import nvme_target_of
 from apply.host.kernel.nvme_connections import fabric_controllers
+from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.host.nvme_boot_file import read_boot_entries
 from apply.host.run_command import ProgramOutput
 from store.health.detail import read_detail
+from tests.apply.health.nvme.subsystems import diagnose
+from tests.support.waiting import until
 
 NQN = "nqn.2014-08.com.example:San"
 ONE, TWO, OTHER = "10.0.1.10:4420", "10.0.2.10:4420", "[2001:db8::1]:4420"
 HOST_ID = "0f0e0d0c-1111-2222-3333-444444444444"
 HOST_NQN = "nqn.2014-08.com.example:n1"
+WWID = "eui.0000000000000001"
 SUBSYSTEM = "sys/class/nvme-subsystem/nvme-subsys0"
+
+
+async def peer_reports(cluster, *cells):
+    cluster["n2"].runner.observe(list(cells))
+    view = cluster["n1"].view
+    await until("n1 has the report", lambda: all(view.cell("n2", cell.kind, cell.id) for cell in cells))
+
+
+def thin_pool(nqn=NQN):
+    controller = Controller("nvme0", "nvme:tcp:10.0.1.2>10.0.1.10:4420", "tcp", "live")
+    [cell] = diagnose(Subsystem(nqn, "M", "S", "1", "numa", (controller,), (Namespace(1, WWID, 512, {"nvme0": "optimized"}),)))
+    pools = [CurrentMount([(WWID, f"LVM-{'g' * 32}{'p' * 32}-tpool")], "san/pool")]
+    return cell, facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(pools=pools))
 
 
 class NvmeHost:

@@ -6,23 +6,19 @@ import random
 import pytest
 
 from agent.host.storage.logins import FIRST_LOGIN_SECONDS
-from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts
 from apply.config.login_portals import PortalPolicy
-from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.volumes import nvme_tcp
 from store.health.cells import NODE_FACTS, Cell
-from tests.agent.host.storage.nvme_rig import HOST_ID, HOST_NQN, NQN, ONE, OTHER, TWO, NvmeRig
+from tests.agent.host.storage.nvme_rig import HOST_ID, HOST_NQN, NQN, ONE, OTHER, TWO, WWID, NvmeRig, peer_reports, thin_pool
 from tests.agent.host.storage.rig import Rig
-from tests.apply.health.nvme.subsystems import diagnose
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
 HEALTHY = ("healthy", set())
 DEFAULTS, SET = ("600", "off"), ("off", "120")
-WWID = "eui.0000000000000001"
 FAILED = "Failed to write to /dev/nvme-fabrics: "
 
 
@@ -36,19 +32,6 @@ async def rig(tmp_path, cluster):
     rig = NvmeRig(tmp_path, cluster["n1"].view)
     yield rig
     await rig.logins.stop()
-
-
-async def peer_reports(cluster, *cells):
-    cluster["n2"].runner.observe(list(cells))
-    view = cluster["n1"].view
-    await until("n1 has the report", lambda: all(view.cell("n2", cell.kind, cell.id) for cell in cells))
-
-
-def thin_pool(nqn=NQN):
-    controller = Controller("nvme0", "nvme:tcp:10.0.1.2>10.0.1.10:4420", "tcp", "live")
-    [cell] = diagnose(Subsystem(nqn, "M", "S", "1", "numa", (controller,), (Namespace(1, WWID, 512, {"nvme0": "optimized"}),)))
-    pools = [CurrentMount([(WWID, f"LVM-{'g' * 32}{'p' * 32}-tpool")], "san/pool")]
-    return cell, facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts(pools=pools))
 
 
 async def test_all_portals_are_connected_once_with_their_timeouts_and_boot_entries(rig):
