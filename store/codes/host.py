@@ -451,8 +451,8 @@ FEW_ALERT_SENDERS = NODE_NOTE_CODES.info(
 )
 STORAGE_NOT_MONITORED = NODE_NOTE_CODES.info(
     "storage-not-monitored",
-    "nodes have an iSCSI target or a shared volume group that is no storage",
-    "Knoten haben ein iSCSI-Target oder eine gemeinsame Volume-Group, die kein Storage ist",
+    "nodes have an iSCSI target, an NVMe subsystem or a shared volume group that is no storage",
+    "Knoten haben ein iSCSI-Target, ein NVMe-Subsystem oder eine gemeinsame Volume-Group, die kein Storage ist",
     "Run `pathmesh doctor` for the command that adds the storage",
 )
 SETTINGS_CHANGED = NODE_NOTE_CODES.info(

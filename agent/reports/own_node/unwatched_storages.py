@@ -1,7 +1,7 @@
-"""The `storage add` commands for the iSCSI targets and shared volume groups that nodes have, and that no storage monitors.
+"""The `storage add` commands for the targets, subsystems and shared volume groups that nodes have, and that no storage monitors.
 
-A command describes what the nodes last reported and never has `login=yes`, so it changes no host and raises no problem on a sound one.
-The names come from other nodes, so each must be valid for its option.
+A command describes what the nodes last reported and never has `login=yes` or `connect=yes`, so it changes no host and raises no
+problem on a sound one. The names come from other nodes, so each must be valid for its option.
 """
 
 from collections import defaultdict
@@ -15,9 +15,12 @@ from apply.cells.audit.boot import LIBVIRT, PROXMOX, BootFacts, BootLunFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.config.expected_portals import IscsiTarget, target_of, targets_of
+from apply.health.nvme.luns import disk_cells
+from apply.host.identity.path_identity import parse_path_identity
 from apply.options.option import Scope
-from apply.options.portals import DEFAULT_INTERFACE
+from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
 from apply.options.tables import OPTION_TABLES
 from apply.options.values import STORAGE_ID
 from store.codes.finding import Finding, finding
@@ -25,6 +28,7 @@ from store.codes.host import STORAGE_NOT_MONITORED
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
 from store.health.matrix import CellState
+from store.replica.feature_level import NVMEOF_LEVEL
 from store.shell import shell_command
 
 _MAX_COMMANDS = 20
@@ -45,7 +49,7 @@ def unwatched_storages(view: ClusterView) -> Iterator[Finding]:
     """Yield a note with the command for each such target and group."""
     members = sorted(view.config.members)
     taken = set(view.config.model.storages)
-    proposals = filter(_is_valid, chain(_targets(view, members), _groups(view, members)))
+    proposals = filter(_is_valid, chain(_targets(view, members), _subsystems(view, members), _groups(view, members)))
     for proposal in islice(proposals, _MAX_COMMANDS):
         candidates = chain([proposal.name], (f"{proposal.type}{number}" for number in count(1)))
         storage_id = next(name for name in candidates if STORAGE_ID.fullmatch(name) and name not in taken)
@@ -54,7 +58,7 @@ def unwatched_storages(view: ClusterView) -> Iterator[Finding]:
         words = [f"{name}={value}" for name, value in options.items()]
         command = shell_command("pathmesh", "storage", "add", proposal.type.value, storage_id, *words)
         message = f"no storage monitors {proposal.title} on {abbreviate_list(proposal.nodes, 6)}, so a node that lacks it looks healthy"
-        condition = "If these are your array's portals, run" if proposal.type is Scope.ISCSI else "Run"
+        condition = "If these are your array's portals, run" if "portals" in options else "Run"
         yield finding(STORAGE_NOT_MONITORED, message, f"{condition} `{command}`")
 
 
@@ -115,6 +119,28 @@ def _lun_options(view: ClusterView, target: IscsiTarget, nodes: Collection[str])
         if cell is not None and target.name.lower() in targets_of(path.id for path in cell.read(MapDetail).path_list):
             wwids.append(wwid)
     return {"multipath": "1", "wwids": ",".join(wwids)} if wwids else {}
+
+
+def _subsystems(view: ClusterView, members: Collection[str]) -> Iterator[_Proposal]:
+    """Yield the NVMe/TCP subsystems that several nodes have. One that only one node has may be a volume that a plugin moves around."""
+    nodes_by_subsystem: dict[str, dict[str, set[str]]] = defaultdict(dict)
+    skipped = {storage.options.get("subsysnqn") for storage in view.config.model.storages.values()}
+    for node in members:
+        for nqn, cell in view.subsystems(node).items():
+            nodes_by_subsystem[nqn][node] = {_tcp_portal(controller.id) for controller in cell.read(SubsystemDetail).path_list}
+            if any(wwid in view.proxmox.users for wwid in disk_cells(cell)):
+                skipped.add(nqn)
+    for nqn, by_node in sorted(nodes_by_subsystem.items()):
+        portals = set.intersection(*by_node.values()) - {""}
+        if view.config.level >= NVMEOF_LEVEL and len(by_node) > 1 and portals and nqn not in skipped:
+            options = {"subsysnqn": nqn, "portals": ",".join(sorted(portals))}
+            yield _Proposal(Scope.NVMEOF, "", f"the NVMe subsystem {nqn}", list(by_node), options)
+
+
+def _tcp_portal(identity: str) -> str:
+    path = parse_path_identity(identity)
+    address, _, port = path.target.rpartition(":")
+    return canonical_portal(f"[{address}]:{port}") if path.transport == "tcp" else ""
 
 
 def _groups(view: ClusterView, members: Collection[str]) -> Iterator[_Proposal]:

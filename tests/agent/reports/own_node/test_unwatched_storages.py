@@ -30,6 +30,7 @@ def proposed(monkeypatch, uses, facts=NO_FACTS, proxmox=()):
         config=SimpleNamespace(members=["n1", "n2"], model=SimpleNamespace(storages={}, luns={})),
         proxmox=SimpleNamespace(users={lun: [SimpleNamespace(type="lvm")] for lun in proxmox}),
         cell=lambda _node, _kind, subject: facts_cell(subject, facts) if subject == facts.SUBJECT else None,
+        subsystems=lambda _: {},
         maps=lambda _: SimpleNamespace(cells={}),
     )
     return [" ".join(words) for note in module.unwatched_storages(view) for words in commands_in(note.json()["hint"])]
