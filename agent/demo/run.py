@@ -15,7 +15,7 @@ from agent.cli.terminal.streams import flush_or_stop
 from agent.demo.control import listening, serve_until_stopped
 from agent.demo.nodes import Cluster, Launcher, Node
 from agent.demo.ports import free_ports
-from agent.demo.sample import add_luns, label_ports
+from agent.demo.sample import add_luns, add_nvme_storages, label_ports
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SAS_PORTS_PER_CONTROLLER, SETUPS
 from agent.demo.stop_signals import is_stop_requested
@@ -47,6 +47,7 @@ def run_demo(directory: Path, nodes: int, setup: str, program: tuple[str, ...]) 
     with until_interrupted(cluster):
         cluster.start(progress=_show_step)
         _show_step(f"adding {san.luns} LUNs")
+        add_nvme_storages(cluster.nodes[0].run, san)
         add_luns(cluster, san)
         _show_step("labelling the ports")
         label_ports(cluster, san)

@@ -17,6 +17,15 @@ def configure(run: Callable[..., object], san: SimulatedSan) -> None:
         run("storage", "add", "multipath", "san", "--reason", "sample")  # so that every node is expected to have every LUN
 
 
+def add_nvme_storages(run: Callable[..., object], san: SimulatedSan) -> None:
+    """Add the subsystem of an NVMe SAN as a storage, and the volume group on its first namespace. A simulated host connects itself."""
+    if san.wiring.transport != "nvme":
+        return
+    nqn, portals = san.array_ports[0].node_name, ",".join(port.address for port in san.array_ports)
+    run("storage", "add", "nvmeof", "san", f"subsysnqn={nqn}", f"portals={portals}", "--reason", "sample")
+    run("storage", "add", "lvm", "vg01", "vgname=vg01", f"base=san:{san.wwids['vm-01']}", "--reason", "sample")
+
+
 def add_luns(cluster: Cluster, san: SimulatedSan) -> None:
     """Configure the SAN's LUNs, and wait until every node reports all of them."""
     configure(cluster.nodes[0].run, san)
