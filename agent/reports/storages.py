@@ -20,7 +20,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Storage
 from apply.options.wwid import device_path
-from apply.volumes.checks import volumes_of
+from apply.volumes.checks import no_volumes_hint, volumes_of
 from store.codes.maps import NOT_REPORTED
 from store.document import STORAGE_PREFIX
 from store.errors import UsageError
@@ -181,7 +181,7 @@ def volumes_json(node: Node, storage_id: str, name: str) -> VolumesJson:
         hint = (
             f"Run `{shell_command('lvs', storage.options['vgname'])}` to list its logical volumes"
             if "vgname" in storage.options
-            else f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
+            else no_volumes_hint(storage)
         )
         raise UsageError(f"the volumes of storage {storage_id} are not multipath maps", code="no-volumes", hint=hint)
     rows, nodes = view.matrix.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)

@@ -59,6 +59,14 @@ def base_wwid(model: Model, storage: Storage) -> str:
     return wwid
 
 
+def no_volumes_hint(storage: Storage) -> str:
+    """Return the next step for a storage that has neither maps nor logical volumes."""
+    if storage.offers_namespaces:
+        command = shell_command("pathmesh", "lun", "show", storage.options.get("subsysnqn", ""))
+        return f"Its namespaces need no activation. Run `{command}` to list them"
+    return f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage.id, 'multipath=1')}`"
+
+
 def resolve_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[str, ...]:
     """Resolve a WWID, an alias or `<storage>:<WWID>` to WWIDs. None selects all volumes. Raises UsageError `no-such-volume`."""
     offered = volumes_of(storage, model)
@@ -116,12 +124,13 @@ def check_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], 
 def check_namespace_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], str] = device_number) -> str:
     """Like `check_device`, for a native NVMe namespace. udev's link can outlast the device, whose name another namespace then gets."""
     path = namespace_path(wwid)
+    hint = "Run `udevadm settle`, and try again. If the error stays, check udev, which creates the link"
     link = root / path.lstrip("/")
     if not link.exists():
-        raise UnavailableError(f"device {path} does not exist on this node", code=DEVICE_MISSING)
+        raise UnavailableError(f"device {path} does not exist on this node", code=DEVICE_MISSING, hint=hint)
     node = link.resolve()
     number = number_of(node)
     name = disks.name_of(root / "sys", number)
     if classify_device(number, root) != ("namespace", wwid) or disks.whole_disk(name) != name:
-        raise UnavailableError(f"{path} points to {node.name}, which is not this namespace", code=WRONG_DEVICE)
+        raise UnavailableError(f"{path} points to {node.name}, which is not this namespace", code=WRONG_DEVICE, hint=hint)
     return path

@@ -37,7 +37,15 @@ from apply.health.nvme.luns import namespace_cells
 from apply.options.option import Scope
 from apply.tasks.writes.guard import WriteGuard
 from apply.tasks.writes.users import check_users
-from apply.volumes.checks import base_wwid, check_device, check_namespace_device, resolve_logical_volumes, resolve_volumes, usable_storage
+from apply.volumes.checks import (
+    base_wwid,
+    check_device,
+    check_namespace_device,
+    no_volumes_hint,
+    resolve_logical_volumes,
+    resolve_volumes,
+    usable_storage,
+)
 from apply.volumes.lv_activate_checks import check_activation
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
@@ -127,8 +135,7 @@ class StorageActions:
                     model, storage, volumes, everything=everything, allow_active_elsewhere=allow_active_elsewhere, dry_run=dry_run
                 )
             if not storage.offers_maps:
-                hint = f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
-                raise UsageError(f"storage {storage_id} has no volumes to activate", code="no-volumes", hint=hint)
+                raise UsageError(f"storage {storage_id} has no volumes to activate", code="no-volumes", hint=no_volumes_hint(storage))
             named = [wwid for volume in volumes for wwid in resolve_volumes(model, storage, volume)]
             expected = self._view.host_config.expected
             wanted = named or [wwid for wwid in resolve_volumes(model, storage, None) if self._name in expected[wwid].nodes]

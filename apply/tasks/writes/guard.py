@@ -182,7 +182,10 @@ class WriteGuard:
     async def _find_namespace(self) -> tuple[Subsystem, Namespace]:
         devices = await self.host.controllers.find(self.wwid)
         if len(devices) != 1:
-            raise UnavailableError(f"namespace {self.name} has no device of native multipath on this node", code=DEVICE_MISSING)
+            message = f"namespace {self.name} has no device of native multipath on this node"
+            raise UnavailableError(
+                message, code=DEVICE_MISSING, hint=f"Run `{shell_command('pathmesh', 'lun', 'show', self.wwid)}` to see why"
+            )
         return devices[0]
 
     async def _check_controllers(self) -> list[str]:

@@ -102,13 +102,13 @@ class InspectedHost:
         place = {"pe_start": "1048576", "vg_extent_size": "4194304", "pvseg_start": "2", "seg_start": "0"}
         self.reports["segments"].append({"pv_uuid": "P1", "vg_name": "my-vg", "lv_name": "vm-1", **place})
 
-    async def inspect(self, *, has_tools: bool = True) -> LunInspection:
+    async def inspect(self, *, has_tools: bool = True, wwid: str = WWID) -> LunInspection:
         fake: Any = self
         paths = HostPaths(self.root / "etc/multipath", self.root / "state")
         facts = await self.hypervisors.read() if self.hypervisors else HypervisorFacts()
         programs = fake if has_tools else None
         inspector = inspect.LunInspector(root=self.root, paths=paths, daemon=fake, devices=fake, programs=programs, is_real=True)
-        return await inspector.inspect(WWID, facts)
+        return await inspector.inspect(wwid, facts)
 
     async def read(self) -> DaemonSnapshot:
         state = "active" if self.checker == "ready" else "failed"

@@ -10,8 +10,11 @@ from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.plans import plan_rescan, plan_resize
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import facts_cell
+from apply.cells.nvme_subsystem import ListedNamespace, NamespaceUsers, SubsystemDetail
 from apply.cells.tasks import Activation
-from store.health.cells import NODE_FACTS, Cell
+from store.errors import UsageError
+from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
+from store.replica.feature_level import LEVEL_KEY, NVMEOF_LEVEL, level_value
 from tests.agent.features.tasks.planning import ID, A, B, free, map_of
 from tests.apply.volumes.activation.peers import DANGER, DOUBT, HARMLESS, POOL
 
@@ -160,3 +163,31 @@ async def test_every_lun_of_the_group_is_guarded_once_the_report_has_arrived(sit
     await site.report("n2", MAP, map_of(B, used_by=["pv:san"]), map_of("3600c", used_by=["ext4"]), mounts(**facts))
     await waiting
     assert peers.read().keys() == {A, B}
+
+
+def namespaces(*wwids):
+    listed = [ListedNamespace(nsid, wwid, 2**30, "healthy") for nsid, wwid in enumerate(wwids, 1)]
+    detail = SubsystemDetail(namespaces=listed, namespace_users=dict.fromkeys(wwids, NamespaceUsers(["pv:san"])))
+    return Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), detail.to_plain())
+
+
+async def test_a_namespace_activates_its_group_when_it_appears_but_not_when_it_grows(site):
+    await site.writer.record({LEVEL_KEY: level_value(NVMEOF_LEVEL)})
+    pool = CurrentMount([("eui.01", f"LVM-{'g' * 32}{POOL.uuid}-tpool")], POOL.name)
+    await site.report("n1", namespaces("eui.01", "eui.02"), mounts(pools=[pool]))
+    await site.report("n2", namespaces("eui.01"))
+    await site.view.matrix.refresh_in_batches()
+    scan = plan_rescan(site.view, ID, ["n2"])
+    assert scan.task.namespaces and any("LVM may activate" in warning for warning in scan.warnings)
+    plan = plan_resize(site.view, ID, "eui.01", pvresize=False, answers={"n1": free(), "n2": free(activation=DANGER)})
+    assert plan.task.namespaces and not plan.warnings
+
+
+async def test_no_task_for_namespaces_is_planned_below_their_feature_level(site):
+    await site.writer.record({LEVEL_KEY: level_value(NVMEOF_LEVEL - 1)})
+    await site.report("n1", namespaces("eui.01"))
+    await site.view.matrix.refresh_in_batches()
+    assert not plan_rescan(site.view, ID, ()).task.namespaces
+    with pytest.raises(UsageError) as refusal:
+        plan_resize(site.view, ID, "eui.01", pvresize=False)
+    assert refusal.value.code == "level-too-low"

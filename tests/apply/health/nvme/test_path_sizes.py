@@ -57,6 +57,13 @@ def test_io_waits_if_no_other_path_is_left_and_every_step_is_the_rescan():
     assert with_rescan == {CODE, "all-paths-failed", "io-hangs"}
 
 
+def test_the_step_checks_every_namespace_that_the_rescan_could_shrink():
+    found = resized()
+    [cell] = diagnose(replace(found, namespaces=tuple(replace(item, other_sizes=frozenset({"nvme1"})) for item in found.namespaces)))
+    [finding] = findings(cell)
+    assert "`nvme id-ns /dev/nvme1 -n 1; nvme id-ns /dev/nvme1 -n 2`" in finding.hint
+
+
 def test_the_size_is_not_blamed_for_a_path_that_is_down_anyway():
     assert diagnose(resized(second="connecting"))[0].reasons == ("controller-lost",)
     assert [item.code for item in findings(diagnose(resized(second="connecting"))[0])] == ["controller-lost"]
