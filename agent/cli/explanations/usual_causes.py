@@ -376,6 +376,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "retire-devices-remain": "A program began to use a path device, or a path stopped responding and its identity cannot be confirmed.",
     # Rescanning and resizing
     "scsi-failed": "A path stopped responding during the command, or the agent runs with a read-only /sys or without access to /dev.",
+    "nvme-failed": "The agent runs with a read-only /sys or without access to /dev, or native multipath is off on the node.",
     "resize-path-down": "A link, a switch or a controller is down. multipathd cannot resize a map while one path has the old size.",
     "lun-unmapped": "The LUN was unmapped or deleted on the array before its devices were removed from the host.",
     "resize-sizes-differ": "The array is still growing the LUN, or a path failed during the rescan.",

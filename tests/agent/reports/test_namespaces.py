@@ -83,9 +83,9 @@ def test_a_sound_cluster_lists_its_guests_and_storages_and_stays_silent():
         assert "VM 102 (db1)" in text(night, "lun", "show", disk["wwid"])
         assert "healthy on 2 nodes" in text(night, "check") and "without" not in text(night, "check")
         for name in (disk["wwid"], f"/dev/disk/by-id/nvme-{disk['wwid']}", night.hosts.pool(0).ports[0].node_name):
-            for task in ("retire", "resize"):
-                refusal = night.cluster.run("lun", task, name, "--dry-run", check=False)
-                assert refusal.returncode and "tasks do not apply" in refusal.stderr
+            refusal = night.cluster.run("lun", "retire", name, "--dry-run", check=False)
+            assert refusal.returncode and "does not apply" in refusal.stderr
+            assert night.cluster.run("lun", "resize", name, "--dry-run", check=False).returncode == name.startswith("nqn.")
         assert night.hosts.pool(0).ports[0].node_name in text(night, "check", "--lun", disk["wwid"])
 
 

@@ -53,7 +53,7 @@ def test_the_golden_entries_are_read() -> None:
 
 
 def test_the_golden_entries_for_namespaces_are_read_and_written() -> None:
-    stored = json.loads((GOLDEN / "../namespace-tasks-1/entries.json").read_text())
+    stored = json.loads((GOLDEN / "namespace-entries.json").read_text())
     tasks = [entry.task for entry in read(stored).values()]
     assert [task.namespaces for task in tasks] == [True, True] and {task_key(task): task_options(task) for task in tasks} == stored
 

@@ -48,6 +48,14 @@ async def test_no_controller_scans_and_no_command_is_shown_unless_that_is_safe(t
     assert not (nvme.scanned or host.lvm.resized or outcome.progress.commands)
 
 
+async def test_paths_with_the_new_size_do_not_count_if_their_controller_reports_the_old_one(tmp_path):
+    host, nvme = nvme_host(tmp_path)
+    nvme.grow()
+    nvme.scan("nvme0", "nvme1")
+    nvme.grow(1, "nvme1", size=OLD)
+    assert (await resize(host, "n2")).state is StepState.WAITING
+
+
 async def test_the_array_is_asked_again_after_the_wait_for_the_lock(tmp_path):
     host, nvme = nvme_host(tmp_path)
     nvme.grow()

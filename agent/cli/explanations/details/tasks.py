@@ -11,14 +11,18 @@ DETAILS: Mapping[str, str] = {
     "storage-depends": "With --dead, this is only a warning.",
     "scan-incomplete": (
         "A port or session that is down is not scanned. Uncabled and forgotten ports are not reported. An iSCSI session with "
-        "`node.session.scan = manual` is skipped too, because another program chooses its LUNs."
+        "`node.session.scan = manual` is skipped too, because another program chooses its LUNs. So is an NVMe controller that does not "
+        "answer, or whose scan would shrink a namespace or disable a path: a namespace takes its size from the path that was scanned last."
     ),
     "scan-other-disk": (
         "The array has given the number of one of your LUNs to another disk. If the scan found a new path, multipathd would write to "
         "that disk."
     ),
     "resize-path-down": "If you cancel the task instead, the maps that have grown keep their new size.",
-    "resize-sizes-differ": "The node also waits for a path that refuses to report the size, as the standby ports of some arrays do.",
+    "resize-sizes-differ": (
+        "The node also waits for a path that refuses to report the size, as the standby ports of some arrays do. An NVMe controller "
+        "scans all its namespaces, so the node also waits while that controller reports an outdated size for another one."
+    ),
     "pvresize-waiting": (
         "Every node that has or expects the LUN must have the new size. This includes nodes that are offline, in maintenance or in "
         "monitor mode, and those in --ignore-node."

@@ -1,4 +1,4 @@
-"""Tasks refuse a native NVMe namespace, unless a node has a map of it."""
+"""The tasks for maps refuse a native NVMe namespace, unless a node has a map of it."""
 
 import pytest
 
