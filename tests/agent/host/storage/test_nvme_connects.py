@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.storage.logins import FIRST_LOGIN_SECONDS
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts
@@ -151,6 +152,24 @@ async def test_a_queued_connect_is_dropped_if_it_is_no_longer_needed(rig, event)
     rig.gates[ONE].set()
     await asyncio.gather(*(entry.task for entry in rig.logins._logins.values()))
     assert rig.connects == [ONE]
+
+
+async def test_a_first_connect_awaits_the_reports_of_the_peers_and_is_dropped_if_it_is_revoked_meanwhile(rig, monkeypatch):
+    is_waiting = asyncio.Event()
+    has_reports = asyncio.Event()
+
+    async def await_reports(_):
+        is_waiting.set()
+        await has_reports.wait()
+
+    monkeypatch.setattr(PeerVolumes, "await_reports", await_reports)
+    rig.poll()
+    await until("the check waits", lambda: is_waiting.is_set() or rig.connects)
+    rig.allowed = PortalPolicy()
+    rig.poll()
+    has_reports.set()
+    await rig.settle()
+    assert not rig.connects
 
 
 HOST_OBSTACLES = [
