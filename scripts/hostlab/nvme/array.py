@@ -5,6 +5,7 @@ target. These guests have the same addresses, names and disk, so the hosts see o
 """
 
 import re
+import shlex
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
@@ -20,6 +21,14 @@ MAX_SUBSYSTEMS, MAX_NSID, NAMESPACE_MIB = 32, 16, 256
 MAX_NAMESPACE_MIB = 1024
 DISK_MIB = MAX_SUBSYSTEMS * MAX_NSID * MAX_NAMESPACE_MIB
 """The size of the sparse disk, on which each namespace has a fixed place."""
+_SET_SIZE = """
+import fcntl, struct, sys
+device, status = open(sys.argv[1], "rb+"), bytearray(232)
+fcntl.ioctl(device, 0x4C05, status)  # LOOP_GET_STATUS64
+struct.pack_into("Q", status, 32, int(sys.argv[2]))  # lo_sizelimit
+fcntl.ioctl(device, 0x4C04, status)  # LOOP_SET_STATUS64
+"""
+"""A program that changes the size of a loop device. losetup cannot do that to a device that is in use."""
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]*")
 
 
@@ -39,7 +48,8 @@ class _SharedTarget(NvmeTarget):
     def _enlarge_device(self, mebibytes: int) -> str:
         if mebibytes > MAX_NAMESPACE_MIB:
             raise LabError(f"{mebibytes} MiB: a namespace can grow to {MAX_NAMESPACE_MIB} MiB")
-        return f"[ $(blockdev --getsize64 $device) -le {mebibytes << 20} ]; losetup --sizelimit {mebibytes}M $device"
+        size = mebibytes << 20
+        return f"[ $(blockdev --getsize64 $device) -le {size} ]; python3 -c {shlex.quote(_SET_SIZE)} $device {size}"
 
 
 class NvmeArray:
