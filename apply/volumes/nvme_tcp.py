@@ -6,6 +6,7 @@ that lock is lost, and one that holds the lock cannot be killed. So none is ever
 
 import errno
 import os
+import re
 from pathlib import Path
 
 from apply.host.kernel.files import list_names, read_attribute
@@ -20,6 +21,8 @@ from store.threads import run_in_own_thread
 CONNECT_SECONDS = 600.0
 """A target that hangs holds the kernel's lock for about a minute, and other software may have queued several such connects."""
 _ROOT_MOUNTS = frozenset({"/", "/usr"})
+_DISK_NAME = re.compile(r"nvme[0-9]+n[0-9]+")
+"""A namespace's own device. The hidden device of a path, such as nvme0c1n1, has no number and no users."""
 _UNREACHABLE = (errno.ECONNREFUSED, errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH)
 _NEEDS_KEY = (os.strerror(errno.ENOKEY), os.strerror(errno.EKEYREJECTED), "pre-shared TLS key is missing")
 """The last one is the name of ENOKEY in libnvme."""
@@ -85,7 +88,8 @@ def holds_root(root: Path, nqn: str) -> bool | None:
     if any(is_in_boot_table(root / "sys", controller) for controller in controllers):
         return True
     inventory = Inventory(root)
-    private = [name for controller in controllers for name in list_names(f"{root}/sys/class/nvme/{controller.name}", "nvme")]
+    names = (name for controller in controllers for name in list_names(f"{root}/sys/class/nvme/{controller.name}", "nvme"))
+    private = filter(_DISK_NAME.fullmatch, names)
     if not _ROOT_MOUNTS.isdisjoint(mount_points(inventory, [*namespace_devices(root / "sys", nqn), *private])):
         return True
     return None if inventory.unread else False

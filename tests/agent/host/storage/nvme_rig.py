@@ -67,6 +67,8 @@ class NvmeHost:
         files |= {"hostnqn": HOST_NQN, "ctrl_loss_tmo": 600, "fast_io_fail_tmo": "off"}
         for name, text in (files | attributes).items():
             self.write(f"{SUBSYSTEM}/{_name(portal)}/{name}", text)
+        for directory in (f"{SUBSYSTEM}/{_name(portal)}", "sys/block"):  # the device of a path has no number
+            self.write(f"{directory}/nvme0c{_name(portal)[4:]}n1/hidden", 1)
         link = self.root / "sys/class/nvme" / _name(portal)
         link.parent.mkdir(exist_ok=True)
         if not link.is_symlink():
