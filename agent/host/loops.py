@@ -157,7 +157,7 @@ class Host:
         self._storage_readers = self._create_storage_readers(records.deferred)
         polled_root = self._access.polled_root
         initiators = DuplicateIqnCheck(name, view, polled_root) if polled_root is not None else None
-        nvme_boot = NvmeBootCheck(name, view, self.portals.current, Path("/"), monitor_only=self.monitor_only)
+        nvme_boot = NvmeBootCheck(name, view, self.portals.revoked, Path("/"), monitor_only=self.monitor_only)
         self._checks = PeriodicChecks(host_checks(self._access, initiators, nvme_boot.notes, clock_skew), self._state.poll.set)
         self._readers = self._create_slow_readers(readers, records.deferred)
 

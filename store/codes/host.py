@@ -397,6 +397,13 @@ NVME_UNIT_MISSING = NODE_NOTE_CODES.warning(
     "Run `pathmesh storage install-nvme-unit` as root. Without that unit, mounts can fail at boot, and the shutdown can hang",
     harmless_in_trial=True,
 )
+BOOT_ENTRY_REVOKED = NODE_NOTE_CODES.warning(
+    "boot-entry-revoked",
+    "the boot still connects an NVMe/TCP portal whose approval is revoked",
+    "der Start verbindet noch ein NVMe/TCP-Portal, dessen Freigabe widerrufen ist",
+    "Check that no mount, volume or guest needs this portal at boot. Then run the command in the message as root. It disconnects nothing",
+    harmless_in_trial=True,
+)
 DISK_HANGS = NODE_NOTE_CODES.error(
     "disk-hangs",
     "writes to the agent's state directory hang",

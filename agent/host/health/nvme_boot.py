@@ -1,35 +1,34 @@
 """The notes about the NVMe/TCP controllers of the next boot: a missing unit, and entries that are no longer allowed."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from agent.cluster.view.cluster_view import ClusterView
 from apply.config.expected_portals import is_enabled_on
-from apply.config.login_portals import PortalPolicy
 from apply.config.nvme_targets import NvmeTarget, nvme_target_of
 from apply.host.kernel.nvme_connections import fabric_controllers, is_in_boot_table
-from apply.host.nvme_boot_file import BootEntry
+from apply.host.nvme_boot_file import BootEntry, read_boot_entries, remove_entry_command
 from apply.host.path_facts import NvmeAddress
+from apply.options.portals import PAIR_SEPARATOR
 from apply.volumes.boot.nvme_connectors import installed_nvme_cli, read_connectors
 from apply.volumes.boot.nvme_unit import NVME_UNIT, nvme_unit_state
 from apply.volumes.boot.units import Units
 from store.codes.finding import encode_note
-from store.codes.host import NVME_UNIT_MISSING
+from store.codes.host import BOOT_ENTRY_REVOKED, NVME_UNIT_MISSING
 from store.errors import abbreviate_list
+from store.shell import in_sentence
 from store.threads import run_in_thread
 
 _MAX_LISTED = 4
 
 
 class NvmeBootCheck:
-    """A periodic check (see `PeriodicChecks`). `allowed()` returns the approvals. A node in monitor mode connects nothing."""
+    """A periodic check (see `PeriodicChecks`). `revoked()` is that of `AllowedPortals`. A node in monitor mode connects nothing."""
 
-    def __init__(
-        self, name: str, view: ClusterView, allowed: Callable[[], Awaitable[PortalPolicy]], root: Path, *, monitor_only: bool
-    ) -> None:
+    def __init__(self, name: str, view: ClusterView, revoked: Callable[[], Collection[str]], root: Path, *, monitor_only: bool) -> None:
         self._name = name
         self._view = view
-        self._allowed = allowed
+        self._revoked = revoked
         self._root = root
         self._monitor_only = monitor_only
 
@@ -40,10 +39,23 @@ class NvmeBootCheck:
             target = nvme_target_of(storage)
             if target is not None and target.connects and is_enabled_on(storage, self._name) and not self._monitor_only:
                 targets[storage.id] = target
-        return await run_in_thread(missing_unit_notes, self._root, targets) if targets else []
+        notes = await run_in_thread(_missing_unit_notes, self._root, targets) if targets else []
+        if revoked := self._revoked():
+            notes += await run_in_thread(_revoked_entry_notes, self._root, revoked)
+        return notes
 
 
-def missing_unit_notes(root: Path, targets: dict[str, NvmeTarget]) -> list[str]:
+def _revoked_entry_notes(root: Path, revoked: Collection[str]) -> list[str]:
+    """Return a note for each of the first revoked entries. An entry that is merely unknown to this cluster gets none. This call blocks."""
+    notes = []
+    for nqn, portal in sorted({(entry.nqn, entry.portal) for entry in read_boot_entries(root)}):
+        if f"{nqn}{PAIR_SEPARATOR}{portal}" in revoked:
+            message = f"the boot still connects {in_sentence(nqn)} at {portal}, which is revoked"
+            notes.append(encode_note(BOOT_ENTRY_REVOKED, f"{message}. `{remove_entry_command(nqn, portal)}` removes the entry"))
+    return notes[:_MAX_LISTED]
+
+
+def _missing_unit_notes(root: Path, targets: dict[str, NvmeTarget]) -> list[str]:
     """Return a note if the boot lacks the unit, and nothing else may connect all portals of these storages. This call blocks."""
     units = Units(root)
     state = nvme_unit_state(units)

@@ -92,6 +92,14 @@ class AllowedPortals:
             await self._store(self._stored)
             return self._allowed()
 
+    def revoked(self) -> set[str]:
+        """Return the portals that an admin has revoked, and those whose only approval was revoked by its author's eviction."""
+        replica, decided = self._engine.replica, self._allowed().decided
+        raws = (replica.raw(dot) or b"" for dot in replica.revoked)
+        keys = {key for raw in raws if PORTAL_PREFIX.encode() in raw for key in decode_edit(raw).edit.changes}
+        named = {key.removeprefix(PORTAL_PREFIX) for key in keys if key.startswith(PORTAL_PREFIX)}
+        return {portal for portal in (*named, *decided) if not decided.get(portal)}
+
     async def run(self) -> None:
         """Keep the records up to date until cancelled, even on a host that never logs in."""
         while True:

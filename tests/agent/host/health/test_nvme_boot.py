@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from agent.host.health.nvme_boot import NvmeBootCheck
-from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
-from apply.host.nvme_boot_file import NVME_BOOT_FILE
+from apply.host.nvme_boot_file import NVME_BOOT_FILE, remove_entry_command
 from apply.volumes.boot.nvme_unit import NVME_UNIT, NVME_UNIT_FILE, nvme_unit_text
 from store.codes.finding import decode_note
+from store.codes.hints import commands_in
 
 pytestmark = pytest.mark.anyio
 
@@ -29,16 +29,12 @@ ONE_PORTAL = {
 MISSING = ["nvme-unit-missing"]
 
 
-async def notes(root: Path, files, storage=STORAGE, policy=PortalPolicy(), *, monitor_only=False):  # noqa: B008 (it is frozen)
+async def notes(root: Path, files, storage=STORAGE, revoked=(), *, monitor_only=False):
     for name, text in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
     view = SimpleNamespace(host_config=SimpleNamespace(model=build_model({"storage/san": storage} if storage else {}, {})))
-
-    async def allowed():
-        return policy
-
-    return [decode_note(note) for note in await NvmeBootCheck("n1", view, allowed, root, monitor_only=monitor_only).notes()]
+    return [decode_note(note) for note in await NvmeBootCheck("n1", view, lambda: revoked, root, monitor_only=monitor_only).notes()]
 
 
 @pytest.mark.parametrize(
@@ -61,3 +57,12 @@ async def test_a_missing_unit_is_a_warning_unless_something_else_connects(tmp_pa
 
 async def test_a_node_in_monitor_mode_needs_no_unit(tmp_path):
     assert await notes(tmp_path, {}, monitor_only=True) == []
+
+
+@pytest.mark.parametrize("monitor_only", [False, True])
+async def test_only_a_revoked_entry_is_a_warning_and_it_stays_in_the_file(tmp_path, monitor_only):
+    revoked = {f"{NQN}@{B}:4420", f"{NQN}2@{A}:4420", f"{A}:4420"}
+    [note] = await notes(tmp_path, LISTED, {}, revoked, monitor_only=monitor_only)
+    assert note.code == "boot-entry-revoked"
+    assert commands_in(note.message) == [remove_entry_command(NQN, f"{B}:4420")]
+    assert {name: (tmp_path / name).read_text() for name in LISTED} == LISTED

@@ -306,3 +306,16 @@ async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirm
         replica.commit(signed)
         portals._view.config = ConfigView(replica.registers, (), {})
         assert (ONE in await portals.current()) is allowed
+
+
+@pytest.mark.anyio
+async def test_a_pair_counts_as_revoked_after_a_decision_or_the_eviction_of_its_admin():
+    by_evicted, by_both, withdrawn = (f"nqn.2001-05.com.example:a@127.0.0.{number}:4420" for number in (1, 2, 3))
+    s = Story(t="admin")
+    replica = s.replica()
+    allowed = s.write("t", {PORTAL_PREFIX + pair: {"login": "yes"} for pair in (by_evicted, by_both)})
+    decided = s.write("f", {PORTAL_PREFIX + by_both: {"login": "yes"}, PORTAL_PREFIX + withdrawn: {"login": "no"}})
+    evicted = s.end("f", "t")
+    for signed in (allowed, decided, evicted):
+        replica.commit(signed)
+    assert portals_of(replica).revoked() == {withdrawn, by_evicted}
