@@ -20,6 +20,7 @@ STARTS_PROGRAMS = re.compile(
 UNCONFINED = {
     "agent.features.alerts.destinations",
     "agent.features.alerts.notify.client",
+    "agent.features.alerts.program",
     "agent.host.access",
     "agent.host.storage.poll",
     "agent.host.storage.readers",
