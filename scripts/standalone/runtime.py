@@ -9,7 +9,7 @@ from scripts.hostlab import cache
 from scripts.hostlab.cache import TREE, run
 from scripts.hostlab.errors import LabError
 
-PYTHON, GLIBC_MINOR = "3.13", 28
+PYTHON, GLIBC_MINOR = "3.15", 28
 LOCK = TREE / "packaging/standalone/runtime.txt"
 WANTED = (f"python={PYTHON}", f"sysroot_linux-64=2.{GLIBC_MINOR}", "libstdcxx", "patchelf", "zstd-static", "libuv", "grep", "coreutils")
 """libuv provides only its licence: uvloop contains the library, but not that text. The last two are for the checks."""

@@ -14,8 +14,8 @@ from playwright.sync_api import Page
 
 from scripts.cluster.patience import patient
 
-VERSION = "4.10.3"
-SHA256 = "0f2b4d7dcdf7d1219df8d1959ad68e565f51d14c3f0d88bb71cd59abeb956292"
+VERSION = "4.14.2"
+SHA256 = "e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c"
 MORE_RULES = {name: {"enabled": True} for name in ("target-size", "label-content-name-mismatch")}
 """WCAG 2.2 AA rules that are disabled by default. The best-practice rules are enabled by default."""
 COLOURS = ["color-contrast", "link-in-text-block"]
