@@ -30,7 +30,7 @@ CONTAINERS = (MutableMapping, MutableSequence, MutableSet)
 def is_cache(value: object) -> bool:
     """Return whether a value is a cache object, the result of `cache_last_call`, or an unbounded cache from `functools`."""
     value = getattr(value, "__func__", value)  # the function in a static method or a class method
-    if isinstance(value, type):
+    if isinstance(value, type) or type(value).__module__ == "typing":
         return False
     if hasattr(value, "cache_parameters"):
         return value.cache_parameters()["maxsize"] is None

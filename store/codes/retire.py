@@ -34,7 +34,7 @@ RETIRE_IN_USE = RETIRE_CODES.error(
 )
 RETIRE_LISTED = RETIRE_CODES.error(
     "retire-listed",
-    "fstab, crypttab or the configuration of a guest, a storage or a program refers to the LUN",
+    "fstab, crypttab or the settings of a guest, storage or program refer to the LUN",
     "fstab, crypttab oder die Konfiguration eines Gasts, Speichers oder Programms verweist auf die LUN",
     "Remove the entry, because the host or the guest would miss the device at its next start. Then run `pathmesh lun retire LUN` again",
 )

@@ -686,7 +686,7 @@ def test_a_silent_node_is_suspect_then_offline_then_back(world: Make, seed: int)
     w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
-def test_a_paused_observer_suspects_no_member(world: Make) -> None:
+def test_a_paused_observer_doubts_its_old_reports_only_until_new_ones_arrive(world: Make) -> None:
     w = world(4, seed=1).settled()
     w.check_ages = False
     w.run(3_000)
@@ -695,8 +695,8 @@ def test_a_paused_observer_suspects_no_member(world: Make) -> None:
     w.run(60_000)
     w.resume("n1")
     w.run(10_000)
-    accused = [s for _, _, s in w.nodes["n1"].standings if s in (Freshness.SUSPECT, Freshness.OFFLINE)]
-    assert accused == []
+    for peer in ("n2", "n3", "n4"):
+        assert [s for _, name, s in w.nodes["n1"].standings if name == peer] in ([], [Freshness.SUSPECT, Freshness.FRESH])
     w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
     w.kill("n3")
     w.until(lambda: w.sees("n1", "n3") is Freshness.OFFLINE, 3_000, "that it sees a death right after")

@@ -68,7 +68,8 @@ def _path_rows(entry: "NodeMapJson", label: Labeller) -> Iterator[list[TableCell
     has_io = _has_io(entry)
     for group in entry["path_groups"]:
         for path in group["paths"]:
-            state = "blocked" if path.get("dev_state") == "blocked" else path.get("access_state") or path["class"]
+            # The agent passes on these fields from a peer's report, which may lack them.
+            state = "blocked" if path.get("dev_state") == "blocked" else path.get("access_state") or path.get("class")
             yield [
                 f"{group['group']}{' (active)' if group.get('active') else ''}",
                 format_value(path.get("priority")),
@@ -77,7 +78,7 @@ def _path_rows(entry: "NodeMapJson", label: Labeller) -> Iterator[list[TableCell
                 format_value(path.get("chk")),
                 format_value(path.get("dm")),
                 *(_io_cells(path.get("io")) if has_io else ()),
-                label(format_value(path["id"])),
+                label(format_value(path.get("id"))),
                 _describe_disk(path),
             ]
 
@@ -95,8 +96,8 @@ def _io_cells(io: "PathIoJson | None") -> list[str]:
     return [
         f"{io['requests_per_second']:.1f}",
         "-" if latency is None else f"{latency * 1000:.1f} ms",
-        format_value(io["errors"]),
-        format_value(io["timeouts"]),
+        format_value(io.get("errors")),
+        format_value(io.get("timeouts")),
     ]
 
 

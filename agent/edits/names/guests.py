@@ -15,6 +15,7 @@ from apply.volumes.names.model import Rename
 from store.codes.finding import Finding, finding_at
 from store.document import WWID_PREFIX
 from store.health.cells import AUDIT_FACTS
+from store.shell import shell_command
 
 
 class NodeGuests:
@@ -60,7 +61,8 @@ def guest_errors(renames: Renames, cells: ReportedCells, fresh: Collection[str])
                 message = f"LUN {rename.wwid}: the map must keep the name {rename.old!r}, because on {node}, {describe_disks(disks)}"
                 hint = replacement_step(rename, disks)
                 if not rename.new:
-                    hint += f". If the array has removed the LUN, see `pathmesh lun retire {rename.wwid} --dead --dry-run`"
+                    retire = shell_command("pathmesh", "lun", "retire", rename.wwid, "--dead", "--dry-run")
+                    hint += f". If the array has removed the LUN, see `{retire}`"
                 errors.append(finding_at("guest-uses-name", WWID_PREFIX + rename.wwid, message, "alias", hint))
     return errors
 

@@ -28,10 +28,13 @@ def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Obstacle | Non
             after = matching_pattern(listing.patterns, _named_paths(next_device_name(rename, listing.name, listing.partition)))
         if before and not after:
             step = f"Add {uuid_link(rename.wwid, listing.partition)} to the devices in that line of {listing.file}. {_APPLY}"
-            return Obstacle(f"mdadm finds the array member {listing.name} only as {before} in {listing.file}", step)
+            return Obstacle(f"the md array finds its member {listing.name} only as {before} in {listing.file}", step)
         if after and not before:
             step = f"Narrow that pattern. If this host is meant to assemble the array, add {uuid_link(rename.wwid, listing.partition)}"
-            return Obstacle(f"mdadm would then assemble {listing.name}, which would match {after} in {listing.file}", f"{step}. {_APPLY}")
+            return Obstacle(
+                f"the host would then assemble an md array from {listing.name}, which would match {after} in {listing.file}",
+                f"{step}. {_APPLY}",
+            )
     return None
 
 

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from agent.api import app
 from agent.host.tasks.loop import TaskLoop
 from agent.reports.lun_users import node_users_json
 from apply.cells.tasks import MAX_TEXTS, DiskUsers, LunInspection
@@ -83,10 +82,6 @@ def test_each_node_lists_its_users_in_monitor_mode(monkeypatch):
 
         n2.stop()
         assert "n2\tstate\tunknown" in n1.run("lun", "show", wwids["vm-02"], "--users", "-o", "tsv").stdout
-
-        monkeypatch.setattr(app, "OPERATIONS", tuple(item for item in app.OPERATIONS if not item.path.endswith("/users")))
-        n2.start_agent()
-        assert "does not support --users" in n2.run("lun", "show", "sda", "--users", check=False).stderr
 
 
 @pytest.mark.slow

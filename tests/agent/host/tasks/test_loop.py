@@ -328,7 +328,7 @@ async def test_a_write_inspects_this_host_and_asks_the_peers_if_the_level_allows
     n1, n2 = await cluster("n1", "n2", level=level)
     answers: Any = await n1.tasks.inspect_before_write(LUN_A)
     assert (answers["n1"].map_name, n2.inspected) == (f"n1:{LUN_A}", [LUN_A] if level == TASKS_LEVEL else [])
-    assert answers["n2"].complete and answers["n2"].disk_users is None
+    assert answers["n2"].complete and (answers["n2"].disk_users is None) == (level == TASKS_LEVEL)
 
 
 async def test_many_writes_at_once_do_not_exhaust_the_requests(cluster: StartCluster) -> None:

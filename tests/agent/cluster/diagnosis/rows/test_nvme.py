@@ -105,7 +105,7 @@ def test_a_namespace_is_degraded_where_it_is_read_only_if_another_node_can_write
     [found] = row.findings
     assert (found.code, found.nodes) == ("map-read-only", ("n2",)) and found.message.endswith(": eui.1") and "multipathd" not in found.hint
     rows = namespace_rows(row)
-    assert [cell.state for cell in rows["eui.1"].nodes.values()] == ["healthy", "degraded", "healthy"]
+    assert {node: cell.state for node, cell in rows["eui.1"].nodes.items()} == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
     assert [len(each.findings) for each in rows.values()] == [1, 0]
 
 

@@ -102,7 +102,7 @@ def test_an_ignored_node_counts_only_if_it_currently_reports_usage() -> None:
 )
 def test_a_node_without_an_inspection_is_unknown_but_its_fresh_report_counts(reporter: Freshness, uses: Any, others: Any) -> None:
     answers = complete_answers(fake_view(reporter, a_map(used_by=uses)), A, {"n1": LunInspection()})
-    users = disk_users(A, answers["n2"])
+    users = disk_users(answers["n2"])
     assert (users.known, list(users.others), answers["n1"]) == (False, others, LunInspection())
     assert ("at its last report (open:kvm 100)" in users.unknown[0]) == (reporter is Freshness.LEFT)
 
