@@ -84,9 +84,9 @@ class KernelReader:
     def _without_deleted(self, view: PollInputs) -> Mapping[str, LunPaths]:
         """Return the paths without those that a retirement has just deleted. multipathd lists them until udev has told it."""
         listed = view.retired & view.lun_paths.keys()
-        if not listed:
+        existing = self.devices.inodes().keys() if listed else None
+        if not existing:  # every host has a block device, so the list is unknown
             return view.lun_paths
-        existing = self.devices.inodes().keys()
         deleted = {wwid for wwid in listed if existing.isdisjoint(view.lun_paths[wwid].hcil)}
         return {wwid: paths for wwid, paths in view.lun_paths.items() if wwid not in deleted}
 

@@ -43,7 +43,7 @@ def lun(alias: str) -> dict[str, str]:
 def with_unknown_fields(value: Any) -> Any:
     """Return a message as plain data, with an unknown field added to every struct."""
     if isinstance(value, msgspec.Struct):
-        fields = {name: with_unknown_fields(getattr(value, name)) for name in value.__struct_fields__}
+        fields = {name: with_unknown_fields(item) for name, item in msgspec.structs.asdict(value).items() if item is not msgspec.UNSET}
         return [*fields.values(), MORE] if value.__struct_config__.array_like else fields | MORE
     if isinstance(value, Mapping):
         return {name: with_unknown_fields(item) for name, item in value.items()}

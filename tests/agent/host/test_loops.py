@@ -66,8 +66,8 @@ def test_nothing_is_applied_while_the_configuration_may_be_incomplete(
     with monkeypatch.context() as patched:
         patched.setattr(Engine, attribute, property(lambda _: value))
         assert node.write("PATCH", f"/v1/config/wwids/{WWID}", {"set": {"alias": "second"}}).status == 200
-        wait_for("the note is reported", lambda: code in note_codes(node))
-        assert node.apply()["state"] == "pending" and node.apply()["desired"] != node.apply()["applied"]
+        wait_for("the note is reported", lambda: code in note_codes(node) and node.apply()["state"] == "pending")
+        assert node.apply()["desired"] != node.apply()["applied"]
         assert node.ask("POST", "/v1/apply").json["apply"]["state"] == "pending", "not even when asked to"
         assert node.write("DELETE", f"/v1/config/wwids/{WWID}").status == 200
         wait_for("the note is still reported", lambda: code in note_codes(node) and node.apply()["state"] == "pending")

@@ -312,7 +312,7 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
         assert (await node.poll())[W].state == "healthy"
 
 
-@pytest.mark.parametrize(("devices", "visible"), [({"sdb": 1}, []), ({"sdb": 1, "sdc": 2}, [(OTHER, True)])])
+@pytest.mark.parametrize(("devices", "visible"), [({"sdb": 1}, []), ({}, [(OTHER, True)]), ({"sdb": 1, "sdc": 2}, [(OTHER, True)])])
 async def test_the_paths_of_a_retired_lun_are_back_only_if_the_kernel_has_one(devices: dict[str, int], visible: list[object]) -> None:
     class Kernel(NoFacts):
         def inodes(self) -> dict[str, int]:

@@ -55,7 +55,7 @@ HARMLESS = {
     # Changes of files and of paths that leave the data on a LUN as it is.
     **dict.fromkeys(("echo", "mv", "sed", "tee"), ""),
     "mpathpersist": "--in|--out --register-ignore",
-    "nvme": "config convert$|connect|disconnect|discover|list-subsys|ns-rescan",
+    "nvme": "config convert$|connect|disconnect|discover|id-ns|list-subsys|ns-rescan",
     "pathmesh": "(?!lun retire .*--(?!dry-run)|.*--force)",
 }
 """By program, a pattern for the start of its harmless arguments. X is a variable part."""

@@ -110,7 +110,7 @@ async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_clust
 
 
 async def test_staleness_seen_before_the_failure_detector_runs_is_not_cached(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a suspended agent resumes, all reports look stale until it reads its queue. No change is published for that."""
+    """After a suspended agent resumes, all reports are in doubt until it reads its queue. No change is published for that."""
     cluster = memory_cluster("n1", "n2")
     await wait_until_fresh(cluster)
     node = cluster["n1"]
@@ -121,7 +121,7 @@ async def test_staleness_seen_before_the_failure_detector_runs_is_not_cached(mem
         for module in ("cluster_view", "matrix.rows"):
             stopped.setattr(f"agent.cluster.view.{module}.boottime_ms", lambda: later)
         node.runner.observe([cell()])
-        assert set(node.view.freshness_by_node().values()) == {Freshness.STALE}
+        assert set(node.view.freshness_by_node().values()) == {Freshness.SUSPECT}
         node.view.matrix.rows(MULTIPATH_MAP)
     row = node.view.matrix.rows(MULTIPATH_MAP)[A]
     assert {name: shown.state for name, shown in row.nodes.items()} == {"n1": CellState.HEALTHY, "n2": CellState.HEALTHY}

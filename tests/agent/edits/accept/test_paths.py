@@ -9,6 +9,7 @@ import pytest
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from agent.cluster.view.matrix.lun_naming import DisplayNames
 from agent.edits.accept.paths import accept_paths
+from apply.cells.remembered import Remembered
 from apply.config.model import Lun
 from apply.health import baseline as expected
 from apply.health.baseline import AttachmentRecord, Baseline
@@ -49,6 +50,7 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
         matrix=SimpleNamespace(row_with_paths={W: row}.get, lun_names=DisplayNames),
         freshness_by_node=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
+        remembered=lambda _: Remembered(),
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
     )
     writer: Any = SimpleNamespace(record=record)

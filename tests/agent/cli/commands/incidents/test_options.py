@@ -50,7 +50,7 @@ def test_times_are_local(text, start, end):
         ("3M", "unit is ambiguous"),
         ("2025-02-30", "day"),
         ("25:00", "hour"),
-        ("0001-01-01", "range"),
+        ("0001-01-01", "year"),
         ("13pm", "expected a duration"),
         ("5", "such as 5s, 5m or 5d"),
         (" ", "empty"),
