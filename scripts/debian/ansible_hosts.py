@@ -60,7 +60,7 @@ def _install_tools(host: DebianRoot, package: Path) -> None:
     host.apt("install python3-apt openssh-server ansible-core")
     host.sh("rm /usr/bin/py3compile; dpkg-divert --rename --remove /usr/bin/py3compile; mkdir -p -m 700 /root/.ssh")
     shutil.copy(package, host.path / "srv/package.deb")
-    host.sh("apt-get -qy --no-install-recommends --download-only install /srv/package.deb; rm /srv/package.deb", online=True)
+    host.sh("apt-get -qy --no-install-recommends --download-only install /srv/package.deb nvme-cli; rm /srv/package.deb", online=True)
 
 
 def _connect(hosts: Mapping[str, DebianRoot]) -> None:

@@ -44,7 +44,7 @@ class RoleTest:
         """Run the steps and print the result of each. `quick` omits the rarer cases. Raises LabError at the first failure."""
         steps = [self._follow_the_page, self._no_second_cluster, self._add_a_node_in_monitor_mode, self._check_mode]
         if not quick:
-            steps += [self._invalid_files, self._another_cluster, self._reinstalled_first_host]
+            steps += [self._install_the_nvme_unit, self._invalid_files, self._another_cluster, self._reinstalled_first_host]
         for step in (*steps, self._no_token_in_the_journals):
             began, title = time.monotonic(), f"Ansible:{step.__name__.replace('_', ' ')}"
             try:
@@ -105,6 +105,17 @@ class RoleTest:
         output = self._play("--check --diff --limit n1", {"pathmesh_config_file": "/srv/new.cfg", "pathmesh_mode": "monitor"})
         _require("alias vmpool-b" in output and '+mode = "monitor"' in output, f"check mode does not show the changes\n{output}")
         _require(self._snapshot() == before, "check mode changed a node")
+
+    def _install_the_nvme_unit(self) -> None:
+        """Install the unit on n2. Its list is empty, so it connects nothing."""
+        n2, wanted = self._hosts["n2"], {"pathmesh_nvme_unit": True}
+        n2.sh("mkdir -p /etc/may-run/pathmesh-nvme")
+        _require("changed=0" not in self._play("--check --limit n2", wanted), "check mode does not report the unit")
+        n2.sh("test ! -e /etc/systemd/system/pathmesh-nvme.service")
+        self._play("--limit n2", wanted)
+        for options, variables in (("--check --limit n2", wanted), ("--limit n2", wanted), ("--limit n2", {})):
+            _require("changed=0" in self._play(options, variables), f"{options}: a host with the unit was changed")
+        n2.sh("systemctl is-enabled pathmesh-nvme; systemctl is-active pathmesh-nvme")
 
     def _invalid_files(self) -> None:
         before = self._snapshot()
