@@ -1,6 +1,6 @@
-#!/bin/sh
+# shellcheck shell=sh
 # The script of pathmesh-nvme.service. `nvme_unit.py` copies it into the unit without its comments, and explains its rules.
-# Usage: nvme_unit.sh start|stop [ROOT]
+# Usage: sh nvme_unit.sh start|stop [ROOT]
 list=$2/etc/multipath/pathmesh-nvme
 sys=$2/sys
 export LC_ALL=C
