@@ -130,6 +130,8 @@ def demo_refusal(ctx: click.Context, *, is_demo_on: bool) -> str:
     command = ctx.find_root().invoked_subcommand
     if command in SETUP_COMMANDS:
         return f"{selector} cannot be used with {command}, because the demo sets up its own nodes"
+    if ctx.command.name == "install-nvme-unit":
+        return f"{selector} cannot be used with {ctx.command.name}, which changes the real host. The demo needs no unit"
     if command == "demo" and is_demo_on:
         return f"{selector} cannot be used with demo, whose commands do not run on a node"
     if option := target_option(ctx):

@@ -75,3 +75,8 @@ def test_a_host_that_cannot_run_the_unit_is_refused(run, systemd, monkeypatch, m
 def test_a_failure_of_systemd_is_reported(run, systemd):
     systemd.failure = "timed out"
     assert run(*INSTALL).exit_code == 1
+
+
+def test_a_user_of_the_demo_does_not_change_the_real_host(run, systemd):
+    assert run("--demo", *INSTALL).exit_code == run(*INSTALL, "--demo").exit_code == 2
+    assert not systemd.file.exists() and not systemd.changes
