@@ -250,7 +250,7 @@ def test_the_life_of_a_storage(tmp_path):
     with running(tmp_path / "lab", ["n1", "n2"], kind=NvmeLab) as lab, contextlib.ExitStack() as stack:
         for host in lab.hosts:
             stack.callback(host.hang_up)
-        lab.array.add_subsystem(LAB.name)
+        lab.array.add_subsystem(LAB.name, namespaces=2)  # a single path gets no common cause
         install_old_nvme_cli(lab.host(2), tmp_path)
         begin(lab.hosts)
         for step in STEPS:
