@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from scripts.cluster.nodes import Cluster, running
+from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
@@ -33,7 +33,9 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 ) -> None:
     cluster, san = site
     n1 = cluster.nodes[0]
-    page = visit(n1, loses=True, viewport={"width": 1280, "height": 720}).page
+    opened = visit(n1, loses=True, viewport={"width": 1280, "height": 720})
+    opened.allowed.append("status of 422")  # the refusals of a maintenance
+    page = opened.page
     skip_settling(page)
     expect(page.locator(".grid-row").first).to_be_visible()
     expect(page.locator("#problem-line")).to_be_hidden()
@@ -61,6 +63,7 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     expect(answer).to_have_attribute("data-answer", "yes", timeout=SLOW_MS)
     screenshot(page, "san")
 
+    wait_for("the agent's own check has settled too", lambda: n1.get("/v1/san/ok-to-stop?parts=CT0")["answer"] == "yes", 90, 2)
     page.get_by_role("button", name="Start maintenance").click()
     page.get_by_label("Reason").fill("firmware")
     page.get_by_role("button", name="Start", exact=True).click()

@@ -359,7 +359,7 @@ export class Grid {
     } else {
       const content = this.#openRow(row);
       const element = h("div", { class: "grid-detail", role: "row" },
-        h("div", { class: "grid-detail-cell", role: "gridcell", "aria-colspan": FIXED_COLUMNS.length + this.#nodes.length, "aria-label": escapeInvisible(row.name) }, content.element));
+        h("div", { class: "grid-detail-cell", role: "gridcell", "aria-colspan": FIXED_COLUMNS.length + this.#nodes.length, "aria-description": escapeInvisible(row.name) }, content.element));
       this.#setDetailWidth(element);
       this.body.append(element);
       this.#open.set(key, { element, content, height: element.offsetHeight });
