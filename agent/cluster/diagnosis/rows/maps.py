@@ -340,13 +340,13 @@ def _min_state(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCe
 def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
     """Return the cell of an unexpected map (not configured, or not for this node) with the state of its paths, if the map is in use.
 
-    A failed map counts as failed unless it is known to be unused.
+    A map counts as in use unless it is known to be unused.
     """
     if cell.state is not CellState.UNEXPECTED or detail.health is UNSET:
         return cell
     health = read_state(detail.health)
     unused = detail.used_by is not UNSET and not detail.used_by
-    if (health is CellState.FAILED and (IO_HANGS in detail.flags or not unused)) or (health in IMPAIRED_STATES and _is_used(detail)):
+    if (health is CellState.FAILED and IO_HANGS in detail.flags) or (health in IMPAIRED_STATES and not unused):
         return EffectiveCell(health, cell.reasons, cell.cell)
     return cell
 

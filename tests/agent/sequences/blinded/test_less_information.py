@@ -16,6 +16,7 @@ EXAMPLES = {
     "a guest without a disk, and no multipathd": Plan("all-paths-down", (Step("stop-multipathd"), Step("restart"))),
     "a guest on a dead path device": Plan("direct-path-down", (Step("stop-multipathd"), Step("restart"), Step("stop")), mode="manage"),
     "a dead path device, and no map": Plan("direct-path-down", (Step("restart-multipathd"), Step("stop")), maintenance=False),
+    "a restart while the users are unknown": Plan("one-side-down", (Step("drop-users"), Step("restart")), maintenance=False, mode="manage"),
     "an error beside a warning": Plan("all-paths-down", (Step("stop"),), user="program", maintenance=False, has_warning=True),
     "an error beside a warning of the same LUN": Plan(
         "all-paths-down",

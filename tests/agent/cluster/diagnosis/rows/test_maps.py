@@ -74,7 +74,7 @@ def test_an_unconfigured_map_in_use_has_the_state_of_its_paths(diagnose_row: Any
     assert diagnose_row({"n1": seen("unexpected", "path-failed", health="degraded", **used)}).state is RollUp.DEGRADED
     assert diagnose_row({"n1": seen("unexpected", "all-paths-failed", health="failed", **used)}).state is RollUp.FAILED
     assert diagnose_row({"n1": seen("unexpected", health="healthy", used_by=[])}).state is RollUp.UNUSED
-    assert diagnose_row({"n1": seen("unexpected", "path-failed", health="degraded")}).state is RollUp.UNUSED, "it is not known to be used"
+    assert diagnose_row({"n1": seen("unexpected", "path-failed", health="degraded")}).state is RollUp.DEGRADED, "it may be in use"
     assert diagnose_row({"n1": seen("unexpected", "no-paths", health="failed", used_by=[])}).state is RollUp.UNUSED
     assert diagnose_row({"n1": seen("unexpected", "no-paths", health="failed")}).state is RollUp.FAILED, "it is not known to be unused"
 
