@@ -140,13 +140,15 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
 
 
 def _leftover_controllers(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:
-    """Report the controllers and the boot's entries that remain on hosts although no storage names them any more."""
+    """Report the controllers and the boot's entries that remain on hosts although no storage names or connects them any more."""
     remaining = [target for target in map(nvme_target_of, after.storages.values()) if target is not None]
     for storage in before.storages.values():
         target = nvme_target_of(storage)
         if target is None:
             continue
-        kept = {portal for other in remaining if other.name == target.name for portal in other.portals}
+        # A storage that is only monitored does not maintain the boot's entries.
+        successors = [other for other in remaining if other.connects or not target.connects]
+        kept = {portal for other in successors if other.name == target.name for portal in other.portals}
         removed = [portal for portal in target.portals if portal not in kept]
         if not removed:
             continue

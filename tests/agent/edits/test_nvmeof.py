@@ -119,6 +119,16 @@ async def test_a_removal_prints_the_commands_for_what_remains(cluster):
     assert all(remove_entry_command(NQN, portal) in hint for portal in PORTALS[:2]) and f"`nvme disconnect --nqn {NQN}`" in hint
 
 
+@pytest.mark.anyio
+async def test_the_end_of_connecting_prints_the_commands_of_a_removal(cluster):
+    n1 = cluster["n1"]
+    await write(n1, CONNECTED)
+    assert "sessions-stay" not in await write(n1, CONNECTED | {"fast-io-fail-tmo": "off"})
+    removal = (await write(n1, None, True))["sessions-stay"]
+    assert (await write(n1, SECTION | {"connect": "no"}))["sessions-stay"].hint == removal.hint
+    assert "sessions-stay" not in await write(n1, SECTION | {"fast-io-fail-tmo": "30"})
+
+
 def test_two_storages_of_one_subsystem_get_the_longer_wait():
     sections = {"storage/aa": CONNECTED | {"fast-io-fail-tmo": "off"}, "storage/bb": CONNECTED | {"portals": "10.0.9.9"}}
     [target] = connected_targets(build_model(sections, {}).storages.values())
