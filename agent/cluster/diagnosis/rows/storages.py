@@ -77,7 +77,7 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
         detail = cell.cell.read(SessionsDetail)
         severity = Severity.ERROR if cell.state is CellState.MISSING else None
         if not detail.errors:
-            hint = _controller_advice(name) if detail.is_nvme else advice_for(SESSION_MISSING, ID=name)
+            hint = _controller_advice(name, detail) if detail.is_nvme else advice_for(SESSION_MISSING, ID=name)
             nodes_by_problem.setdefault((SESSION_MISSING, severity, detail.missing_text, hint), []).append(node)
         for error in detail.errors:
             code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
@@ -88,12 +88,12 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
     ]
 
 
-def _controller_advice(name: str) -> Advice:
+def _controller_advice(name: str, detail: SessionsDetail) -> Advice:
+    check = "Check that the node can reach the portal. The kernel runs one connect at a time, so this one may also wait for another portal"
+    if detail.connects:
+        return Advice.of(check)
     command = shell_command("pathmesh", "storage", "set", name, "connect=yes")
-    return Advice.of(
-        "Check that the node can reach the portal. The kernel runs one connect at a time, so this one may also wait for another portal",
-        f"If no software connects the subsystem, run `{command}`",
-    )
+    return Advice.of(check, f"If no software connects the subsystem, run `{command}`")
 
 
 def _note_findings(name: str, cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> Iterator[Finding]:

@@ -40,7 +40,7 @@ async def test_all_portals_are_connected_once_with_their_timeouts_and_boot_entri
     assert rig.poll().state == "pending"
     assert await rig.settle() == await rig.settle(1000) == HEALTHY
     assert rig.connects == [ONE, OTHER] and rig.timeouts(ONE) == rig.timeouts(OTHER) == SET
-    assert rig.boot == {ONE: 120, OTHER: 120} and rig.detail.wait_seconds == 120
+    assert rig.boot == {ONE: 120, OTHER: 120} and rig.detail.wait_seconds == 120 and rig.detail.connects
     rig.configure(portals=f"{ONE},{OTHER}", fast_io_fail_tmo="off")
     assert await rig.settle() == HEALTHY
     assert rig.timeouts(ONE) == ("off", "off") and rig.boot == {ONE: -1, OTHER: -1} and rig.detail.wait_seconds == -1

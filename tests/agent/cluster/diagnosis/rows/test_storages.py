@@ -149,6 +149,13 @@ def test_missing_sessions_are_reported(diagnose_row: Any) -> None:
     )
 
 
+@pytest.mark.parametrize("connects", [False, True])
+def test_connecting_is_suggested_only_if_it_is_off(diagnose_row: Any, connects: bool) -> None:
+    cell = storage_cell("degraded", "session-missing", type="nvmeof", missing=["10.0.0.1:4420"], connects=connects)
+    [found] = diagnose_row({"n1": cell}, expected=("n1",)).findings
+    assert ("connect=yes" in found.hint) is not connects
+
+
 def test_a_rejected_credentials_file_is_reported_with_and_without_sessions(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": storage_cell("healthy", type="iscsi", flags=[CHAP_FILE_REFUSED])}, expected=("n1",))
     assert row.state is RollUp.HEALTHY and [found.code for found in row.findings] == [CHAP_FILE_REFUSED]
