@@ -397,6 +397,13 @@ NVME_UNIT_MISSING = NODE_NOTE_CODES.warning(
     "Run `pathmesh storage install-nvme-unit` as root. Without that unit, mounts can fail at boot, and the shutdown can hang",
     harmless_in_trial=True,
 )
+NVME_UNIT_INACTIVE = NODE_NOTE_CODES.warning(
+    "nvme-unit-inactive",
+    "the unit for NVMe/TCP is enabled but not active, so the shutdown can hang",
+    "die Unit für NVMe/TCP ist aktiviert, läuft aber nicht, daher kann das Herunterfahren hängen",
+    "Run `systemctl start pathmesh-nvme.service` as root",
+    harmless_in_trial=True,
+)
 BOOT_ENTRY_REVOKED = NODE_NOTE_CODES.warning(
     "boot-entry-revoked",
     "the boot still connects an NVMe/TCP portal whose approval is revoked",

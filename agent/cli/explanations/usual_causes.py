@@ -171,6 +171,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "duplicate-multipath-owner": "The host also runs a management tool or storage plugin that maintains its own multipath file.",
     "same-initiator": "The hosts were cloned from one machine or image.",
     "nvme-unit-missing": "A storage has `connect=yes`, but the unit was never installed on this host, or it was disabled.",
+    "nvme-unit-inactive": "The unit was stopped, or it was enabled without `--now`. At shutdown, systemd stops only active units.",
     "boot-entry-revoked": "An admin has revoked the portal, or the admin who allowed it was evicted. The agent never removes an entry.",
     "alert-program-unsafe": "The program, or a directory above it, belongs to another user or is writable for one.",
     "alert-failed": "The receiver is unreachable or rejected the alert, or its entry in the settings is wrong.",

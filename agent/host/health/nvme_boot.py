@@ -1,9 +1,12 @@
-"""The notes about the NVMe/TCP controllers of the next boot: a missing unit, and entries that are no longer allowed."""
+"""The notes about the NVMe/TCP controllers of the next boot: a missing or inactive unit, and entries that are no longer allowed."""
 
+import os
+import time
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.host.health.grace_periods import BOOT_GRACE_SECONDS
 from apply.config.expected_portals import is_enabled_on
 from apply.config.nvme_targets import NvmeTarget, nvme_target_of
 from apply.host.kernel.nvme_connections import fabric_controllers, is_in_boot_table
@@ -12,9 +15,10 @@ from apply.host.path_facts import NvmeAddress
 from apply.options.portals import PAIR_SEPARATOR
 from apply.volumes.boot.nvme_connectors import installed_nvme_cli, read_connectors
 from apply.volumes.boot.nvme_unit import NVME_UNIT, nvme_unit_state
+from apply.volumes.boot.unit_runs import MARKS
 from apply.volumes.boot.units import Units
 from store.codes.finding import encode_note
-from store.codes.host import BOOT_ENTRY_REVOKED, NVME_UNIT_MISSING
+from store.codes.host import BOOT_ENTRY_REVOKED, NVME_UNIT_INACTIVE, NVME_UNIT_MISSING
 from store.errors import abbreviate_list
 from store.shell import in_sentence
 from store.threads import run_in_thread
@@ -25,12 +29,22 @@ _MAX_LISTED = 4
 class NvmeBootCheck:
     """A periodic check (see `PeriodicChecks`). `revoked()` is that of `AllowedPortals`. A node in monitor mode connects nothing."""
 
-    def __init__(self, name: str, view: ClusterView, revoked: Callable[[], Collection[str]], root: Path, *, monitor_only: bool) -> None:
+    def __init__(
+        self,
+        name: str,
+        view: ClusterView,
+        revoked: Callable[[], Collection[str]],
+        root: Path,
+        *,
+        monitor_only: bool,
+        uptime: Callable[[], float] = lambda: time.clock_gettime(time.CLOCK_BOOTTIME),
+    ) -> None:
         self._name = name
         self._view = view
         self._revoked = revoked
         self._root = root
         self._monitor_only = monitor_only
+        self._uptime = uptime
 
     async def notes(self) -> Sequence[str]:
         """Read the host's files, and return the notes."""
@@ -40,6 +54,9 @@ class NvmeBootCheck:
             if target is not None and target.connects and is_enabled_on(storage, self._name) and not self._monitor_only:
                 targets[storage.id] = target
         notes = await run_in_thread(_missing_unit_notes, self._root, targets) if targets else []
+        # The unit is ordered before the agent, so even a longer boot has started it by now.
+        if targets and self._uptime() >= BOOT_GRACE_SECONDS:
+            notes += await run_in_thread(_inactive_unit_notes, self._root)
         if revoked := self._revoked():
             notes += await run_in_thread(_revoked_entry_notes, self._root, revoked)
         return notes
@@ -53,6 +70,15 @@ def _revoked_entry_notes(root: Path, revoked: Collection[str]) -> list[str]:
             message = f"the boot still connects {in_sentence(nqn)} at {portal}, which is revoked"
             notes.append(encode_note(BOOT_ENTRY_REVOKED, f"{message}. `{remove_entry_command(nqn, portal)}` removes the entry"))
     return notes[:_MAX_LISTED]
+
+
+def _inactive_unit_notes(root: Path) -> list[str]:
+    """Return a note if the unit is enabled, but neither active nor starting. This call blocks."""
+    has_systemd = (root / "run/systemd/system").is_dir()
+    is_active = os.path.lexists(root / MARKS / f"invocation:{NVME_UNIT}")
+    if not has_systemd or is_active or nvme_unit_state(Units(root)):
+        return []
+    return [encode_note(NVME_UNIT_INACTIVE, f"the shutdown can hang, because {NVME_UNIT} is not active")]
 
 
 def _missing_unit_notes(root: Path, targets: dict[str, NvmeTarget]) -> list[str]:

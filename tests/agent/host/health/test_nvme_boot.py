@@ -29,12 +29,13 @@ ONE_PORTAL = {
 MISSING = ["nvme-unit-missing"]
 
 
-async def notes(root: Path, files, storage=STORAGE, revoked=(), *, monitor_only=False):
+async def notes(root: Path, files, storage=STORAGE, revoked=(), *, monitor_only=False, uptime=1000):
     for name, text in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
     view = SimpleNamespace(host_config=SimpleNamespace(model=build_model({"storage/san": storage} if storage else {}, {})))
-    return [decode_note(note) for note in await NvmeBootCheck("n1", view, lambda: revoked, root, monitor_only=monitor_only).notes()]
+    check = NvmeBootCheck("n1", view, lambda: revoked, root, monitor_only=monitor_only, uptime=lambda: uptime)
+    return [decode_note(note) for note in await check.notes()]
 
 
 @pytest.mark.parametrize(
@@ -53,6 +54,17 @@ async def notes(root: Path, files, storage=STORAGE, revoked=(), *, monitor_only=
 )
 async def test_a_missing_unit_is_a_warning_unless_something_else_connects(tmp_path, files, options, expected):
     assert [note.code for note in await notes(tmp_path, files, STORAGE | options)] == expected
+
+
+async def test_an_enabled_unit_that_is_not_active_is_a_warning_after_the_boot(tmp_path):
+    (tmp_path / "run/systemd/system").mkdir(parents=True)
+    assert [note.code for note in await notes(tmp_path, LISTED | DISABLED)] == MISSING
+    assert [note.code for note in await notes(tmp_path, ENABLED)] == ["nvme-unit-inactive"]
+    assert await notes(tmp_path, {}, uptime=30) == []
+    assert await notes(tmp_path, {}, STORAGE | {"connect": "no"}) == []
+    (tmp_path / "run/systemd/units").mkdir()
+    (tmp_path / f"run/systemd/units/invocation:{NVME_UNIT}").symlink_to("0" * 32)
+    assert await notes(tmp_path, {}) == []
 
 
 async def test_a_node_in_monitor_mode_needs_no_unit(tmp_path):
