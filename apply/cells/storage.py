@@ -76,7 +76,7 @@ class SessionsDetail(StorageDetail, frozen=True):
     """An `iscsi` or `nvmeof` storage: the number of sessions or live controllers, and the portals without one.
 
     `flags` and `notes` do not affect the state. `wait_seconds` is how long I/O waits without a path to an NVMe subsystem, or `UNLIMITED`.
-    `connects` means that the storage has `connect=yes`.
+    `nqn` is that of the subsystem. `connects` means that the storage has `connect=yes`.
     """
 
     sessions: int = 0
@@ -87,6 +87,7 @@ class SessionsDetail(StorageDetail, frozen=True):
     notes: Sequence[ReportedLoginError] | UnsetType = UNSET
     wait_seconds: int | UnsetType = UNSET
     connects: bool | UnsetType = UNSET
+    nqn: str | UnsetType = UNSET
 
     @property
     def is_nvme(self) -> bool:

@@ -210,7 +210,7 @@ def shut_down_with_both_portals_dead(lab):
     for net in NETS:
         n1.cut(net)
     wait_controllers(n1, {A: "connecting", B: "connecting"})
-    wait_status(n1, "common-cause", "session-missing")
+    wait_status(n1, "common-cause")
     assert shut_down(n1) <= DEFAULT_WAIT_SECONDS + 20
     for net in NETS:
         n1.restore(net)

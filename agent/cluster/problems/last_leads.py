@@ -66,7 +66,7 @@ class LastLeads:
         )
         findings = restricted_to(set(silent), [*host_findings(last), *resource_findings(last)])
         general = [item for item in evidence.last_findings if not item.ids]
-        return [lead for group in attribute(findings, general, last.outages, last.storages_on) for lead in group.leads]
+        return [lead for group in attribute(findings, general, last.outages, last.storages_on, rows=last.rows) for lead in group.leads]
 
     def _troubled_rows(self, node: str) -> Iterator[RowKey]:
         for situation, wwids in self._view.maps(node).groups.items():

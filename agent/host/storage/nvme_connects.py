@@ -91,7 +91,9 @@ class NvmeConnects(Logins):
         if undecided and target.connects and not self._read_only:
             message = f"{', '.join(undecided)} gets no timeouts and no boot entry, because no admin has allowed it"
             notes.append(ReportedLoginError(PORTAL_NOT_ALLOWED, message, allow_portals_hint(undecided)))
-        detail = SessionsDetail(wait_seconds=UNSET if wait is None else wait, notes=notes or UNSET, connects=target.connects)
+        detail = SessionsDetail(
+            wait_seconds=UNSET if wait is None else wait, notes=notes or UNSET, connects=target.connects, nqn=target.name
+        )
         return self._cell(storage, target, missing, detail, at)
 
     async def stop(self) -> None:

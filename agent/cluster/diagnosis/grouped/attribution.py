@@ -9,6 +9,7 @@ The findings about the paths of one LUN on one node stay together. They belong t
 5. the finding among them that names the fault best.
 
 A storage that only repeats the state of its LUNs joins their problem. One that LVM cannot report joins that of the map that hangs.
+An `nvmeof` storage joins the problem of its subsystem, if that has a down path to each of the storage's missing portals.
 A guest that an I/O error has paused joins the problem of its LUN, for as long as that LUN serves no I/O on its node.
 Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
 LUNs or nodes are then merged, as far as `group_findings` does (`merging.py`).
@@ -24,9 +25,10 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order, on_nodes
 from agent.cluster.diagnosis.grouped.merging import Bundle, general_groups, merged_groups, set_ids
+from agent.cluster.diagnosis.grouped.nvme_storages import repeated_subsystem
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.impact.dead_disks import TAKES_DISK
-from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.guests import GUEST_PAUSED
@@ -64,9 +66,10 @@ def attribute(
     storages_on: StoragesOn = no_storages,
     findings_of: FindingsOf = lambda _wwid: (),
     last_leads: Sequence[Finding] = (),
+    rows: Rows | None = None,
 ) -> list[Group]:
     """Return the problems. The `general` findings have a complete message. The `located` ones still need their LUNs and nodes in it."""
-    rules = _Attribution(outages, storages_on, findings_of)
+    rules = _Attribution(outages, storages_on, findings_of, rows or {})
     groups = [*general_groups(general, last_leads), *rules.groups(located, last_leads)]
     set_ids(groups)
     return groups
@@ -94,7 +97,8 @@ class _AlikeNodes(NamedTuple):
 class _Attribution:
     """One run of the rules."""
 
-    def __init__(self, outages: Outages, storages_on: StoragesOn, findings_of: FindingsOf) -> None:
+    def __init__(self, outages: Outages, storages_on: StoragesOn, findings_of: FindingsOf, rows: Rows) -> None:
+        self._rows = rows
         self._findings_of = findings_of
         self._outages = outages
         self._storages_on = storages_on
@@ -264,6 +268,7 @@ class _Attribution:
         for node in item.nodes:
             own_luns = luns.get((item.ids[0], node), ())
             owners = self._parts_beside_dead_namespace(item, own_luns, node) or _owners_of_storage(item, own_luns)
+            owners = owners or self._owners_of_subsystem(item, node)
             if item.code == LVM_BLOCKED or (item.code == IO_HANGS and not owners):
                 # One is enough: equal problems of many LUNs are merged later, and would repeat the finding.
                 owners = list(islice(self._hanging[node], 1))
@@ -275,6 +280,15 @@ class _Attribution:
             owner.symptoms.append(on_nodes(item, nodes))
         if unexplained:
             self._bundles.append(Bundle(on_nodes(item, unexplained)))
+
+    def _owners_of_subsystem(self, item: Finding, node: str) -> list[_Owner]:
+        """Return the problems of the subsystem whose down paths the finding of an `nvmeof` storage repeats."""
+        nqn = repeated_subsystem(self._rows, item.ids[0], node) if item.code in FOLLOWS_PATH_LOSS else ""
+        if not nqn:
+            return []
+        placed = [lun for lun in self._placed_luns if nqn in lun.worst.ids and node in lun.worst.nodes]
+        # A subsystem that still works cannot explain an error.
+        return [lun.owner for lun in placed if item.severity is not Severity.ERROR or lun.worst.code in NO_ACCESS]
 
     def _parts_beside_dead_namespace(self, item: Finding, luns: Sequence[_PlacedLun], node: str) -> list[_Owner]:
         """Return the failed parts behind a degraded storage whose subsystem is in the problem of another, dead namespace."""

@@ -154,7 +154,7 @@ class ProblemList:
         active_codes = {item.code for item in (*general, *located)}
         general += [item for item in evidence.recent if item.code not in active_codes]
         located += list(unknown_reasons(evidence.rows, evidence.reporters, [*general, *located]))
-        return attribute(located, general, evidence.outages, evidence.storages_on, self._findings_of, last_leads=evidence.last_leads)
+        return attribute(located, general, evidence.outages, evidence.storages_on, self._findings_of, evidence.last_leads, evidence.rows)
 
     def _findings_of(self, wwid: str) -> Sequence[Finding]:
         row = self._evidence.luns.by_wwid.get(wwid)
