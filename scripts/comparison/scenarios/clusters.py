@@ -35,7 +35,9 @@ def maintenance(setup: str, recorder: Recorder) -> None:
         serviced = hosts.wiring.controllers[0]
         site.cluster.run("san", "label", *site.ports_of(serviced), "--controller", "serviced")
         site.cluster.wait(SETTLED_SECONDS)
-        site.cluster.run("san", "maintenance", "serviced", "on", "--expires", "2h")
+        start = ("san", "maintenance", "serviced", "on", "--expires", "2h")
+        if site.cluster.run(*start, check=False).returncode:  # the previous release neither refuses nor knows the option
+            site.cluster.run(*start, "--even-if-unsafe")
         hosts.fail(serviced)
         site.step("a controller is down for maintenance", brief=True)
         hosts.fail(hosts.array_ports[-1].name)
