@@ -54,15 +54,34 @@ def subsystem_volumes(cells: ReportedCells, nqn: str, node: str, present: Collec
 
 
 class PeerVolumes:
-    """The exclusive volumes that this node must not activate. `patience` is the time after its start in which it awaits reports."""
+    """The exclusive volumes that this node must not activate. `patience` is the time after its start in which it awaits reports.
+
+    A peer that is booting is about to activate its volumes again, so those of the previous reading still count.
+    """
 
     def __init__(self, view: ClusterView, patience: float = FIRST_REPORTS_SECONDS) -> None:
         self._view = view
         self._deadline = time.monotonic() + patience
+        self._by_lun: ByLun = {}
+        self._by_subsystem: dict[str, set[ExclusiveVolume]] = {}
 
     def read(self) -> ByLun:
         """Return the volumes by WWID."""
-        return elsewhere(exclusive_volumes(self._view), self._view.own_name)
+        volumes = elsewhere(exclusive_volumes(self._view), self._view.own_name)
+        for wwid, earlier in self._by_lun.items():
+            if returning := self._of_booting_peers(earlier).difference(volumes.get(wwid, ())):
+                volumes.setdefault(wwid, []).extend(sorted(returning))
+        self._by_lun = volumes
+        return volumes
+
+    def of_subsystem(self, nqn: str, present: Collection[str]) -> set[ExclusiveVolume]:
+        """Return the `subsystem_volumes` for this node."""
+        returning = self._of_booting_peers(self._by_subsystem.get(nqn, ()))
+        self._by_subsystem[nqn] = subsystem_volumes(self._view, nqn, self._view.own_name, present) | returning
+        return self._by_subsystem[nqn]
+
+    def _of_booting_peers(self, volumes: Collection[ExclusiveVolume]) -> set[ExclusiveVolume]:
+        return {volume for volume in volumes if self._view.node_facts(volume.node).booting}
 
     async def await_reports(self) -> None:
         """Wait until every peer has reported its volumes, or the patience has ended."""

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.exclusive_volumes import PeerVolumes, subsystem_volumes
+from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.storage.logins import Deferred
 from apply.cells.audit.facts import read_facts
 from apply.cells.connections import ConnectionFacts
@@ -91,7 +91,7 @@ class FirstConnectGuard:
     async def _check_activation(self, lvm: Lvm, nqn: str) -> None:
         """Defer the connect while LVM might activate another node's thin pool or snapshot. LVM cannot predict that without the disk."""
         present = await run_in_own_thread(namespace_wwids, self._root, nqn)
-        held = subsystem_volumes(self._view, nqn, self._view.own_name, present)
+        held = self._peers.of_subsystem(nqn, present)
         if not held or not await lvm.is_installed():
             return
         try:

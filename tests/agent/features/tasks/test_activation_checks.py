@@ -17,6 +17,7 @@ from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 from store.replica.feature_level import LEVEL_KEY, NVMEOF_LEVEL, level_value
 from tests.agent.features.tasks.planning import ID, A, B, free, map_of
 from tests.apply.volumes.activation.peers import DANGER, DOUBT, HARMLESS, POOL
+from tests.support.node_facts import node_facts_cell
 
 pytestmark = pytest.mark.anyio
 
@@ -163,6 +164,15 @@ async def test_every_lun_of_the_group_is_guarded_once_the_report_has_arrived(sit
     await site.report("n2", MAP, map_of(B, used_by=["pv:san"]), map_of("3600c", used_by=["ext4"]), mounts(**facts))
     await waiting
     assert peers.read().keys() == {A, B}
+
+
+@pytest.mark.parametrize("booting", [False, True])
+async def test_a_booting_peer_keeps_its_volumes(site, booting):
+    peers = PeerVolumes(site.view)
+    await site.report("n2", MAP, mounts(pools=ACTIVE))
+    assert peers.read().keys() == {A}
+    await site.report("n2", mounts(), node_facts_cell(booting=booting))
+    assert (A in peers.read()) == booting
 
 
 def namespaces(*wwids):

@@ -7,6 +7,7 @@ import pytest
 
 from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.storage.logins import FIRST_LOGIN_SECONDS
+from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts
 from apply.config.login_portals import PortalPolicy
@@ -14,6 +15,7 @@ from apply.volumes import nvme_tcp
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.host.storage.nvme_rig import HOST_ID, HOST_NQN, NQN, ONE, OTHER, TWO, WWID, NvmeRig, peer_reports, thin_pool
 from tests.agent.host.storage.rig import Rig
+from tests.support.node_facts import node_facts_cell
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -250,6 +252,17 @@ async def test_a_first_connect_waits_while_it_might_activate_the_thin_pool_of_an
     rig.volume_list = volume_list
     assert await rig.settle() == (("missing", {"connect-deferred"}) if waits else HEALTHY)
     assert bool(rig.connects) != waits
+
+
+async def test_a_first_connect_goes_on_waiting_while_the_node_of_the_thin_pool_boots(rig, cluster):
+    await peer_reports(cluster, *thin_pool())
+    assert await rig.settle() == ("missing", {"connect-deferred"})
+    no_pool = facts_cell(CurrentMountFacts.SUBJECT, CurrentMountFacts())
+    for booting, expected in ((True, ("missing", {"connect-deferred"})), (False, HEALTHY)):
+        cluster["n2"].runner.observe([no_pool, node_facts_cell(booting=booting)])
+        view = cluster["n1"].view
+        await until("the report", lambda: [node.tick() for node in cluster.nodes.values()] and view.node_facts("n2").booting is booting)  # noqa: B023
+        assert not view.subsystems("n2") and await rig.settle(10) == expected
 
 
 @pytest.mark.parametrize("is_present", [False, True])
