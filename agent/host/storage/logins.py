@@ -127,15 +127,25 @@ class Logins:
         self._done.set()
 
     def _cell(
-        self, storage: Storage, target: IscsiTarget | NvmeTarget, missing: Sequence[SessionKey], detail: SessionsDetail, at: float
+        self,
+        storage: Storage,
+        target: IscsiTarget | NvmeTarget,
+        missing: Sequence[SessionKey],
+        detail: SessionsDetail,
+        at: float,
+        reconnecting: Sequence[SessionKey] = (),
     ) -> Cell:
-        """Return the health cell of a storage on this node. `detail` has the fields that only its protocol knows."""
+        """Return the health cell of a storage on this node. `detail` has the fields that only its protocol knows.
+
+        The kernel restores the sessions that are `reconnecting`, so they await no approval.
+        """
         expected = len(target.portal_interfaces)
         detail = replace(
             detail, type=storage.type, sessions=expected - len(missing), expected=expected, missing=list(map(_describe_session, missing))
         )
         errors = {key: entry.error for key, entry in self._logins.items() if key in missing and entry.error is not None}
-        waiting = [key for key in missing if logs_in_automatically(storage) and target.approval(key[1]) not in self._allowed]
+        needs_login = [key for key in missing if key not in reconnecting]
+        waiting = [key for key in needs_login if logs_in_automatically(storage) and target.approval(key[1]) not in self._allowed]
         if self._read_only and missing:
             errors[missing[0]] = UnavailableError(detail.missing_text, code=SESSION_MISSING, hint=self.MONITOR_HINT)
         elif waiting:

@@ -85,16 +85,18 @@ class NvmeConnects(Logins):
         own = [controller for controller in controllers if controller.nqn == target.name]
         live = {controller.portal for controller in own if controller.works}
         missing = [key for key in session_keys(target) if key[1] not in live]
+        present = {controller.portal for controller in own}.intersection(target.portals)
+        reconnecting = [key for key in missing if key[1] in present]
         wait = subsystem_wait(own)
         notes = list(self._notes.get(target.name, ())) if target.connects else []
-        undecided = [name for name in map(target.approval, sorted(live.intersection(target.portals))) if name not in self._allowed.decided]
+        undecided = [name for name in map(target.approval, sorted(present)) if name not in self._allowed.decided]
         if undecided and target.connects and not self._read_only:
             message = f"{', '.join(undecided)} gets no timeouts and no boot entry, because no admin has allowed it"
             notes.append(ReportedLoginError(PORTAL_NOT_ALLOWED, message, allow_portals_hint(undecided)))
         detail = SessionsDetail(
             wait_seconds=UNSET if wait is None else wait, notes=notes or UNSET, connects=target.connects, nqn=target.name
         )
-        return self._cell(storage, target, missing, detail, at)
+        return self._cell(storage, target, missing, detail, at, reconnecting)
 
     async def stop(self) -> None:
         """Cancel the upkeep and the attempts. A running `nvme connect` continues, and the next agent finds its controller."""

@@ -103,6 +103,27 @@ async def test_a_write_does_not_reach_another_controller_of_the_same_name(rig):
     assert "120" not in rig.timeouts(ONE)
 
 
+async def test_an_outage_of_a_revoked_pair_is_not_blamed_on_the_approval(rig):
+    assert await rig.settle() == HEALTHY
+    rig.allowed = PortalPolicy(decided={f"{NQN}@{ONE}": True, f"{NQN}@{TWO}": False})
+    for portal in (ONE, TWO):
+        rig.controller(portal, state="connecting", ctrl_loss_tmo="off", fast_io_fail_tmo=120)
+    assert await rig.settle(1000) == ("missing", set())
+    assert rig.cell.reasons == ("session-missing",) and rig.detail.missing == [ONE, TWO]
+    rig.remove(TWO)
+    assert await rig.settle() == ("missing", {"portal-not-allowed"})
+
+
+async def test_a_reconnecting_controller_without_a_decision_keeps_its_note(rig):
+    rig.allowed = PortalPolicy()
+    rig.configure(portals=ONE)
+    rig.controller(ONE, state="connecting")
+    rig.controller(OTHER)
+    await rig.settle()
+    [note] = rig.detail.notes
+    assert not rig.detail.errors and note.code == "portal-not-allowed" and OTHER not in note.message
+
+
 async def test_each_pair_needs_its_own_approval(rig):
     rig.allowed = PortalPolicy(["10.0.0.0/8"], {ONE: True, f"nqn.other@{ONE}": True}, {f"{NQN}@{ONE}"})
     rig.controller(TWO)
