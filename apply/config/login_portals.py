@@ -19,7 +19,8 @@ from apply.options.option import Scope
 from apply.options.portals import PAIR_SEPARATOR
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
+from store.codes.finding_json import NoticeJson
+from store.codes.storages import PORTAL_NOT_ALLOWED, REVOCATION_MAY_MISS, SESSIONS_STAY
 from store.document import STORAGE_PREFIX, Changes, Document
 from store.errors import abbreviate_list
 from store.shell import shell_command
@@ -121,6 +122,26 @@ def check_unapproved_portals(
             if storage.type == Scope.ISCSI:
                 message += ", unless the node's own multipath.iscsi_portals setting allows it"
             yield finding_at(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
+
+
+def revocation_warnings(revoked: Collection[str], before: PortalPolicy) -> Iterator[NoticeJson]:
+    """Yield a warning for each revoked portal that is probably not the one that the admin means."""
+    pairs = [name for name in before.decided if PAIR_SEPARATOR in name and name in before and name not in revoked]
+    for portal in sorted(revoked):
+        was_known = portal in before or portal in before.decided
+        if was_known and PAIR_SEPARATOR in portal:
+            continue
+        clauses = [] if was_known else [f"{portal} was not allowed"]
+        hint = "Check the address and the port, and for NVMe/TCP the subsystem"
+        if remaining := sorted(pair for pair in pairs if _address(pair) == _address(portal)):
+            clauses.append(f"NVMe/TCP connects remain allowed for {_listed(remaining)}")
+            hint = f"To revoke them, run `{shell_command('pathmesh', 'storage', 'allow', '--revoke', *remaining)}`"
+        if clauses:
+            yield {"code": REVOCATION_MAY_MISS, "severity": Severity.WARNING, "message": ", and ".join(clauses), "hint": hint}
+
+
+def _address(portal: str) -> str:
+    return portal.rpartition(PAIR_SEPARATOR)[2].rpartition(":")[0]
 
 
 def check_leftover_sessions(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:

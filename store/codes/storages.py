@@ -160,6 +160,12 @@ APPROVAL_NOT_STORED = ISCSI_SESSION_CODES.info(
     "dieser Knoten darf sich an einem Portal anmelden, dessen Freigabe der Cluster nicht gespeichert hat",
     "If the portal belongs to your array, run `pathmesh storage allow PORTAL` on an admin node",
 )
+REVOCATION_MAY_MISS = ISCSI_SESSION_CODES.warning(
+    "revocation-may-miss",
+    "the revoked portal was not allowed, or NVMe pairs at its address remain allowed",
+    "das widerrufene Portal war nicht erlaubt, oder NVMe-Paare bleiben dort erlaubt",
+    "Check the address and the port. For an NVMe subsystem, run `pathmesh storage allow --revoke NQN@PORTAL`",
+)
 SESSIONS_STAY = ISCSI_SESSION_CODES.info(
     "sessions-stay",
     "the hosts keep the sessions and records of a removed target or portal",

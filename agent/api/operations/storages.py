@@ -20,7 +20,7 @@ from agent.responses.storages import (
     StoragesJson,
     VolumesJson,
 )
-from apply.config.login_portals import PORTAL_PREFIX
+from apply.config.login_portals import PORTAL_PREFIX, revocation_warnings
 from apply.options.portals import MAX_PORTALS, canonical_approval
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
@@ -127,8 +127,18 @@ async def post_allow_portals(node: Node, request: Request) -> JsonResponse[Allow
     registers, value = engine.replica.registers, {"login": "no" if body.revoke else "yes"}
     keys = [PORTAL_PREFIX + portal for portal in portals]
     changes = {key: value for key in keys if registers.value(key) != value or registers.in_conflict(key)}
+    policy = node.host.portals.cached()
+    warnings = list(revocation_warnings(portals, policy)) if body.revoke and policy is not None else []
     edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run, over_conflict=True) if changes else None
-    return json_response({"portals": sorted(portals), "allowed": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
+    return json_response(
+        {
+            "portals": sorted(portals),
+            "allowed": not body.revoke,
+            "edit": str(edit) if edit else None,
+            "dry_run": dry_run,
+            "warnings": warnings,
+        }
+    )
 
 
 OPERATIONS = (

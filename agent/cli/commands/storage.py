@@ -185,11 +185,14 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
     )
     if console.output == "json":
         console.json(answer)
-    elif not dry_run and answer["edit"] is None:
+        return
+    if not dry_run and answer["edit"] is None:
         console.info("nothing to change")
     else:
         outcome = f"{'revoked' if revoke else 'allowed'}: {format_value(answer['portals'])}"
         console.info(f"dry run: would be {outcome}" if dry_run else outcome)
+    for warning in answer.get("warnings", ()):
+        console.problem(warning)
 
 
 @storage.command("status")

@@ -207,6 +207,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "nvme-timeouts-differ": "The controller leads to a portal that the storage lacks, or has not been live since the storage was changed.",
     "wait-gets-shorter": "The controllers were connected manually, and the kernel's default of 600 seconds exceeds the storage's.",
     "boot-entry-not-saved": "The root file system is full or read-only.",
+    "revocation-may-miss": "The command named an NVMe/TCP portal without its subsystem, or had a typing error.",
     "portal-not-allowed": "The portal was added on an editor node, or an admin revoked its approval.",
     "portal-unreachable": "The portal address is wrong, the storage network is down, or the target is not listening.",
     "login-refused": (

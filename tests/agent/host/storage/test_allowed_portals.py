@@ -20,7 +20,7 @@ from agent.host.storage import allowed_portals
 from agent.host.storage.allowed_portals import AllowedPortals
 from agent.host.storage.iscsi_logins import IscsiLogins
 from apply.config.expected_portals import target_of
-from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_PREFIX, PORTAL_RECORD_KIND, PortalPolicy
+from apply.config.login_portals import IMPORT_COMPLETE, IMPORT_STARTED, PORTAL_PREFIX, PORTAL_RECORD_KIND, PortalPolicy, revocation_warnings
 from scripts.cluster.seed_database import seed_database
 from scripts.memory_records import MemoryRecords
 from store.database.sqlite import DATABASE_FILE_NAME
@@ -274,6 +274,43 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path) -> None:
         assert not allowed_after("allow", "--revoke", ONE)
         assert not allowed_after("set", "tgt", "nodes=n1,n2")
         assert PORTAL_PREFIX + ONE in str(node.get("/v1/history"))
+
+
+PAIR = "nqn.a@127.0.0.1:4420"
+
+
+@pytest.mark.parametrize(
+    ("revoked", "decided", "message"),
+    [
+        ([ONE], {}, f"{ONE} was not allowed, and NVMe/TCP connects remain allowed for {PAIR}"),
+        (["nqn.typo@127.0.0.1:4420"], {}, f"nqn.typo@127.0.0.1:4420 was not allowed, and NVMe/TCP connects remain allowed for {PAIR}"),
+        ([ONE], {ONE: False, "127.0.0.1:3261": True}, f"NVMe/TCP connects remain allowed for {PAIR}"),
+        ([TWO], {}, f"{TWO} was not allowed"),
+        ([THREE], {}, None),
+        ([ONE, PAIR], {ONE: True}, None),
+        ([ONE], {ONE: True, PAIR: False}, None),
+        ([PAIR], {"nqn.b@127.0.0.1:4420": True}, None),
+    ],
+)
+def test_a_revocation_that_may_miss_its_aim_is_a_warning(revoked: list[str], decided: dict[str, bool], message: str | None) -> None:
+    warnings = revocation_warnings(revoked, PortalPolicy(decided={PAIR: True} | decided, noted={THREE}))
+    assert [warning["message"] for warning in warnings] == ([message] if message else [])
+
+
+def test_revoking_an_address_prints_the_command_for_its_subsystems(tmp_path: Path) -> None:
+    settings = make_settings(tmp_path)
+    init_cluster(settings, "n1", "san")
+
+    def allow(*words: str) -> str:
+        result = CliRunner().invoke(root, ["--socket", str(settings.api.socket), "storage", "allow", *words])
+        assert result.exit_code == 0, result.output
+        return result.output
+
+    with LiveNode(settings) as node:
+        node.run(node.node.host.portals.current())
+        assert "warning" not in allow(PAIR)
+        assert f"`pathmesh storage allow --revoke {PAIR}`" in allow("--revoke", "127.0.0.1")
+        assert node.run(node.node.host.portals.current()).decided == {ONE: False, PAIR: True}
 
 
 def test_the_networks_in_the_settings_take_precedence(tmp_path: Path) -> None:
