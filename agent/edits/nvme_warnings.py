@@ -1,6 +1,7 @@
 """The warnings for a write that makes nodes connect an NVMe subsystem, or changes how long its I/O waits. This module does no I/O."""
 
 from collections.abc import Iterator
+from itertools import permutations
 
 from agent.cluster.view.exclusive_volumes import subsystem_volumes
 from agent.cluster.view.reported_cells import ReportedCells
@@ -16,7 +17,7 @@ from apply.options.option import Scope
 from apply.volumes.activation.exclusive import describe, prevention
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.storages import WAIT_GETS_SHORTER
+from store.codes.storages import WAIT_GETS_SHORTER, WAIT_HAS_NO_EFFECT
 from store.document import STORAGE_PREFIX, Changes, Document
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, STORAGE
@@ -25,7 +26,7 @@ _MAX_LISTED = 8
 
 
 def nvme_warnings(before: Document, after: Document, changes: Changes, cells: ReportedCells) -> Iterator[Finding]:
-    """Yield each wait that gets shorter, and each node that will defer its first connect. Neither is a reason to refuse."""
+    """Yield each wait that gets shorter or has no effect, and each node that will defer its first connect. None is a refusal."""
     written = {key: document[key] for document in (before, after) for key in changes if document.get(key, {}).get("type") == Scope.NVMEOF}
     if not written:
         return
@@ -33,9 +34,9 @@ def nvme_warnings(before: Document, after: Document, changes: Changes, cells: Re
     new = _storages(after)
     names = {options.get("subsysnqn") for options in written.values()}
     nodes_by_change: dict[tuple[str, int, int], list[str]] = {}
-    for node in cells.node_names():
-        if cells.node_facts(node).monitor_only:
-            continue
+    managing = [node for node in cells.node_names() if not cells.node_facts(node).monitor_only]
+    yield from _overridden_waits([storage for storage in new if storage.options.get("subsysnqn") in names], managing)
+    for node in managing:
         previous = _connected_on(node, old)
         for name, (storage, target) in _connected_on(node, new).items():
             if name not in names or previous.get(name) == (storage, target):
@@ -49,6 +50,24 @@ def nvme_warnings(before: Document, after: Document, changes: Changes, cells: Re
                 yield from _deferral(cells, node, storage, name)
     for (storage, wait, seconds), nodes in nodes_by_change.items():
         yield _shorter_wait(storage, nodes, wait, seconds)
+
+
+def _overridden_waits(storages: list[Storage], nodes: list[str]) -> Iterator[Finding]:
+    """Yield a warning for each storage whose controllers get the longer waiting time of another storage."""
+    nodes_by_override: dict[tuple[str, str], list[str]] = {}
+    for node in nodes:
+        targets = {storage.id: nvme_target_of(storage) for storage in storages if is_enabled_on(storage, node)}
+        connected = {name: target for name, target in targets.items() if target is not None and target.connects}
+        for (name, target), (other_name, other) in permutations(connected.items(), 2):
+            if target.name == other.name and is_shorter(target.fail_seconds, other.fail_seconds):
+                nodes_by_override.setdefault((name, other_name), []).append(node)
+    for (name, other_name), affected in nodes_by_override.items():
+        message = (
+            f"storage {name}: fast-io-fail-tmo has no effect on {abbreviate_list(affected, _MAX_LISTED)}, "
+            f"because storage {other_name} has the same subsystem and a longer time"
+        )
+        hint = f"Set the same fast-io-fail-tmo in {name} and {other_name}"
+        yield finding_at(WAIT_HAS_NO_EFFECT, STORAGE_PREFIX + name, message, "fast-io-fail-tmo", hint, Severity.WARNING)
 
 
 def _storages(document: Document) -> list[Storage]:

@@ -250,6 +250,12 @@ WAIT_GETS_SHORTER = ISCSI_SESSION_CODES.warning(
     "die Änderung lässt I/O ohne Pfad zum Subsystem früher fehlschlagen",
     "If the array needs longer for a failover, raise `fast-io-fail-tmo` in the storage",
 )
+WAIT_HAS_NO_EFFECT = ISCSI_SESSION_CODES.warning(
+    "wait-has-no-effect",
+    "another storage of the same subsystem has a longer waiting time",
+    "ein anderes Storage desselben Subsystems hat eine längere Wartezeit",
+    "Set the same `fast-io-fail-tmo` in all storages of the subsystem",
+)
 BOOT_ENTRY_NOT_SAVED = ISCSI_SESSION_CODES.warning(
     "boot-entry-not-saved",
     "the list of the NVMe controllers that the boot connects cannot be updated",

@@ -206,6 +206,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "connect-deferred": "Another node has a thin pool or a snapshot active on the subsystem, or the module nvme-tcp is not loaded.",
     "nvme-timeouts-differ": "The controller leads to a portal that the storage lacks, or has not been live since the storage was changed.",
     "wait-gets-shorter": "The controllers were connected manually, and the kernel's default of 600 seconds exceeds the storage's.",
+    "wait-has-no-effect": "Two storages with connect=yes name one subsystem, and therefore share its controllers.",
     "boot-entry-not-saved": "The root file system is full or read-only.",
     "revocation-may-miss": "The command named an NVMe/TCP portal without its subsystem, or had a typing error.",
     "portal-not-allowed": "The portal was added on an editor node, or an admin revoked its approval.",

@@ -129,6 +129,26 @@ async def test_the_end_of_connecting_prints_the_commands_of_a_removal(cluster):
     assert "sessions-stay" not in await write(n1, SECTION | {"fast-io-fail-tmo": "30"})
 
 
+@pytest.mark.anyio
+async def test_a_wait_that_another_storage_overrides_is_a_warning(cluster):
+    async def overridden(changes, dry_run=True):
+        result = await cluster["n1"].writer.change(changes, ExpectedDigests(), dry_run=dry_run)
+        return [warning.message for warning in result.warnings if warning.code == "wait-has-no-effect"]
+
+    await write(cluster["n1"], CONNECTED | {"nodes": "n1"})
+    shorter = CONNECTED | {"fast-io-fail-tmo": "30"}
+    [message] = await overridden({"storage/db": shorter})
+    assert "storage db: fast-io-fail-tmo has no effect on n1, because storage fabric" in message
+    [message] = await overridden({"storage/db": CONNECTED | {"fast-io-fail-tmo": "off"}})
+    assert message.startswith("storage fabric:")
+    for harmless in (CONNECTED, shorter | {"nodes": "n2"}, shorter | {"connect": "no"}):
+        assert not await overridden({"storage/db": harmless})
+    unrelated = {"storage/other": shorter | {"subsysnqn": "nqn.other"}}
+    assert not await overridden(unrelated | {"storage/db": CONNECTED})
+    assert await overridden({"storage/db": shorter}, dry_run=False)
+    assert not await overridden(unrelated)
+
+
 def test_two_storages_of_one_subsystem_get_the_longer_wait():
     sections = {"storage/aa": CONNECTED | {"fast-io-fail-tmo": "off"}, "storage/bb": CONNECTED | {"portals": "10.0.9.9"}}
     [target] = connected_targets(build_model(sections, {}).storages.values())
