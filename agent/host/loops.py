@@ -436,6 +436,8 @@ class Host:
         read_by_storages = ("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)
         if any(key.startswith(read_by_poll) for key in change.keys):
             self._poll_soon.trigger()
+        if any(key.startswith("storage/") for key in change.keys):
+            self._storage_loop.on_storage_edit()
         if change.settled or any(key.startswith(read_by_storages) for key in change.keys):
             self._storages_soon.trigger()
 

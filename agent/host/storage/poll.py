@@ -150,6 +150,14 @@ class StorageLoop:
         if self.usage.namespaces:
             self._changes.trigger()
 
+    def on_storage_edit(self) -> None:
+        """Make the next poll scan the processes, because a disconnect may follow a storage's removal within seconds.
+
+        The cached scan may still list a process that has ended since, such as the `vgchange` that released a namespace.
+        """
+        if self.usage.namespaces:
+            self.users.open_files.expire()
+
     async def refresh_users(self) -> None:
         """Scan and publish the users of all maps and the active volumes now, even if a poll is waiting for LVM. A failure is raised."""
         if not self._can_scan:

@@ -3,11 +3,15 @@
 import shutil
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
+from agent.base.settings.schema import MultipathSettings
 from agent.cluster.san.patterns import subsystem_patterns
+from agent.host import loops
+from agent.host.shared_state import HostState
 from agent.host.storage.users import UserScanner
 from apply.config.model import Lun
 from apply.health.baseline import Acceptance, decode_baseline, encode_baseline
@@ -25,7 +29,7 @@ from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
 from tests.agent.host.storage.namespace_host import WWID, NamespaceHost, guest
 from tests.apply.health.nvme.collector_host import NQN, ONE, TWO, CollectorHost, NoDaemon
-from tests.support.stand_ins import make_collector
+from tests.support.stand_ins import make_collector, make_storage_loop
 
 pytestmark = pytest.mark.anyio
 
@@ -374,3 +378,30 @@ async def test_an_old_acceptance_does_not_bring_a_detached_subsystem_back(host):
 def test_the_golden_record_is_read(name, record):
     file = Path(__file__).parents[3] / "data/golden" / name / "baseline.record"
     assert decode_baseline(file.read_bytes()) == record
+
+
+def publish_edit(host, key):
+    """Pass a changed key to a storage loop that has the host's scanner."""
+    state = HostState("n1", MultipathSettings())
+    loop = make_storage_loop(state, None, None, root=host.files.root)
+    loop.users = host.scanner
+    debouncer = SimpleNamespace(trigger=lambda: None)
+    agent = SimpleNamespace(_state=state, _storage_loop=loop, _poll_soon=debouncer, _storages_soon=debouncer)
+    loops.Host._wake_for_edit(agent, SimpleNamespace(keys=(key,), settled=False))
+
+
+@pytest.mark.parametrize(("key", "user", "is_lost"), [("storage/db", UNUSED, False), ("storage/db", OPEN, True), ("wwid/a", UNUSED, True)])
+async def test_the_removal_of_a_storage_reveals_a_release_without_an_event(host, key, user, is_lost):
+    await host.attach(OPEN)
+    host.show(user)
+    publish_edit(host, key)
+    await host.scanner.poll()
+    await host.poll()
+    host.show(UNUSED, exists=False, controllers=())
+    assert bool(await host.settle()) == is_lost
+
+
+async def test_an_edit_of_a_storage_costs_no_scan_of_the_processes_without_namespaces(host):
+    cached = host.scanner.open_files.read(fresh=True)
+    publish_edit(host, "storage/db")
+    assert host.scanner.open_files.read(fresh=False) is cached
