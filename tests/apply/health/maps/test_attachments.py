@@ -46,7 +46,8 @@ class Host:
         inputs = view([] if paths is None else [a_map(*paths, name="mpatha")], self.now, **self.context)
         derived = derive_map_cells(inputs, self.memory, _prepare_baselines(self.baselines, inputs))
         self.memory, self.baselines, self.awaits_usage = derived.memory, derived.baselines, derived.awaits_usage
-        self.cells = [with_uses(cell, ["mount:/srv"]) if inputs.usage.in_use.get(W) else cell for cell in derived.cells]
+        in_use = inputs.usage.in_use.get(W)
+        self.cells = [cell if in_use is None else with_uses(cell, ["mount:/srv"] if in_use else []) for cell in derived.cells]
         reports = RowInputs({"n1": {cell.id: cell for cell in self.cells}}, {"n1": Freshness.FRESH, "n2": Freshness.FRESH})
         self.rows = diagnosed_rows(MULTIPATH_MAP, reports, {})
         return {finding.code for row in self.rows for finding in row.findings}
