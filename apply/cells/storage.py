@@ -94,11 +94,6 @@ class SessionsDetail(StorageDetail, frozen=True):
         return self.type == "nvmeof"
 
     @property
-    def missing_ports(self) -> tuple[str, ...]:
-        """The `missing` portals, each with its transport as in the ID of an array port."""
-        return tuple(f"nvme:{portal}" if self.is_nvme else portal for portal in self.missing)
-
-    @property
     def missing_text(self) -> str:
         """A message about the `missing` portals."""
         what = "live NVMe controller at" if self.is_nvme else "iSCSI session with"

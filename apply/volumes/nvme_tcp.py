@@ -6,12 +6,17 @@ that lock is lost, and one that holds the lock cannot be killed. So none is ever
 
 import errno
 import os
-import re
 from pathlib import Path
 
-from apply.host.kernel.files import list_names, read_attribute
 from apply.host.kernel.nvme import controller_state
-from apply.host.kernel.nvme_connections import FabricController, fabric_controllers, is_in_boot_table, namespace_devices
+from apply.host.kernel.nvme_connections import (
+    FabricController,
+    fabric_controllers,
+    is_in_boot_table,
+    namespace_devices,
+    open_attribute,
+    private_devices,
+)
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.reader import Inventory
 from store.codes.storages import LOGIN_FAILED, LOGIN_REFUSED, NVME_KEY_REQUIRED, PORTAL_UNREACHABLE
@@ -21,8 +26,6 @@ from store.threads import run_in_own_thread
 CONNECT_SECONDS = 600.0
 """A target that hangs holds the kernel's lock for about a minute, and other software may have queued several such connects."""
 _ROOT_MOUNTS = frozenset({"/", "/usr"})
-_DISK_NAME = re.compile(r"nvme[0-9]+n[0-9]+")
-"""A namespace's own device. The hidden device of a path, such as nvme0c1n1, has no number and no users."""
 _UNREACHABLE = (errno.ECONNREFUSED, errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH)
 _NEEDS_KEY = (os.strerror(errno.ENOKEY), os.strerror(errno.EKEYREJECTED), "pre-shared TLS key is missing")
 """The last one is the name of ENOKEY in libnvme."""
@@ -72,8 +75,7 @@ def set_timeouts(root: Path, controller: FabricController, fail_seconds: int) ->
 
 
 def _write(root: Path, controller: FabricController, attribute: str, seconds: int) -> None:
-    directory = f"{root}/sys/class/nvme/{controller.name}"
-    file = os.open(f"{directory}/{attribute}", os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
+    file = open_attribute(root / "sys", controller.name, attribute)
     try:
         # The name may have passed to another controller since it was read. An open attribute stays bound to its device.
         if any(now.name == controller.name and now.portal == controller.portal for now in controllers_of(root, controller.nqn)):
@@ -88,8 +90,7 @@ def holds_root(root: Path, nqn: str) -> bool | None:
     if any(is_in_boot_table(root / "sys", controller) for controller in controllers):
         return True
     inventory = Inventory(root)
-    names = (name for controller in controllers for name in list_names(f"{root}/sys/class/nvme/{controller.name}", "nvme"))
-    private = filter(_DISK_NAME.fullmatch, names)
+    private = [name for controller in controllers for name in private_devices(root / "sys", controller.name)]
     if not _ROOT_MOUNTS.isdisjoint(mount_points(inventory, [*namespace_devices(root / "sys", nqn), *private])):
         return True
     return None if inventory.unread else False
@@ -99,8 +100,3 @@ def mount_points(inventory: Inventory, disks: list[str]) -> list[str]:
     """Return where the disks, their partitions and the devices that are stacked on them are mounted. This call blocks."""
     devices = [device for name in disks if name for device in inventory.with_partitions(name)]
     return [place for device in (*devices, *inventory.above(devices)) for place in inventory.mount_points(device)]
-
-
-def namespace_wwids(root: Path, nqn: str) -> set[str]:
-    """Return the WWIDs of the namespaces of a subsystem that have a device on this host. This call blocks."""
-    return {read_attribute(f"{root}/sys/block/{name}/wwid") for name in namespace_devices(root / "sys", nqn)}

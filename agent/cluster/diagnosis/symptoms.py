@@ -17,6 +17,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.outages import EXPLAINABLE_CODES, Explanation, Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
+from agent.cluster.san.storage_ports import missing_ports
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import MapCell, Situation, split_cell
 from apply.cells.storage import SessionsDetail, VolumeGroupDetail
@@ -145,7 +146,7 @@ def _explain_on_node(node: str, groups: Iterable[Mapping[str, Row]], blame: Call
         if effective is None or effective.state is not CellState.DEGRADED or (cell := effective.cell) is None:
             continue
         if sample.kind == STORAGE:
-            explanation = _explain(node, _Paths((), cell.read(SessionsDetail).missing_ports), RECOVERING in cell.reasons, blame)
+            explanation = _explain(node, _Paths((), missing_ports(cell.read(SessionsDetail))), RECOVERING in cell.reasons, blame)
             has_target = False
         else:
             lun = split_cell(cell)

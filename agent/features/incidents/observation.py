@@ -22,6 +22,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind
 from agent.cluster.san.paths import PathState
 from agent.cluster.san.ports import normalize_port, port_name
+from agent.cluster.san.storage_ports import missing_ports
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.guests import mounts_by_lun
 from agent.cluster.view.san.reasons import current_reasons
@@ -373,6 +374,6 @@ class Observation:
         """Yield the same for iSCSI storages. A session can fail before its paths, and return after them."""
         for storage in ids:
             if (cell := self._view.cell(node, STORAGE, storage)) is not None:
-                portals = set(map(normalize_port, cell.read(SessionsDetail).missing_ports))
+                portals = set(map(normalize_port, missing_ports(cell.read(SessionsDetail))))
                 if links := frozenset(link for link in self._san.links if link.node == node and link.array_port in portals):
                     yield frozenset({storage}), links, None

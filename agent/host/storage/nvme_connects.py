@@ -20,7 +20,7 @@ from apply.cells.storage import ReportedLoginError, SessionsDetail
 from apply.config.login_portals import PortalPolicy, allow_portals_hint
 from apply.config.model import Storage
 from apply.config.nvme_targets import NvmeTarget, connected_targets, describe_wait
-from apply.host.kernel.nvme_connections import FabricController, subsystem_wait
+from apply.host.kernel.nvme_connections import FabricController, can_connect, subsystem_wait
 from apply.host.nvme_boot_file import NVME_BOOT_FILE, BootEntry, add_boot_entry, read_boot_entries
 from apply.host.nvme_config import default_host
 from apply.host.run_command import ProgramRunner
@@ -33,7 +33,6 @@ from store.threads import run_in_own_thread
 
 HUNG_SECONDS = 30.0
 """A connect to a silent portal fails after 3 seconds, and one to a target that hangs after 60."""
-_FABRICS_DEVICE = "sys/class/misc/nvme-fabrics"
 _MAX_LISTED = 4
 
 
@@ -112,7 +111,7 @@ class NvmeConnects(Logins):
 
     async def _connect(self, programs: ProgramRunner, key: SessionKey) -> None:
         nqn, portal, _ = key
-        if not await run_in_own_thread((self._root / _FABRICS_DEVICE).exists):
+        if not await run_in_own_thread(can_connect, self._root / "sys"):
             message = "the kernel module nvme-tcp is not loaded, and the agent may not load modules"
             raise Deferred(message, code=CONNECT_DEFERRED, hint="Run `modprobe nvme-tcp`")
         if portal not in await self._known_portals(nqn):

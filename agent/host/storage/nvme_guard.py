@@ -15,7 +15,7 @@ from apply.cells.audit.facts import read_facts
 from apply.cells.connections import ConnectionFacts
 from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.nvme import is_multipath_off
-from apply.host.kernel.nvme_connections import namespace_devices
+from apply.host.kernel.nvme_connections import namespace_devices, namespace_wwids
 from apply.host.nvme_config import HOST_ID_FILE, HOST_NQN_FILE, StoredHost, default_host, stored_controllers, stored_hosts
 from apply.host.run_command import LOOKUP_SECONDS, ProgramRunner
 from apply.multipathd.topology import sanitize
@@ -25,7 +25,7 @@ from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.connection_owners import ConfiguredOwners
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.lvm import Lvm
-from apply.volumes.nvme_tcp import controllers_of, mount_points, namespace_wwids
+from apply.volumes.nvme_tcp import controllers_of, mount_points
 from store.codes.initiators import HOST_ID, HOST_NQN
 from store.codes.storages import CONNECT_DEFERRED, CONNECTED_BY_OTHERS, HOST_NAME_UNUSABLE, NATIVE_MULTIPATH_OFF
 from store.errors import UnavailableError
@@ -90,7 +90,7 @@ class FirstConnectGuard:
 
     async def _check_activation(self, lvm: Lvm, nqn: str) -> None:
         """Defer the connect while LVM might activate another node's thin pool or snapshot. LVM cannot predict that without the disk."""
-        present = await run_in_own_thread(namespace_wwids, self._root, nqn)
+        present = await run_in_own_thread(namespace_wwids, self._root / "sys", nqn)
         held = self._peers.of_subsystem(nqn, present)
         if not held or not await lvm.is_installed():
             return

@@ -55,6 +55,11 @@ PREFIX_PATTERN = f"(?:{'|'.join(_BY_PREFIX)}):"
 """A regular expression for the beginning of a path identity or a port ID."""
 
 
+def nvme_port(portal: str) -> str:
+    """Return the ID of the array port of NVMe/TCP at a portal."""
+    return f"{_NVME.prefix}:{portal}"
+
+
 def transport_of(path_or_port: str) -> Transport | None:
     """Return the transport of a path identity or a port ID.
 

@@ -1,6 +1,7 @@
 """The settings with which the NVMe controllers of a fabric were connected (drivers/nvme/host/{sysfs,fabrics}.c)."""
 
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
@@ -20,6 +21,8 @@ FABRIC_TRANSPORTS = frozenset({"tcp", "rdma", "fc"})
 TIMEOUT_OPTIONS = {"ctrl-loss-tmo": ("ctrl_loss_tmo", 600), "reconnect-delay": ("reconnect_delay", 10), "keep-alive-tmo": ("kato", 5)}
 """The options of `nvme connect`, each with its attribute and its default. nvme-cli 2.8 has none for `fast_io_fail_tmo`."""
 DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"
+_DISK_NAME = re.compile(r"nvme[0-9]+n[0-9]+")
+"""A namespace's own device. The hidden device of a path, such as nvme0c1n1, has no number and no users."""
 _KEY_PREFIX = b"DHHC"
 """The beginning of every key in the notation of the NVMe specification. Without a key, the attribute reads `none`."""
 
@@ -122,6 +125,26 @@ def namespace_devices(sysfs: Path, nqn: str) -> list[str]:
     """Return the block devices of a subsystem with native multipath."""
     names = (name for subsystem, own in _subsystems(sysfs) if own == nqn for name in list_names(subsystem, "nvme"))
     return [name for name in names if not CONTROLLER_NAME.fullmatch(name)]
+
+
+def namespace_wwids(sysfs: Path, nqn: str) -> set[str]:
+    """Return the WWIDs of the `namespace_devices`."""
+    return {read_attribute(f"{sysfs}/block/{name}/wwid") for name in namespace_devices(sysfs, nqn)}
+
+
+def private_devices(sysfs: Path, controller: str) -> list[str]:
+    """Return the block devices that belong to one controller alone."""
+    return list(filter(_DISK_NAME.fullmatch, list_names(f"{sysfs}/class/nvme/{controller}", "nvme")))
+
+
+def open_attribute(sysfs: Path, controller: str, attribute: str) -> int:
+    """Open a controller's attribute for writing, and return the file descriptor. Raises OSError."""
+    return os.open(f"{sysfs}/class/nvme/{controller}/{attribute}", os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
+
+
+def can_connect(sysfs: Path) -> bool:
+    """Return whether the module for fabrics is loaded."""
+    return (sysfs / "class/misc/nvme-fabrics").exists()
 
 
 def subsystem_of_map(sysfs: Path, dev: str) -> str:

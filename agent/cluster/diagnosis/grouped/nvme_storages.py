@@ -2,6 +2,7 @@
 
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.san.ports import normalize_port, path_ends
+from agent.cluster.san.storage_ports import missing_ports
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import SessionsDetail
 from apply.health.classify import USABLE
@@ -22,7 +23,7 @@ def repeated_subsystem(rows: Rows, storage: str, node: str) -> str:
     detail = subsystem_cell.read(MapDetail)
     failed = [path.id for path in detail.path_list if path.cls not in USABLE]
     down_ports = {path_ends(path)[1] for path in (*failed, *detail.missing_paths)}
-    return nqn if down_ports.issuperset(map(normalize_port, sessions.missing_ports)) else ""
+    return nqn if down_ports.issuperset(map(normalize_port, missing_ports(sessions))) else ""
 
 
 def _cell(rows: Rows, kind: str, name: str, node: str) -> CellView | None:
