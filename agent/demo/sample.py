@@ -21,7 +21,8 @@ def add_nvme_storages(run: Callable[..., object], san: SimulatedSan) -> None:
     """Add the subsystem of an NVMe SAN as a storage, and the volume group on its first namespace. A simulated host connects itself."""
     if san.wiring.transport != "nvme":
         return
-    nqn, portals = san.array_ports[0].node_name, ",".join(port.address for port in san.array_ports)
+    nqn = san.array_ports[0].node_name
+    portals = ",".join(port.address for port in san.array_ports)
     run("storage", "add", "nvmeof", "san", f"subsysnqn={nqn}", f"portals={portals}", "--reason", "sample")
     run("storage", "add", "lvm", "vg01", "vgname=vg01", f"base=san:{san.wwids['vm-01']}", "--reason", "sample")
 

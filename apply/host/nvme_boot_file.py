@@ -38,7 +38,8 @@ def add_boot_entry(root: Path, entry: BootEntry) -> bool:
     if _parse(new) != entry:
         raise ValueError(f"not a valid entry: {entry}")
     old_lines = _lines(root)
-    lines, is_listed = [], False
+    lines = []
+    is_listed = False
     for line in old_lines:
         old = _parse(line)
         is_same_pair = old is not None and (old.nqn, old.portal) == (entry.nqn, entry.portal)

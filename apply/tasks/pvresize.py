@@ -203,7 +203,8 @@ async def _grow(lvm: Lvm, volume: PhysicalVolume, write: CheckedWrite) -> Physic
 
 def _only_volume(report: LvmReport, context: TaskContext) -> LvmDevice:
     """Return the physical volume on the LUN's map, or on its last partition that has one."""
-    wwid, noun = context.task.wwid, _noun(context)
+    wwid = context.task.wwid
+    noun = _noun(context)
     volumes = [device for device in report.devices if device.wwid == wwid and device.is_pv]
     if partitions := [device for device in volumes if device.kind == "partition"]:
         return max(partitions, key=lambda device: (len(device.name), device.name))

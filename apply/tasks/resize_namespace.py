@@ -48,15 +48,18 @@ async def resize_namespace(context: TaskContext) -> Outcome:
         await update_record(context.journal, map_bytes=sizes.array_bytes)
         return await pvresize(context, sizes.namespace.dev, sizes.array_bytes, progress)
     except CannotContinue as stop:
-        state, cause = stop.state, stop.progress
+        state = stop.state
+        cause = stop.progress
     except UnavailableError as error:
-        state, cause = StepState.WAITING, TaskProgress(code=error.code, message=error.message, hint=error.hint)
+        state = StepState.WAITING
+        cause = TaskProgress(code=error.code, message=error.message, hint=error.hint)
     return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, grown=progress.grown, notes=progress.notes))
 
 
 async def _rescan(context: TaskContext) -> NamespaceSizes | None:
     """Rescan the lagging controllers, and return the sizes that are read back."""
-    host, wwid = context.host, context.task.wwid
+    host = context.host
+    wwid = context.task.wwid
     async with context.exclusive():
         sizes = await read_namespace_sizes(host, wwid)  # an apply may have held the lock for a long time
         if sizes is not None and sizes.lagging:

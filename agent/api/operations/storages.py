@@ -118,7 +118,8 @@ async def post_create_vg(node: Node, request: Request) -> JsonResponse[CreatedGr
 
 async def post_allow_portals(node: Node, request: Request) -> JsonResponse[AllowedPortalsJson]:
     body, dry_run = await body_as(request, AllowBody), query_flag(request, "dry_run")
-    engine, portals = node.runner.engine, {canonical_approval(word): word for word in body.portals}
+    engine = node.runner.engine
+    portals = {canonical_approval(word): word for word in body.portals}
     if "" in portals:
         message = f"{portals['']!r} is not a valid portal: expected an IP address with an optional port, for NVMe after `NQN@`"
         raise UsageError(message, code="malformed")

@@ -94,7 +94,8 @@ class AllowedPortals:
 
     def revoked(self) -> set[str]:
         """Return the portals that an admin has revoked, and those whose only approval was revoked by its author's eviction."""
-        replica, decided = self._engine.replica, self._allowed().decided
+        replica = self._engine.replica
+        decided = self._allowed().decided
         raws = (replica.raw(dot) or b"" for dot in replica.revoked)
         keys = {key for raw in raws if PORTAL_PREFIX.encode() in raw for key in decode_edit(raw).edit.changes}
         named = {key.removeprefix(PORTAL_PREFIX) for key in keys if key.startswith(PORTAL_PREFIX)}
