@@ -20,6 +20,10 @@ _MAX_NAMED_HOSTS = 3
 _MAX_COMMAND_VARIANTS = 8
 """For how many further groups of nodes a hint prints their own commands."""
 
+Parameter = str | int
+Parameters = tuple[tuple[str, Parameter], ...]
+"""Values by name. Unlike a mapping, they can be part of a key."""
+
 _Commands = tuple[tuple[str, Role], ...]
 """The commands of a hint on one node, each with the role of its step."""
 
@@ -47,6 +51,7 @@ class Finding(NamedTuple):
 
     code: Code
     message: str
+    """For people only. Rules read the code, the subject and the `parameters`."""
     advice: Hint = ""
     """What to do. Change it with `Advice.of`, and not through `hint`, which would drop the roles of its steps."""
     severity: Severity = Severity.ERROR
@@ -82,6 +87,12 @@ class Finding(NamedTuple):
     """Of an apply's side effect on the queueing of a map: the value before the apply."""
     guests: tuple[tuple[str, str], ...] = ()
     """Of a finding about libvirt guests: the node and the name of each. It does not concern the other guests on its LUN."""
+    parameters: Parameters = ()
+    """The facts of this case, from which `finding` has rendered the message."""
+
+    def parameter(self, name: str) -> Parameter | None:
+        """Return the value of a parameter, or None if this case has none of that name."""
+        return dict(self.parameters).get(name)
 
     @property
     def hint(self) -> str:
@@ -192,6 +203,8 @@ class Finding(NamedTuple):
             document["cause"] = self.cause
         if self.luns and not self.ids:
             document["luns"] = sorted(set(self.luns))
+        if self.parameters:
+            document["parameters"] = dict(self.parameters)
         return document
 
     def problem_json(self) -> "ProblemJson":
@@ -206,6 +219,8 @@ class Finding(NamedTuple):
         }
         if self.line:
             document["line"], document["column"] = self.line, self.column
+        if self.parameters:
+            document["parameters"] = dict(self.parameters)
         return document
 
 
@@ -242,13 +257,18 @@ def finding(
     about: Subject = Subject.NODE,
     ids: Iterable[str] = (),
     nodes: Iterable[str] = (),
+    **parameters: Parameter,
 ) -> Finding:
     """Create a finding with the defaults from the code table.
 
     Pass `message` and `hint` to give case-specific details, and `severity` if the case is more or less severe than usual.
+    With `parameters`, the message is a template for `str.format`, so it must contain no text from elsewhere. Otherwise it is used as it is.
     """
     entry = CODE_TABLE[code]
-    return Finding(code, message or entry.description, hint or entry.advice, severity or entry.severity, about, tuple(ids), tuple(nodes))
+    text = message.format_map(parameters) if parameters else message
+    named = tuple(parameters.items())
+    advice = hint or entry.advice
+    return Finding(code, text or entry.description, advice, severity or entry.severity, about, tuple(ids), tuple(nodes), parameters=named)
 
 
 def finding_at(

@@ -4,11 +4,12 @@ from typing import NotRequired, TypedDict
 
 
 class MessageJson(TypedDict):
-    """A code, with what happened and what to do."""
+    """A code, with what happened and what to do. `message` is rendered from the `parameters`, whose names depend on the code."""
 
     code: str
     message: str
     hint: str
+    parameters: NotRequired[dict[str, str | int]]
 
 
 class NoticeJson(MessageJson):

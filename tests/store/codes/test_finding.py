@@ -31,3 +31,14 @@ def test_a_note_is_decoded_with_the_defaults_from_the_table() -> None:
     assert decode_note("diverged: n1: differs") == finding(DIVERGED, "n1: differs")
     assert decode_note("diverged") == finding(DIVERGED)
     assert decode_note("from-a-newer-version: text") == Finding("from-a-newer-version", "text")
+
+
+def test_a_message_is_rendered_from_its_parameters() -> None:
+    found = finding(DIVERGED, "{peer} has {count} more", peer="{n2}", count=2)
+    assert found.message == "{n2} has 2 more"
+    assert (found.parameter("count"), found.parameter("absent")) == (2, None)
+    assert found.json()["parameters"] == found.problem_json()["parameters"] == {"peer": "{n2}", "count": 2}
+
+
+def test_a_message_without_parameters_is_no_template() -> None:
+    assert finding(DIVERGED, "multipaths { is not closed").message == "multipaths { is not closed"
