@@ -1,14 +1,15 @@
-"""The complete file set of the web page: static files, icons, and modules generated from the tables of codes, events and layers."""
+"""The complete file set of the web page: static files, icons, and modules generated from the agent's tables and from de.json."""
 
 import json
 
 from agent.base.demo_agent import is_demo_agent
+from agent.base.german import german_texts
 from agent.cluster.events.kinds import EVENT_KINDS
 from agent.features.audit.layers.nouns import NOUNS
 from agent.web.static_files import StaticFile, load_files, make_static_file
 from store.codes.table import CONDITIONS
 
-CODES, EVENTS, LAYERS = "strings/codes.js", "strings/events.js", "strings/layers.js"
+AGENT_TEXTS, GERMAN, CODES, EVENTS = "strings/agent.js", "strings/de.js", "strings/codes.js", "strings/events.js"
 _STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
 """Background colour, text colour and corner radius per state. One is a square and one a disc, so they differ in more than colour."""
 _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
@@ -16,9 +17,8 @@ _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
 
 def page_files() -> dict[str, StaticFile]:
     """Return all files of the page, by path."""
-    generated = {CODES: _codes_module(), EVENTS: _events_module(), LAYERS: _layers_module()}
     icons = {name: make_static_file(".svg", text.encode()) for name, text in badge_icons().items()}
-    files = {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in generated.items()}}
+    files = {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in _generated_modules().items()}}
     if is_demo_agent():
         files |= {name: _page_of_the_demo(file) for name, file in files.items() if name.endswith(".html")}
     return files
@@ -30,23 +30,26 @@ def _page_of_the_demo(page: StaticFile) -> StaticFile:
     return make_static_file(".html", data)
 
 
-def _codes_module() -> str:
-    codes = {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CONDITIONS.items()}
-    return _js_module("The severity and the translated description of each code, generated from the agent's code table.", codes)
-
-
-def _events_module() -> str:
-    kinds = {}
+def agent_texts() -> dict[str, str | dict[str, str]]:
+    """Return the English texts that the page takes from the agent's tables, by their keys in the German catalogue."""
+    texts: dict[str, str | dict[str, str]] = {f"code.{code}": entry.description for code, entry in CONDITIONS.items()}
+    texts |= {f"layer.{kind}": noun.english for kind, noun in NOUNS.items()}
     for name, kind in EVENT_KINDS.items():
-        english, german = kind.templates or (None, None)
-        words = {"en": {"name": kind.english, "says": english}, "de": {"name": kind.german, "says": german}}
-        kinds[name] = {"subject": kind.subject, "number": kind.count_field, **words}
-    return _js_module("The group and the translated description of each kind of event, generated from the agent's event table.", kinds)
+        texts[f"event-name.{name}"] = kind.english
+        if template := kind.template:
+            texts[f"event.{name}"] = {"one": template.singular, "other": template.text} if template.singular else template.text
+    return texts
 
 
-def _layers_module() -> str:
-    nouns = {kind: {"en": noun.english, "de": noun.german} for kind, noun in NOUNS.items()}
-    return _js_module("The translated noun of each kind of layer, generated from the audit's table.", nouns)
+def _generated_modules() -> dict[str, str]:
+    severities = {code: entry.severity for code, entry in CONDITIONS.items()}
+    kinds = {name: {"subject": kind.subject, "number": kind.count_field} for name, kind in EVENT_KINDS.items()}
+    return {
+        AGENT_TEXTS: _js_module("The English texts of the agent's tables.", agent_texts()),
+        GERMAN: _js_module("The German texts, from de.json.", german_texts()),
+        CODES: _js_module("The severity of each code.", severities),
+        EVENTS: _js_module("The group of each kind of event, and the field that selects its singular.", kinds),
+    }
 
 
 def _js_module(comment: str, content: object) -> str:

@@ -44,9 +44,9 @@ class Effect(StrEnum):
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 
-    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `advice` explains
-    what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
-    Only conditions (see `store.codes.table`) have a hint and a translation.
+    `description` is a generic message without case-specific details. `advice` explains what to do, and is empty if no action is needed.
+    Words in capitals are placeholders, as in `pathmesh storage create-vg ID`. Only conditions (see `store.codes.table`) have a hint, and
+    a translation in agent/web/static/strings/de.json.
 
     The other fields are the code's *traits*: facts about its meaning, which rules read through the sets in `store.codes.table`.
     Word a new trait so that its absence is safe, because a code from another version has no traits.
@@ -55,7 +55,6 @@ class CodeEntry(NamedTuple):
     severity: Severity
     description: str
     advice: Advice = NO_ADVICE
-    german: str = ""
 
     # The harm that the problem does.
     stops_io: bool = False
@@ -127,23 +126,23 @@ class CodeGroup:
         self._default_traits = traits
         self.entries: dict[Code, CodeEntry] = {}
 
-    def error(self, name: str, description: str, german: str, hint: Hint, **traits: Any) -> Code:
+    def error(self, name: str, description: str, hint: Hint, **traits: Any) -> Code:
         """Add a code with the severity `error`, and return its constant."""
-        return self._add(name, Severity.ERROR, description, german, hint, traits)
+        return self._add(name, Severity.ERROR, description, hint, traits)
 
-    def warning(self, name: str, description: str, german: str, hint: Hint, **traits: Any) -> Code:
+    def warning(self, name: str, description: str, hint: Hint, **traits: Any) -> Code:
         """Add a code with the severity `warning`, and return its constant."""
-        return self._add(name, Severity.WARNING, description, german, hint, traits)
+        return self._add(name, Severity.WARNING, description, hint, traits)
 
-    def info(self, name: str, description: str, german: str, hint: Hint = "", **traits: Any) -> Code:
+    def info(self, name: str, description: str, hint: Hint = "", **traits: Any) -> Code:
         """Add a code with the severity `info`, and return its constant."""
-        return self._add(name, Severity.INFO, description, german, hint, traits)
+        return self._add(name, Severity.INFO, description, hint, traits)
 
-    def _add(self, name: str, severity: Severity, description: str, german: str, hint: Hint, traits: dict[str, Any]) -> Code:
+    def _add(self, name: str, severity: Severity, description: str, hint: Hint, traits: dict[str, Any]) -> Code:
         code = Code(name)
         assert code not in self.entries, f"{name} is defined twice"
         advice = as_advice(hint)._replace(default_of=code)
-        self.entries[code] = CodeEntry(severity, description, advice, german, **self._default_traits | traits)
+        self.entries[code] = CodeEntry(severity, description, advice, **self._default_traits | traits)
         return code
 
 

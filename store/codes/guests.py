@@ -12,7 +12,6 @@ GUEST_CODES = CodeGroup(
 GUEST_RUNNING_TWICE = GUEST_CODES.error(
     "guest-running-twice",
     "data at risk: several nodes run one guest with the same writable disk",
-    "Daten in Gefahr: mehrere Knoten führen einen Gast mit demselben beschreibbaren Datenträger aus",
     "Pause the guest on all of these nodes now, leave it paused, and take a snapshot on the array. A shutdown writes too, so decide "
     "which copy has the data to keep before you stop one. Check the guest's data before one node starts it again",
     risks_data=True,
@@ -21,7 +20,6 @@ GUEST_RUNNING_TWICE = GUEST_CODES.error(
 GUEST_PAUSED = GUEST_CODES.error(
     "guest-paused",
     "a guest is paused after an I/O error",
-    "ein Gast ist nach einem E/A-Fehler angehalten",
     "Look for an outage of its LUNs with `pathmesh incidents`. If there was none, look for a full file system or thin pool. Make sure "
     "that the guest runs nowhere else, and has not run elsewhere since it paused. Resume it when its disks work",
     no_incident=True,

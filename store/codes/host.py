@@ -15,68 +15,57 @@ DAEMON_CODES = CodeGroup(
 NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
     "multipath-tools is not installed",
-    "multipath-tools ist nicht installiert",
     f"{run_install('multipath-tools')}. A node without LUNs does not need the package",
 )
 DAEMON_DOWN = DAEMON_CODES.error(
     "daemon-down",
     "multipathd is not running",
-    "multipathd läuft nicht",
     f"{START_DAEMON}. To find out why it stopped, see `journalctl -u multipathd`",
 )
 DAEMON_TIMEOUT = DAEMON_CODES.error(
     "daemon-timeout",
     "multipathd is not responding",
-    "multipathd antwortet nicht",
     "Check for paths in the state `i/o pending`, and for hung tasks in the kernel log. multipathd is stuck or very busy",
 )
 AGENT_OVERLOADED = DAEMON_CODES.error(
     "agent-overloaded",
     "the agent lacks the CPU time, memory or file descriptors to query multipathd",
-    "dem Agenten fehlen Rechenzeit, Speicher oder Dateideskriptoren, um multipathd abzufragen",
     "Check the node's CPU load and swap usage, and the service's limits for CPU time and open files. The agent retries automatically",
     harmless_in_trial=True,
 )
 DAEMON_GARBAGE = DAEMON_CODES.error(
     "daemon-garbage",
     "multipathd's reply cannot be parsed",
-    "die Antwort von multipathd ist nicht lesbar",
     "Check that the multipathd socket in the node's settings is correct",
 )
 PERMISSION = DAEMON_CODES.error(
     "permission",
     "permission denied because the agent is not running as root",
-    "Zugriff verweigert, weil der Agent nicht als root läuft",
     "Run the agent as root. Check its unit with `systemctl cat pathmesh`",
 )
 COMMAND_FAILED = DAEMON_CODES.error(
     "command-failed",
     "multipathd rejected a command",
-    "multipathd hat einen Befehl abgelehnt",
     "See `journalctl -u multipathd` for the cause",
 )
 PROGRAM_MISSING = DAEMON_CODES.error(
     "program-missing",
     "a required program is not installed",
-    "ein benötigtes Programm ist nicht installiert",
     "Install the package that contains the program (lvm2, open-iscsi, dmsetup, udev or util-linux)",
 )
 PROGRAM_FAILED = DAEMON_CODES.error(
     "program-failed",
     "a program cannot be started",
-    "ein Programm lässt sich nicht starten",
     "Run the program manually on the node to see the error",
 )
 PROGRAM_TIMEOUT = DAEMON_CODES.warning(
     "program-timeout",
     "a program timed out",
-    "ein Programm hat das Zeitlimit überschritten",
     "Run `pathmesh matrix` to check for LUNs that do not respond",
 )
 PROGRAM_STUCK = DAEMON_CODES.error(
     "program-stuck",
     "a program is blocked by a device that does not respond",
-    "ein Programm wird von einem Gerät blockiert, das nicht antwortet",
     "Run `pathmesh matrix` to find a map that queues I/O without a usable path, then restore one of its paths",
 )
 
@@ -89,20 +78,17 @@ APPLY_CODES = CodeGroup(
 MONITOR_MODE = APPLY_CODES.info(
     "monitor-mode",
     "the node is in monitor mode, so Pathmesh changes nothing on its host",
-    "der Knoten ist im Überwachungsmodus, daher ändert Pathmesh nichts auf seinem Host",
     'To let Pathmesh manage the host, check `pathmesh render --diff` there, set `multipath.mode = "manage"` in its settings, '
     "and restart its agent",
 )
 HOLD_UNKNOWN = APPLY_CODES.warning(
     "hold-unknown",
     "the configuration to keep during the trial is unknown, so nothing is applied",
-    "die während des Probelaufs beizubehaltende Konfiguration ist unbekannt, daher wird nichts angewendet",
     "Run `pathmesh config rollout` to see the trial, and continue or abort it",
 )
 EARLIER_FILES = APPLY_CODES.info(
     "earlier-files",
     "files that Pathmesh wrote before the node entered monitor mode are still on the host",
-    "Dateien, die Pathmesh vor dem Überwachungsmodus geschrieben hat, liegen noch auf dem Host",
     "The drop-ins among them stay in effect, but Pathmesh no longer updates them. "
     "Before you delete a drop-in, copy all its aliases, and the options that you need, into your own multipath configuration. "
     f"Afterwards, {RECONFIGURE}",
@@ -110,62 +96,52 @@ EARLIER_FILES = APPLY_CODES.info(
 FOREIGN_OR_EDITED_FILE = APPLY_CODES.error(
     "foreign-or-edited-file",
     "a managed file was modified outside Pathmesh and is not overwritten",
-    "eine verwaltete Datei wurde außerhalb von Pathmesh geändert und wird nicht überschrieben",
     "Copy the aliases that were added by hand into a file with another name, and other settings to keep into the overrides. "
     "Move the file away. Do not reload multipathd until Pathmesh has written the file again, because a rename can unmount a map",
 )
 FOREIGN_MAP_AFFECTED = APPLY_CODES.error(
     "foreign-map-affected",
     "the apply is blocked because it would rename, remove or hide maps in use",
-    "das Anwenden ist blockiert, weil es benutzte Maps umbenennen, entfernen oder verdecken würde",
     "Add the LUN with the current name of its map, or stop using the map before you rename it. "
     "If a rule in the overrides matches the map, narrow the rule",
 )
 OVERRIDDEN_LOCALLY = APPLY_CODES.error(
     "overridden-locally",
     "another file on the host overrides an option that Pathmesh sets",
-    "eine andere Datei auf dem Host übersteuert eine Option, die Pathmesh setzt",
     "Remove the option from the other file, which is usually in /etc/multipath/conf.d. "
     "If a program such as Proxmox VE generates that file, change the option in that program instead",
 )
 LOCAL_VALUE = APPLY_CODES.info(
     "local-value",
     "a value from the host's own files applies, because the configuration does not set the option",
-    "ein Wert aus den eigenen Dateien des Hosts gilt, weil die Konfiguration die Option nicht setzt",
     "Pathmesh never edits that file. To use another value, set the option in Pathmesh",
     harmless_in_trial=True,
 )
 LOCAL_FILE_BROKEN = APPLY_CODES.warning(
     "local-file-broken",
     "another multipath configuration file on the host has errors",
-    "eine andere Multipath-Konfigurationsdatei auf dem Host enthält Fehler",
     "Correct the file, or the settings of the program that generates it. Run `multipath -t` to see how multipathd reads it. "
     f"Before multipathd reloads, {CHECK_NAMES}",
 )
 FIND_MULTIPATHS_HOST = APPLY_CODES.info(
     "find-multipaths-host",
     "the host's own find_multipaths applies instead of `strict`",
-    "statt `strict` gilt der eigene Wert des Hosts für find_multipaths",
     'No action is required. To create maps only for LUNs in the allow-list, set multipath.find_multipaths = "strict" on this node',
 )
 FIND_MULTIPATHS_PINNED = APPLY_CODES.info(
     "find-multipaths-pinned",
     "a LUN has no map, because `strict` replaces the host's own find_multipaths",
-    "eine LUN hat keine Map, weil `strict` den Wert des Hosts für find_multipaths ersetzt",
     'If a storage plugin or CSI driver attaches the LUN, set multipath.find_multipaths = "host" on this node and restart its agent. '
     'Otherwise add the LUN with `pathmesh lun add WWID`, or set multipath.find_multipaths = "strict" to end this note',
 )
 ALIAS_CONFLICT = APPLY_CODES.error(
     "alias-conflict",
     "the alias is already in use on the host",
-    "der Alias wird auf dem Host bereits verwendet",
     "Choose another alias",
 )
 NAME_KEPT = APPLY_CODES.info(
     "name-kept",
     "a map keeps its old name, because a rename could stop a mount, break an entry or change what LVM sees",
-    "eine Map behält ihren alten Namen, weil eine Umbenennung einen Mount beenden, einen Eintrag ungültig machen oder ändern könnte, "
-    "was LVM sieht",
     "Do not use the new name in any file yet. Replace the old name in the guests and files that have it with the map's dm-uuid link, "
     "and stop the map's mounts, automounts, encrypted volumes and bound units. Then run `pathmesh apply --now` on that node, or leave "
     "the map unused for two minutes. A reboot renames only a map that the boot does not mount and whose old name is in no file. "
@@ -175,7 +151,6 @@ NAME_KEPT = APPLY_CODES.info(
 NAME_NEEDED = APPLY_CODES.warning(
     "name-needed",
     "a guest or an entry uses the new name of a map that still keeps its old one",
-    "ein Gast oder ein Eintrag verwendet den neuen Namen einer Map, die noch ihren alten behält",
     "Change the guest or the entry to the map's dm-uuid link in /dev/disk/by-id before the guest or the host starts again. "
     "To complete the rename instead, follow the step in `pathmesh apply` on that node",
     no_incident=True,
@@ -183,33 +158,28 @@ NAME_NEEDED = APPLY_CODES.warning(
 QUEUEING_KEPT = APPLY_CODES.info(
     "queueing-kept",
     "a map in use keeps its longer queueing while a conflict is open",
-    "eine verwendete Map behält ihr längeres Queueing, solange ein Konflikt offen ist",
     "Run `pathmesh conflicts`, and resolve the conflict. The version that you choose then applies",
     not_in_effect=True,
 )
 ACTIVATION_RISK = APPLY_CODES.info(
     "activation-risk",
     "LVM may activate a thin pool or a snapshot that another node has active",
-    "LVM aktiviert möglicherweise einen Thin Pool oder Snapshot, der auf einem anderen Knoten aktiv ist",
     "Leave the volume out of `auto_activation_volume_list` in the node's LVM settings",
 )
 KEY_REGISTERED = APPLY_CODES.error(
     "key-registered",
     "the change would replace or remove a registered reservation key",
-    "die Änderung würde einen registrierten Reservierungsschlüssel ersetzen oder entfernen",
     "Unregister the key first with `mpathpersist --out --register-ignore --param-sark=0 /dev/mapper/MAP`, or revert the change",
 )
 PRUNE_DEFERRED = APPLY_CODES.info(
     "prune-deferred",
     "a removal is postponed, usually because the device is in use",
-    "das Entfernen ist verschoben, meist weil das Gerät benutzt wird",
     "The removal continues automatically when the cause is resolved",
     not_in_effect=True,
 )
 WAITING_IO = APPLY_CODES.error(
     "waiting-io",
     "the apply is postponed because it would fail queued I/O",
-    "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
     Advice.of(
         "Restore a path",
         Step("If the array has removed the LUN, run `pathmesh lun retire WWID --dead`", Role.LOSES_DATA, retires="WWID"),
@@ -220,26 +190,22 @@ WAITING_IO = APPLY_CODES.error(
 MAP_AT_RISK = APPLY_CODES.warning(
     "map-at-risk",
     "the apply is postponed because it could damage a map or another disk",
-    "das Anwenden ist verschoben, weil es eine Map oder eine andere Platte beschädigen könnte",
     "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair",
     harmless_in_trial=True,
 )
 MAP_HARMED = APPLY_CODES.warning(
     "map-harmed",
     "an apply unintentionally removed or shrank a map, or changed its queueing",
-    "das Anwenden hat ungewollt eine Map entfernt, verkleinert oder ihr Queueing geändert",
     "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` on that node",
 )
 MAP_CHANGED = APPLY_CODES.info(
     "map-changed",
     "an apply had a harmless side effect on a map",
-    "das Anwenden hatte eine harmlose Nebenwirkung auf eine Map",
     "No action is required. This message is shown for 15 minutes",
 )
 RECONFIGURE_PENDING = APPLY_CODES.warning(
     "reconfigure-pending",
     "multipathd is still reloading its configuration",
-    "multipathd lädt seine Konfiguration noch neu",
     "Check for paths in the state `i/o pending`, because unresponsive LUNs delay the reload. The apply continues automatically",
     follows_restart=True,
     harmless_in_trial=True,
@@ -247,20 +213,17 @@ RECONFIGURE_PENDING = APPLY_CODES.warning(
 RECONFIGURE_FAILED = APPLY_CODES.error(
     "reconfigure-failed",
     "multipathd rejected the new configuration or dropped maps because of it",
-    "multipathd hat die neue Konfiguration abgelehnt oder ihretwegen Maps entfernt",
     "See `journalctl -u multipathd` and `multipathd show blacklist` for the cause. The previous files were restored",
 )
 CHECKER_REJECTED = APPLY_CODES.error(
     "checker-rejected",
     "a new path checker failed all paths and was rolled back, so later changes wait",
-    "ein neuer Pfadprüfer ließ alle Pfade ausfallen und wurde zurückgenommen, daher warten spätere Änderungen",
     "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` on that node, "
     "which interrupts the map's I/O if the array rejects the checker",
 )
 APPLY_BEHIND = APPLY_CODES.warning(
     "apply-behind",
     "the configuration has not been applied for a minute or more",
-    "die Konfiguration ist seit mindestens einer Minute nicht angewendet",
     "Run `pathmesh apply` to see what the node is waiting for",
     follows_restart=True,
     harmless_in_trial=True,
@@ -268,70 +231,59 @@ APPLY_BEHIND = APPLY_CODES.warning(
 WWID_NOT_VISIBLE = APPLY_CODES.info(
     "wwid-not-visible",
     "a LUN is not visible on this node",
-    "eine LUN ist auf diesem Knoten nicht sichtbar",
     "If the node should see the LUN, check its zoning, LUN masking and iSCSI sessions",
 )
 WWID_BLACKLISTED = APPLY_CODES.error(
     "wwid-blacklisted",
     "the paths of a LUN are blacklisted in multipathd",
-    "die Pfade einer LUN stehen auf der Blacklist von multipathd",
     "Run `multipathd show blacklist` to find the rule. Pathmesh's blacklist exception overrides only rules that match by WWID",
 )
 WWID_CREATE_FAILED = APPLY_CODES.error(
     "wwid-create-failed",
     "the paths of a LUN are visible, but multipathd did not create a map",
-    "die Pfade einer LUN sind sichtbar, aber multipathd hat keine Map angelegt",
     "Run `pathmesh apply --now` to create the map. A path device that is mounted or in a volume group cannot be part of a map. "
     "See `journalctl -u multipathd` for other causes",
 )
 RENDER_UNSUPPORTED_OPTION = APPLY_CODES.warning(
     "render-unsupported-option",
     "an option is skipped because the installed multipath-tools do not support it",
-    "eine Option wird übersprungen, weil die installierten multipath-tools sie nicht unterstützen",
     "Upgrade multipath-tools, or remove the option",
     not_in_effect=True,
 )
 RESTART_REQUIRED = APPLY_CODES.warning(
     "restart-required",
     "an option takes effect only after multipathd restarts",
-    "eine Option wirkt erst, wenn multipathd neu startet",
     f"At a convenient time, {CHECK_NAMES}. Only then run `systemctl restart multipathd`",
     not_in_effect=True,
 )
 WRITE_FAILED = APPLY_CODES.error(
     "write-failed",
     "a file could not be written",
-    "eine Datei ließ sich nicht schreiben",
     "Check the disk, the mount options and the file's owner",
 )
 WWIDS_READONLY = APPLY_CODES.error(
     "wwids-readonly",
     "the allow-list (wwids file) cannot be written",
-    "die Freigabeliste (Datei wwids) lässt sich nicht schreiben",
     "Make the file and its directory writable for the agent, which runs as root",
 )
 UDEV_NOT_TOLD = APPLY_CODES.warning(
     "udev-not-told",
     "udev could not be triggered to rescan the paths of LUNs",
-    "udev konnte nicht veranlasst werden, die Pfade von LUNs neu einzulesen",
     "Check udev with `systemctl status systemd-udevd`. Then run `pathmesh apply --now`, which repeats the trigger",
 )
 PURGE_FAILED = APPLY_CODES.error(
     "purge-failed",
     "Pathmesh's settings could not all be removed, so the host is unchanged",
-    "die Einstellungen von Pathmesh ließen sich nicht vollständig entfernen, daher ist der Host unverändert",
     "Fix the error in the message, then try again",
 )
 INTERNAL = APPLY_CODES.error(
     "internal",
     "an internal error occurred in Pathmesh",
-    "in Pathmesh ist ein interner Fehler aufgetreten",
     "Report this as a bug, and include the details from `journalctl -u pathmesh`",
 )
 STOPPING = APPLY_CODES.info(
     "stopping",
     "the agent is stopping",
-    "der Agent wird beendet",
     "Try again when the agent is running",
     harmless_in_trial=True,
 )
@@ -341,7 +293,6 @@ NODE_NOTE_CODES = CodeGroup("Host problems", "`pathmesh status` lists these prob
 DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "disabled-cmdline",
     "multipath is disabled on the kernel command line",
-    "Multipath ist in der Kernel-Kommandozeile deaktiviert",
     "Remove `nompath` or `multipath=off` from the boot loader configuration and reboot. Until then, multipathd does not start",
     hides_state=True,
     reboot=Effect.DOUBTS,
@@ -349,14 +300,12 @@ DISABLED_CMDLINE = NODE_NOTE_CODES.error(
 MODULE_MISSING = NODE_NOTE_CODES.error(
     "module-missing",
     "the kernel module dm_multipath is not loaded",
-    "das Kernelmodul dm_multipath ist nicht geladen",
     "Run `modprobe dm_multipath`",
     hides_state=True,
 )
 INITRAMFS_STALE = NODE_NOTE_CODES.warning(
     "initramfs-stale",
     "the multipath files in the initramfs are out of date",
-    "die Multipath-Dateien im initramfs sind veraltet",
     f"{RUN_UPDATE_INITRAMFS} before the next reboot. The host uses these files until the root file system is mounted",
     harmless_in_trial=True,
     reboot=Effect.DOUBTS,
@@ -364,26 +313,22 @@ INITRAMFS_STALE = NODE_NOTE_CODES.warning(
 BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
-    "der nächste Start wird fehlschlagen, weil dem initramfs der Alias des Root-Geräts fehlt",
     f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/audit.md#boot-from-san",
     reboot=Effect.REFUTES,
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",
     "another program on this host sets the same multipath options as Pathmesh",
-    "ein anderes Programm auf diesem Host setzt dieselben Multipath-Optionen wie Pathmesh",
     "Manage these options with only one of the two programs",
 )
 CLOCK_SKEW = NODE_NOTE_CODES.info(
     "clock-skew",
     "the clocks of the nodes differ",
-    "die Uhren der Knoten weichen voneinander ab",
     "Synchronize the clocks. Only displayed times are affected",
 )
 SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "same-initiator",
     "several hosts have the same iSCSI initiator name, NVMe host NQN or host ID",
-    "mehrere Hosts haben denselben iSCSI-Initiatornamen, dieselbe NVMe-Host-NQN oder Host-ID",
     "For iSCSI, put a name from `iscsi-iname` into /etc/iscsi/initiatorname.iscsi. For NVMe, put a new random UUID into /etc/nvme/hostid, "
     "and replace a shared host NQN in /etc/nvme/hostnqn by nqn.2014-08.org.nvmexpress:uuid: with that UUID. Allow the new name on the "
     "array, and reboot the host when it is empty. Until then, the array treats the hosts as one, and a login by one can end the session "
@@ -393,54 +338,46 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
 NVME_UNIT_MISSING = NODE_NOTE_CODES.warning(
     "nvme-unit-missing",
     "nothing connects an NVMe/TCP storage at boot",
-    "nichts verbindet einen NVMe/TCP-Storage beim Start",
     "Run `pathmesh storage install-nvme-unit` as root. Without that unit, mounts can fail at boot, and the shutdown can hang",
     harmless_in_trial=True,
 )
 NVME_UNIT_INACTIVE = NODE_NOTE_CODES.warning(
     "nvme-unit-inactive",
     "the unit for NVMe/TCP is enabled but not active, so the shutdown can hang",
-    "die Unit für NVMe/TCP ist aktiviert, läuft aber nicht, daher kann das Herunterfahren hängen",
     "Run `systemctl start pathmesh-nvme.service` as root",
     harmless_in_trial=True,
 )
 BOOT_ENTRY_REVOKED = NODE_NOTE_CODES.warning(
     "boot-entry-revoked",
     "the boot still connects an NVMe/TCP portal whose approval is revoked",
-    "der Start verbindet noch ein NVMe/TCP-Portal, dessen Freigabe widerrufen ist",
     "Check that no mount, volume or guest needs this portal at boot. Then run the command in the message as root. It disconnects nothing",
     harmless_in_trial=True,
 )
 DISK_HANGS = NODE_NOTE_CODES.error(
     "disk-hangs",
     "writes to the agent's state directory hang",
-    "Schreibzugriffe auf das Zustandsverzeichnis des Agenten hängen",
     "Restore the disk below that directory, or thaw its file system if it is frozen. Do not restart the agent: it keeps reporting, "
     "and catches up when the disk returns",
 )
 DISK_SLOW = NODE_NOTE_CODES.info(
     "disk-slow",
     "writes to the agent's state directory are slow",
-    "Schreibzugriffe auf das Zustandsverzeichnis des Agenten sind langsam",
     "Check the load and the health of that disk. It delays changes, and the start and the stop of the agent",
 )
 AGENT_CRASHING = NODE_NOTE_CODES.warning(
     "agent-crashing",
     "the agent keeps crashing",
-    "der Agent stürzt immer wieder ab",
     "Run `journalctl -u pathmesh -n 200` to see why it ended. The host's I/O is not affected, but its paths are not watched meanwhile",
 )
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",
     "an alert could not be sent",
-    "eine Benachrichtigung konnte nicht gesendet werden",
     "Fix the receiver, or fix `[alerts]` in the node's settings and restart its agent. Then run `pathmesh alerts test`",
     harmless_in_trial=True,
 )
 ALERT_PROGRAM_UNSAFE = NODE_NOTE_CODES.warning(
     "alert-program-unsafe",
     "the alert program is not run, because other users can replace it",
-    "das Benachrichtigungsprogramm wird nicht ausgeführt, weil andere Benutzer es ersetzen können",
     "Check that nobody has changed the program, and protect it as `pathmesh settings check` on that node shows. "
     "Then run `pathmesh alerts test`",
     harmless_in_trial=True,
@@ -448,49 +385,41 @@ ALERT_PROGRAM_UNSAFE = NODE_NOTE_CODES.warning(
 NO_ALERTS = NODE_NOTE_CODES.info(
     "no-alerts",
     "the node has no alert destination to test",
-    "der Knoten hat kein Benachrichtigungsziel, das sich testen ließe",
     "Set `alerts.mail_to`, `alerts.notify`, `alerts.webhook` or `alerts.program` in the node's settings, and restart its agent",
 )
 SESSION_OFFLINE = NODE_NOTE_CODES.info(
     "session-offline",
     "an iSCSI session is not logged in and has no disk",
-    "eine iSCSI-Sitzung ist nicht angemeldet und hat keine Platte",
     "If the host should use this portal, check the network and the array's port. Otherwise the session is left over, and does no harm",
 )
 FEW_ALERT_SENDERS = NODE_NOTE_CODES.info(
     "few-alert-senders",
     "no node, or only one, has an alert destination",
-    "kein Knoten oder nur einer hat ein Benachrichtigungsziel",
     "Unless your monitoring runs `pathmesh check`, add the same `[alerts]` to the settings of at least two nodes, and restart their agents",
 )
 STORAGE_NOT_MONITORED = NODE_NOTE_CODES.info(
     "storage-not-monitored",
     "nodes have an iSCSI target, an NVMe subsystem or a shared volume group that is no storage",
-    "Knoten haben ein iSCSI-Target, ein NVMe-Subsystem oder eine gemeinsame Volume-Group, die kein Storage ist",
     "Run `pathmesh doctor` for the command that adds the storage",
 )
 SETTINGS_CHANGED = NODE_NOTE_CODES.info(
     "settings-changed",
     "the settings file has changed since the agent started",
-    "die Einstellungsdatei wurde seit dem Start des Agenten geändert",
     "Run `pathmesh settings check`, and then `systemctl restart pathmesh`",
 )
 UNIT_NOT_ENABLED = NODE_NOTE_CODES.info(
     "unit-not-enabled",
     "pathmesh.service is not enabled, so this host has no agent after a reboot",
-    "pathmesh.service ist nicht aktiviert, daher hat dieser Host nach einem Neustart keinen Agenten",
     "Run `systemctl enable --now pathmesh` on that node",
 )
 NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",
     "kernel events cannot be received, so changes are detected only by polling",
-    "Kernel-Ereignisse können nicht empfangen werden, daher werden Änderungen nur durch Abfragen erkannt",
     f"{run_install('libudev1')}. The agent retries automatically",
 )
 STORAGE_CFG_OLD = NODE_NOTE_CODES.warning(
     "storage-cfg-old",
     "storage.cfg or multipath.cfg is unreadable, so its last known content is used",
-    "die storage.cfg oder multipath.cfg von Proxmox VE ist nicht lesbar, daher gilt ihr zuletzt bekannter Inhalt",
     'Check that pmxcfs is running with `systemctl status pve-cluster`. If Proxmox VE was uninstalled, set `proxmox.storage_cfg` to ""',
     harmless_in_trial=True,
 )

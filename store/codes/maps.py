@@ -20,7 +20,6 @@ MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in
 PATH_FAILED = MAP_CODES.warning(
     "path-failed",
     "a path has failed",
-    "ein Pfad ist ausgefallen",
     Advice.of("Check the fabric, the array port and the cable", Step("`pathmesh node maps NODE` shows the failed path", Role.DETAILS)),
     follows_path_loss=True,
     names_path_fault=True,
@@ -28,14 +27,12 @@ PATH_FAILED = MAP_CODES.warning(
 PATH_LEFT_OUT = MAP_CODES.warning(  # before `path-lost`, which it explains, so that it names the problem
     "path-left-out",
     "a path exists on the host but is not in the map",
-    "ein Pfad ist auf dem Host vorhanden, fehlt aber in der Map",
     f"If the device is larger than the map, run `pathmesh lun resize LUN`. Otherwise run `{ADD_PATH_COMMAND}` on NODE",
     names_path_fault=True,
 )
 PATH_LOST = MAP_CODES.warning(
     "path-lost",
     "an expected path is lost",
-    "ein erwarteter Pfad ist verloren",
     Advice.of("Restore the path", Step("If it was removed on purpose, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT)),
     follows_path_loss=True,
     names_path_fault=True,
@@ -43,7 +40,6 @@ PATH_LOST = MAP_CODES.warning(
 PATH_REASSIGNED = MAP_CODES.warning(
     "path-reassigned",
     "multipathd has dropped a path because it now leads to another disk",
-    "multipathd hat einen Pfad entfernt, weil er jetzt zu einer anderen Platte führt",
     Advice.of(
         "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of "
         "NODE, and only then rescan the dropped device",
@@ -54,7 +50,6 @@ PATH_REASSIGNED = MAP_CODES.warning(
 PATH_SUSPECT = MAP_CODES.warning(
     "path-suspect",
     "a path check hangs or returns an unknown state",
-    "eine Pfadprüfung hängt oder liefert einen unbekannten Zustand",
     "Check the fabric, the array port and the cable. The path does not count as usable",
     follows_path_loss=True,
     names_path_fault=True,
@@ -62,7 +57,6 @@ PATH_SUSPECT = MAP_CODES.warning(
 PATH_TRANSITIONING = MAP_CODES.warning(
     "path-transitioning",
     "a path has shown an ALUA transition for over a minute, and has completed no I/O",
-    "ein Pfad zeigt seit über einer Minute einen ALUA-Übergang und hat kein I/O abgeschlossen",
     Advice.of(
         "Check on the array whether a takeover is stuck. If it has finished, the kernel's value is stale: "
         f"refresh it on NODE with `{REFRESH_ALUA_COMMAND}`",
@@ -73,7 +67,6 @@ PATH_TRANSITIONING = MAP_CODES.warning(
 TRANSITION_HANGS = MAP_CODES.error(
     "transition-hangs",
     "I/O hangs during an ALUA transition",
-    "I/O hängt während eines ALUA-Übergangs",
     Advice.of("Complete or undo the takeover on the array", Step("`pathmesh node maps NODE` shows the paths", Role.DETAILS)),
     reboot=Effect.DOUBTS,
     hangs_io=True,
@@ -83,14 +76,12 @@ TRANSITION_HANGS = MAP_CODES.error(
 PATH_MARGINAL = MAP_CODES.warning(
     "path-marginal",
     "a path is or was recently marked as marginal because of errors",
-    "ein Pfad ist oder war kürzlich wegen Fehlern als marginal markiert",
     "Check the cable, the optics and the switch port. The warning ends after the path's recovery time",
     names_path_fault=True,
 )
 PATH_SLOW = MAP_CODES.warning(
     "path-slow",
     "a path is much slower than the other paths of its group",
-    "ein Pfad ist viel langsamer als die anderen Pfade seiner Gruppe",
     "Check the cable, the optics and the ports of this path for congestion. For the latencies, run `pathmesh node maps NODE` on NODE",
     follows_sick_path=True,
     names_path_fault=True,
@@ -98,7 +89,6 @@ PATH_SLOW = MAP_CODES.warning(
 PATH_ERRORS = MAP_CODES.warning(
     "path-errors",
     "a path has I/O errors or timeouts that the other paths of its group do not have",
-    "ein Pfad hat E/A-Fehler oder Zeitüberschreitungen, die die anderen Pfade seiner Gruppe nicht haben",
     "Check the cable, the optics and the ports of this path, and the kernel log of NODE. The warning ends after ten minutes without errors",
     follows_sick_path=True,
     names_path_fault=True,
@@ -106,14 +96,12 @@ PATH_ERRORS = MAP_CODES.warning(
 PATH_PHANTOM = MAP_CODES.warning(
     "path-phantom",
     "multipathd lists a path whose device no longer exists",
-    "multipathd führt einen Pfad, dessen Gerät nicht mehr existiert",
     "The path usually disappears after a moment. If it stays, run `multipathd reload map MAP` on NODE",
     names_path_fault=True,
 )
 MERGED_LUNS = MAP_CODES.error(
     "merged-luns",
     "data at risk: the paths lead to different disks",
-    "Daten in Gefahr: die Pfade führen zu verschiedenen Platten",
     "Stop using the LUN until you know the cause, because data written to one disk is missing on the other. Check on the array that only "
     "one LUN has this WWID. If it is one disk with a serial number per controller, see `pathmesh lun confirm-disk LUN --dry-run`",
     risks_data=True,
@@ -121,7 +109,6 @@ MERGED_LUNS = MAP_CODES.error(
 WRONG_DISK = MAP_CODES.error(
     "wrong-disk",
     "data at risk: the map leads to a disk with another WWID",
-    "Daten in Gefahr: die Map führt zu einer Platte mit einer anderen WWID",
     Advice.of(
         "First unmap the other disk from NODE on the array, unless it is the array's stand-in for an unmapped LUN 0. "
         "Until then, do not rescan, restore paths or unmount, because every write can damage that disk",
@@ -135,7 +122,6 @@ WRONG_DISK = MAP_CODES.error(
 LUN_SHRUNK = MAP_CODES.error(
     "lun-shrunk",
     "data at risk: the LUN has become smaller",
-    "Daten in Gefahr: die LUN ist kleiner geworden",
     "Restore the LUN's former size on the array before anything is written, and do not shrink the map. "
     "If the LUN was shrunk on purpose, see `pathmesh lun accept-size LUN --dry-run`",
     risks_data=True,
@@ -143,14 +129,12 @@ LUN_SHRUNK = MAP_CODES.error(
 PRODUCT_DIFFERS = MAP_CODES.warning(
     "product-differs",
     "the paths report different product names",
-    "die Pfade melden verschiedene Produktnamen",
     "If the LUN was moved inside its array, rescan its paths on the nodes that show the old name. "
     "If both names are correct, see `pathmesh lun confirm-disk LUN --dry-run`",
 )
 PATH_SIZES_DIFFER = MAP_CODES.warning(
     "path-sizes-differ",
     "the LUN has grown, but some paths still report the old size",
-    "die LUN wurde vergrößert, aber einige Pfade melden noch die alte Größe",
     Advice.of(
         "Run `pathmesh lun resize LUN`", Step("rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`", Role.BY_HAND)
     ),
@@ -158,13 +142,11 @@ PATH_SIZES_DIFFER = MAP_CODES.warning(
 MAP_NOT_RESIZED = MAP_CODES.warning(
     "map-not-resized",
     "the LUN has grown, but its map was not resized",
-    "die LUN wurde vergrößert, ihre Map aber nicht",
     Advice.of("Run `pathmesh lun resize LUN`", Step("run `multipathd resize map MAP` on NODE", Role.BY_HAND)),
 )
 SIZES_DIFFER = MAP_CODES.warning(
     "sizes-differ",
     "the LUN is larger on other nodes",
-    "die LUN ist auf anderen Knoten größer",
     Advice.of(
         "Run `pathmesh lun resize LUN`",
         Step(
@@ -178,7 +160,6 @@ SIZES_DIFFER = MAP_CODES.warning(
 SINGLE_PATH = MAP_CODES.warning(
     "single-path",
     "only one path is usable",
-    "nur ein Pfad ist nutzbar",
     "Restore the other paths. If a LUN has one path by design, run `pathmesh lun set LUN min-paths=1`",
     follows_path_loss=True,
     too_few_paths=True,
@@ -186,7 +167,6 @@ SINGLE_PATH = MAP_CODES.warning(
 BELOW_MIN_PATHS = MAP_CODES.warning(
     "below-min-paths",
     "fewer usable paths than the minimum",
-    "weniger nutzbare Pfade als das Minimum",
     "Restore the failed or lost paths, or lower the option `min-paths`",
     follows_path_loss=True,
     too_few_paths=True,
@@ -194,7 +174,6 @@ BELOW_MIN_PATHS = MAP_CODES.warning(
 BELOW_EXPECTED = MAP_CODES.warning(
     "below-expected",
     "fewer paths than expected",
-    "weniger Pfade als erwartet",
     "Check the zoning and the LUN masking of this host",
     follows_path_loss=True,
     too_few_paths=True,
@@ -202,7 +181,6 @@ BELOW_EXPECTED = MAP_CODES.warning(
 FEWER_THAN_PEERS = MAP_CODES.warning(
     "fewer-than-peers",
     "fewer paths than on most other nodes",
-    "weniger Pfade als auf den meisten anderen Knoten",
     Advice.of(
         "Check the zoning and the LUN masking of this node",
         Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
@@ -212,17 +190,14 @@ FEWER_THAN_PEERS = MAP_CODES.warning(
 PATHS_NOT_LEARNED = MAP_CODES.info(
     "paths-not-learned",
     "the expected paths have not been learned yet (see `learn-window`)",
-    "die erwarteten Pfade sind noch nicht gelernt (siehe `learn-window`)",
 )
 DETACHING = MAP_CODES.info(
     "detaching",
     "working paths of an unconfigured map or namespace were just removed, which is normal while a volume is detached",
-    "funktionierende Pfade eines nicht konfigurierten Geräts wurden gerade entfernt, was beim Trennen eines Volumes normal ist",
 )
 NO_OPTIMIZED = MAP_CODES.warning(
     "no-optimized",
     "only non-optimized paths are usable",
-    "nur nicht optimierte Pfade sind nutzbar",
     Advice.of(
         "Restore the paths to the controller that owns the LUN",
         Step("If the current paths are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
@@ -232,19 +207,16 @@ NO_OPTIMIZED = MAP_CODES.warning(
 NON_OPTIMIZED_GROUP = MAP_CODES.warning(
     "non-optimized-group",
     "I/O is using a non-optimized path group although an optimized group is usable",
-    "I/O nutzt eine nicht optimierte Pfadgruppe, obwohl eine optimierte Gruppe nutzbar ist",
     "Run `multipathd switch map MAP group GROUP` on NODE. To switch back automatically, set the option `failback` to `immediate`",
 )
 MAP_READ_ONLY = MAP_CODES.warning(
     "map-read-only",
     "the map is read-only although other nodes can write to the LUN",
-    "die Map ist schreibgeschützt, obwohl andere Knoten auf die LUN schreiben können",
     "Remove the write protection for this host on the array. Then rescan the paths on NODE and run `multipathd reload map MAP`",
 )
 STANDBY_ONLY = MAP_CODES.error(
     "standby-only",
     "only standby paths are left, so I/O is not possible",
-    "nur Standby-Pfade sind übrig, daher ist kein I/O möglich",
     "Restore a path to the active controller, or fail over to the other controller on the array",
     stops_io=True,
     forbids_reassurance=True,
@@ -252,7 +224,6 @@ STANDBY_ONLY = MAP_CODES.error(
 ALL_PATHS_FAILED = MAP_CODES.error(
     "all-paths-failed",
     "all paths have failed",
-    "alle Pfade sind ausgefallen",
     Advice.of(
         "Restore at least one path. Check the fabric, the array ports and the cables",
         RETIRE_IF_REMOVED,
@@ -263,7 +234,6 @@ ALL_PATHS_FAILED = MAP_CODES.error(
 NO_PATHS = MAP_CODES.error(
     "no-paths",
     "the map has no paths",
-    "die Map hat keine Pfade",
     Advice.of(
         "Check the LUN masking, and the zoning or the logins of this node, then run `pathmesh lun rescan`",
         RETIRE_IF_REMOVED,
@@ -274,7 +244,6 @@ NO_PATHS = MAP_CODES.error(
 SUSPENDED = MAP_CODES.error(
     "suspended",
     "the map is suspended, so all I/O hangs",
-    "die Map ist angehalten, daher hängt jedes I/O",
     "Check with `dmsetup info MAP` on NODE that no operation is in progress, then run `dmsetup resume MAP`",
     hangs_io=True,
     names_path_fault=True,
@@ -283,12 +252,10 @@ SUSPENDED = MAP_CODES.error(
 UNMANAGEABLE_WWID = MAP_CODES.info(
     "unmanageable-wwid",
     "the LUN cannot be configured because its WWID cannot be written to a file",
-    "die LUN ist nicht konfigurierbar, weil sich ihre WWID in keine Datei schreiben lässt",
 )
 CONTROLLER_LOST = MAP_CODES.warning(
     "controller-lost",
     "the connection to an NVMe controller is lost",
-    "die Verbindung zu einem NVMe-Controller ist verloren",
     Advice.of(
         "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again",
         Step(
@@ -301,7 +268,6 @@ CONTROLLER_LOST = MAP_CODES.warning(
 NAMESPACE_LOST = MAP_CODES.error(
     "namespace-lost",
     "an NVMe namespace is lost, so all I/O to it fails",
-    "ein NVMe-Namespace ist verloren, daher schlägt jedes I/O darauf fehl",
     "Check on the array that the namespace exists and is attached to this host. "
     "If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
     stops_io=True,
@@ -311,12 +277,10 @@ NAMESPACE_LOST = MAP_CODES.error(
 NAMESPACE_NOT_VISIBLE = MAP_CODES.info(
     "namespace-not-visible",
     "the node is connected to the NVMe subsystem, but lacks a namespace that other nodes have",
-    "der Knoten ist mit dem NVMe-Subsystem verbunden, aber ihm fehlt ein Namespace, den andere Knoten haben",
 )
 NAMESPACE_REPLACED = MAP_CODES.error(
     "namespace-replaced",
     "I/O fails on the old device of an NVMe namespace that has returned as a new one",
-    "I/O schlägt auf dem alten Gerät eines NVMe-Namespace fehl, der als neues zurückgekehrt ist",
     "Stop the guests, unmount the file systems and deactivate the logical volumes that use the old device. Then start them again",
     failover=Effect.DOUBTS,
     reboot=Effect.DOUBTS,
@@ -325,14 +289,12 @@ NAMESPACE_REPLACED = MAP_CODES.error(
 ANA_INACCESSIBLE = MAP_CODES.warning(
     "ana-inaccessible",
     "an NVMe namespace is inaccessible through one of the controllers",
-    "ein NVMe-Namespace ist über einen der Controller nicht erreichbar",
     "Check on the array whether the namespace was moved to another controller or has failed",
     names_path_fault=True,
 )
 PATH_SIZE_MISMATCH = MAP_CODES.warning(
     "path-size-mismatch",
     "an NVMe path is unused because its size differs from that of its namespace",
-    "ein NVMe-Pfad ist ungenutzt, weil seine Größe von der des Namespace abweicht",
     "Check that all controllers of the array report the new size, because a rescan gives the namespace the size of that controller. "
     "Then rescan the path's controller on NODE with `nvme ns-rescan`",
     names_path_fault=True,
@@ -340,14 +302,12 @@ PATH_SIZE_MISMATCH = MAP_CODES.warning(
 RECOVERING = MAP_CODES.info(
     "recovering",
     "the state has just improved, and the other problems refer to the previous state",
-    "der Zustand hat sich gerade gebessert, die übrigen Probleme betreffen den vorherigen Zustand",
 )
 CHECK_FLAPPING_PATH = "Unless `pathmesh incidents` shows another reason, check the cable, the optics and the ports of this path"
 FLAPPING_ENDS = "The warning ends after ten minutes without a failure"
 FLAPPING = MAP_CODES.warning(
     "flapping",
     "a path is flapping (repeated failures within ten minutes)",
-    "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
     Advice.of(CHECK_FLAPPING_PATH, FLAPPING_ENDS),
     names_path_fault=True,
 )
@@ -357,7 +317,6 @@ NO_MAP_CODES = CodeGroup("Problems of a LUN that has no map")
 NOT_VISIBLE = NO_MAP_CODES.error(
     "not-visible",
     "the LUN is not visible on the node",
-    "die LUN ist auf dem Knoten nicht sichtbar",
     "Check the LUN masking, and the zoning or the logins of this node, then rescan",
     lacks_device=True,
     forbids_reassurance=True,
@@ -365,7 +324,6 @@ NOT_VISIBLE = NO_MAP_CODES.error(
 MAP_VANISHED = NO_MAP_CODES.error(
     "map-vanished",
     "the map has disappeared, and it was not detached cleanly",
-    "die Map ist verschwunden und wurde nicht sauber getrennt",
     "Check the array and the paths of NODE. If the LUN was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
     stops_io=True,
     lacks_device=True,
@@ -374,26 +332,22 @@ MAP_VANISHED = NO_MAP_CODES.error(
 NOT_ASSEMBLED = NO_MAP_CODES.error(
     "not-assembled",
     "the paths are visible, but there is no map",
-    "die Pfade sind sichtbar, aber es gibt keine Map",
     "Run `pathmesh apply` on NODE to see the cause. If Proxmox VE manages the LUN, see the node's message under Datacenter > SAN there",
 )
 BLACKLISTED = NO_MAP_CODES.error(
     "blacklisted",
     "the paths are blacklisted in multipathd",
-    "die Pfade stehen auf der Blacklist von multipathd",
     "Run `multipathd show blacklist` to find the rule, then remove the rule from its configuration file. "
     "If Proxmox VE generates that file, remove the rule from Multipath Overrides under Datacenter > SAN instead",
 )
 CREATE_FAILED = NO_MAP_CODES.error(
     "create-failed",
     "multipathd could not create the map",
-    "multipathd konnte die Map nicht anlegen",
     "Check whether LVM or a mount uses the LUN's paths. See `journalctl -u multipathd` for the cause",
 )
 PATH_USED_DIRECTLY = NO_MAP_CODES.warning(
     "path-used-directly",
     "the LUN has several paths, but is in use through one path instead of a map",
-    "die LUN hat mehrere Pfade, wird aber über einen einzelnen Pfad statt über eine Map genutzt",
     "Stop using the path device on NODE before you create a map. Then see `pathmesh lun add LUN --dry-run` or, in monitor mode, allow "
     "the LUN in the host's own multipath configuration. Use the map from then on. For a boot disk, see docs/how-to/audit.md#boot-from-san",
     failover=Effect.REFUTES,
@@ -401,27 +355,22 @@ PATH_USED_DIRECTLY = NO_MAP_CODES.warning(
 APPLY_IN_PROGRESS = NO_MAP_CODES.info(
     "apply-in-progress",
     "no map yet, because the configuration is being applied",
-    "noch keine Map, weil die Konfiguration gerade angewendet wird",
 )
 DAEMON_STARTING = NO_MAP_CODES.info(
     "daemon-starting",
     "no map yet, because multipathd is starting or reloading",
-    "noch keine Map, weil multipathd startet oder neu lädt",
 )
 PATHS_SETTLING = NO_MAP_CODES.info(
     "paths-settling",
     "new paths are being added to the map, or checked for the first time",
-    "neue Pfade werden gerade in die Map aufgenommen oder zum ersten Mal geprüft",
 )
 HOST_STARTING = NO_MAP_CODES.info(
     "host-starting",
     "the host has just booted, and devices may take two minutes to appear",
-    "der Host ist gerade gestartet, und Geräte können bis zu zwei Minuten später erscheinen",
 )
 NOT_REPORTED = NO_MAP_CODES.warning(
     "not-reported",
     "the node does not report this LUN or storage",
-    "der Knoten meldet diese LUN oder diesen Storage nicht",
     "Run `pathmesh apply` on NODE to see whether it has applied the configuration. If it has, see `journalctl -u pathmesh` for errors",
     follows_restart=True,
 )
@@ -435,41 +384,34 @@ UNKNOWN_STATE_CODES = CodeGroup(
 REPORTER_STALE = UNKNOWN_STATE_CODES.warning(
     "reporter-stale",
     "the node has not reported recently",
-    "der Knoten hat länger keinen Bericht gesendet",
     "Check the node's agent, its load and the network",
 )
 REPORTER_SUSPECT = UNKNOWN_STATE_CODES.info(
     "reporter-suspect",
     "the node is not responding and may be offline",
-    "der Knoten antwortet nicht und ist möglicherweise offline",
 )
 REPORTER_OFFLINE = UNKNOWN_STATE_CODES.warning(
     "reporter-offline",
     "the node is offline",
-    "der Knoten ist offline",
     "Start the host or its agent. If both are running, check the network",
 )
 REPORTER_LEFT = UNKNOWN_STATE_CODES.info(
     "reporter-left",
     "the node has left the cluster",
-    "der Knoten hat den Cluster verlassen",
 )
 REPORTER_UNHEARD = UNKNOWN_STATE_CODES.warning(
     "reporter-unheard",
     "the node has not reported yet",
-    "der Knoten hat noch keinen Bericht gesendet",
     "Start the host or its agent. If both are running, check the network",
 )
 TRUNCATED = UNKNOWN_STATE_CODES.warning(
     "truncated",
     "details are omitted because the node's health report is too large",
-    "Details fehlen, weil der Zustandsbericht des Knotens zu groß ist",
     "Reduce the number of LUNs or paths on the node. See also `pathmesh explain health-cut`",
 )
 NOT_COLLECTED = UNKNOWN_STATE_CODES.error(
     "not-collected",
     "the agent could not read the state of its host",
-    "der Agent konnte den Zustand seines Hosts nicht lesen",
     "See `journalctl -u pathmesh` for the cause",
 )
 
@@ -483,7 +425,6 @@ FLAG_CODES = CodeGroup(
 IO_HANGS = FLAG_CODES.error(
     "io-hangs",
     "I/O hangs because no path is usable or the map is suspended",
-    "I/O hängt, weil kein Pfad nutzbar oder die Map angehalten ist",
     Advice.of(
         "If all paths are down, restore one of them. The queued I/O then continues",
         RETIRE_IF_REMOVED,
@@ -497,7 +438,6 @@ IO_HANGS = FLAG_CODES.error(
 DIRECT_PATH_DOWN = FLAG_CODES.error(
     "direct-path-down",
     "the disk is in use without a map, and its path is down",
-    "die Platte wird ohne Map genutzt, und ihr Pfad ist ausgefallen",
     "Restore the path (`pathmesh san ls` shows the ports). Then check the guests and file systems on the disk, and move them to a map",
     lacks_device=True,
     forbids_reassurance=True,
@@ -505,20 +445,17 @@ DIRECT_PATH_DOWN = FLAG_CODES.error(
 LAST_PATH_IN_MAINTENANCE = FLAG_CODES.error(
     "last-path-in-maintenance",
     "all working paths lead through parts of the SAN that are in maintenance",
-    "alle funktionierenden Pfade führen über Teile des SAN, die in Wartung sind",
     "Do not stop these parts. Restore another path, or move or stop the guests. "
     "If the work on a part is finished, end its maintenance. `pathmesh san ls` marks the parts in maintenance",
 )
 COMMON_CAUSE = FLAG_CODES.warning(
     "common-cause",
     "paths through one part of the SAN, or to one LUN, are down or unreliable",
-    "Pfade über einen Teil des SAN oder zu einer LUN sind ausgefallen oder unzuverlässig",
     Advice.of("Check this part of the SAN, its cables and its switch ports", key="down"),
 )
 MAP_DIFFERS = FLAG_CODES.warning(
     "map-differs",
     "the active map differs from its configuration",
-    "die aktive Map weicht von ihrer Konfiguration ab",
     "Run `pathmesh apply` on NODE to see the difference, and `multipathd reload map MAP` to reload the map."
     " See also `path-grouping-policy` and `detect-prio`",
     not_in_effect=True,
@@ -526,14 +463,12 @@ MAP_DIFFERS = FLAG_CODES.warning(
 SESSION_WITHOUT_PATH = FLAG_CODES.warning(
     "session-without-path",
     "an iSCSI session is logged in but provides no path",
-    "eine iSCSI-Sitzung ist angemeldet, liefert aber keinen Pfad",
     "Check the LUN masking on the array, or run `iscsiadm -m session --rescan`",
     names_path_fault=True,
 )
 MORE_THAN_PEERS = FLAG_CODES.warning(
     "more-than-peers",
     "more paths than on most other nodes",
-    "mehr Pfade als auf den meisten anderen Knoten",
     Advice.of(
         "Check the zoning and the LUN masking of this node",
         Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
@@ -543,7 +478,6 @@ MORE_THAN_PEERS = FLAG_CODES.warning(
 UNLIKE_PEER = FLAG_CODES.warning(
     "unlike-peer",
     "the number of paths differs between nodes",
-    "die Zahl der Pfade unterscheidet sich zwischen den Knoten",
     Advice.of(
         "Compare the zoning and the LUN masking of the nodes",
         Step("If they are correct, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
@@ -553,14 +487,12 @@ UNLIKE_PEER = FLAG_CODES.warning(
 SINGLE_FAILURE_DOMAIN = FLAG_CODES.warning(
     "single-failure-domain",
     "all paths use the same host port or array port",
-    "alle Pfade nutzen denselben Host-Port oder Array-Port",
     "Add paths through other ports of the host and the array",
     follows_path_loss=True,
 )
 SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
     "single-point-of-failure",
     "a node depends on one controller or fabric, unlike other nodes",
-    "ein Knoten hängt anders als andere Knoten von einem einzigen Controller oder einer einzigen Fabric ab",
     Advice.of(
         "Compare the node's cabling and zoning with those of the other nodes",
         Step("If they are intended, run `pathmesh accept ID --reason TEXT`", Role.ACCEPT),
@@ -570,13 +502,11 @@ SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
 PATHS_UNVERIFIED = FLAG_CODES.info(
     "paths-unverified",
     "a path may lead to another disk, and has not confirmed its WWID",
-    "ein Pfad führt möglicherweise zu einer anderen Platte und hat seine WWID nicht bestätigt",
     "The paths usually answer within seconds. Otherwise check on the array which disk has this LUN's number on each port of NODE",
 )
 MIXED_LUN_NUMBERS = FLAG_CODES.info(
     "mixed-lun-numbers",
     "the paths have different LUN numbers",
-    "die Pfade haben verschiedene LUN-Nummern",
     "Run `pathmesh node maps NODE` to see the numbers. If a path is left over from an earlier mapping, delete it. "
     "`pathmesh lun rescan` reports whether such a path leads to another disk, which `recheck-wwid=yes` detects only after a failure",
 )
@@ -586,12 +516,10 @@ DRIFT_CODES = CodeGroup("Drift between nodes", "`pathmesh status` and `pathmesh 
 NAMES_DIFFER = DRIFT_CODES.info(
     "map-names-differ",
     "the map has different names",
-    "die Map hat verschiedene Namen",
     f"If guests or scripts refer to the map by name, {RELEASE}. Then give it the same alias on all nodes",
 )
 QUEUEING_DIFFERS = DRIFT_CODES.info(
     "queueing-differs",
     "queueing differs between nodes",
-    "das Queueing unterscheidet sich zwischen den Knoten",
     "Unless this is intended, use the same `no_path_retry` for the LUN on all nodes",
 )

@@ -12,7 +12,6 @@ MOUNT_CODES = CodeGroup(
 MOUNTED_TWICE = MOUNT_CODES.error(
     "mounted-twice",
     "data at risk: several nodes have one file system mounted for writing",
-    "Daten in Gefahr: mehrere Knoten haben ein Dateisystem zum Schreiben eingehängt",
     "Stop the programs that use the file system on all of these nodes now, and take a snapshot on the array. An unmount writes too, so "
     "decide which node has the data to keep before you unmount. Check the file system before one node mounts it again",
     risks_data=True,
@@ -21,7 +20,6 @@ MOUNTED_TWICE = MOUNT_CODES.error(
 MOUNT_OUTDATED = MOUNT_CODES.error(
     "mount-outdated",
     "data at risk: a file system is still mounted after it had two writers",
-    "Daten in Gefahr: ein Dateisystem ist noch eingehängt, nachdem auch ein anderer Knoten es zum Schreiben eingehängt hatte",
     Advice.of(
         "Stop the programs that use the file system, and take a snapshot on the array. Then unmount and check the file system. A remount "
         "is not enough",
@@ -33,7 +31,6 @@ MOUNT_OUTDATED = MOUNT_CODES.error(
 MOUNTED_BESIDE_WRITER = MOUNT_CODES.warning(
     "mounted-beside-writer",
     "a node has a file system mounted read-only while another node writes to it",
-    "ein Knoten hat ein Dateisystem nur lesend eingehängt, während ein anderer Knoten darauf schreibt",
     "Leave the file system mounted on only one node, and use a snapshot on the others. A read-only mount reads inconsistent data, and "
     "may have replayed the journal, so also check the file system",
 )
@@ -47,7 +44,6 @@ POOL_CODES = CodeGroup(
 POOL_USED_TWICE = POOL_CODES.error(
     "thin-pool-used-twice",
     "data at risk: several nodes have volumes of one thin pool open",
-    "Daten in Gefahr: mehrere Knoten haben Volumes eines Thin-Pools geöffnet",
     "Stop the guests and programs that use the pool on all of these nodes now, and take a snapshot on the array. Deactivating a pool "
     "writes its metadata, so first copy each node's volumes to other storage",
     risks_data=True,
@@ -56,7 +52,6 @@ POOL_USED_TWICE = POOL_CODES.error(
 POOL_ACTIVE_TWICE = POOL_CODES.warning(
     "thin-pool-active-twice",
     "a thin pool is active on several nodes",
-    "ein Thin-Pool ist auf mehreren Knoten aktiv",
     "Do not use the pool's volumes on a second node. Deactivating a pool writes its metadata, so back up the volumes and take a snapshot "
     "on the array first. Then let only one node activate the pool",
 )

@@ -14,68 +14,56 @@ SETTINGS_CODES = CodeGroup(
 ARRAY_KEEPS_ITS_OWN = SETTINGS_CODES.warning(
     "array-keeps-its-own",
     "an array's built-in value takes precedence over `defaults`",
-    "der eingebaute Wert eines Arrays hat Vorrang vor `defaults`",
     "Set the option for the LUN, or in a device section of the overrides. "
     "At feature level 1, you can also run `pathmesh cluster level --raise 2`",
 )
 DETECTED_INSTEAD = SETTINGS_CODES.warning(
     "detected-instead",
     "a LUN option has no effect because ALUA detection takes precedence",
-    "eine LUN-Option wirkt nicht, weil die ALUA-Erkennung Vorrang hat",
     "Remove the option, or disable the detection for this array model in the overrides",
 )
 DETECTED_ON_SOME = SETTINGS_CODES.warning(
     "detected-on-some",
     "ALUA detection overrides a LUN option with multipath-tools 0.9.6 and later",
-    "die ALUA-Erkennung übersteuert ab multipath-tools 0.9.6 eine LUN-Option",
     "Remove the option, or disable the detection for this array model in the overrides",
 )
 OVERRIDES_ACCESS = SETTINGS_CODES.warning(
     "overrides-access",
     "the overrides set uid, gid or mode, which can give a user access to every map",
-    "die Overrides setzen uid, gid oder mode, was einem Benutzer Zugriff auf jede Map geben kann",
     "Remove the line, and grant access with a udev rule on the hosts that need it. New overrides with these keywords are rejected",
 )
 SHARED_KEY = SETTINGS_CODES.warning(
     "shared-reservation-key",
     "all nodes have the same reservation key, so fencing one node fences all",
-    "alle Knoten haben denselben Reservierungsschlüssel, daher sperrt das Fencing eines Knotens alle aus",
     "Run `pathmesh lun set LUN reservation-key=file`. Then run `multipathd setprkey map MAP key KEY` on each node, with a unique key",
 )
 ALL_PORTS = SETTINGS_CODES.info(
     "all-ports",
     "a timeout applies to all remote ports of a host, including those of its boot disk",
-    "ein Timeout gilt für alle entfernten Ports eines Hosts, auch für die seiner Boot-Platte",
 )
 RECHECK_WWID_OFF = SETTINGS_CODES.info(
     "recheck-wwid-off",
     "recheck-wwid is disabled, so writes can reach the wrong disk if a LUN number is reused",
-    "recheck-wwid ist deaktiviert, daher können Schreibzugriffe die falsche Platte treffen, wenn eine LUN-Nummer neu vergeben wird",
     "Run `pathmesh defaults set recheck-wwid=yes` on any node, or raise the feature level to 4, where it is the default. "
     "The option applies to all maps of a host",
 )
 RECHECK_WWID_DEFAULT = SETTINGS_CODES.info(
     "recheck-wwid-default",
     "feature level 4 enables recheck-wwid for all maps of every host, unless the configuration or the host's own files set it",
-    "Funktionsstufe 4 schaltet recheck-wwid für alle Maps jedes Hosts ein, sofern die Konfiguration oder die eigenen Dateien des Hosts "
-    "es nicht festlegen",
 )
 MAP_REMOVED = SETTINGS_CODES.warning(
     "map-removed",
     "each node removes the LUN's map as soon as the map is no longer in use",
-    "jeder Knoten entfernt die Map der LUN, sobald sie nicht mehr benutzt wird",
     "The data on the LUN is not changed. A host on which Pathmesh did not add the WWID to /etc/multipath/wwids still has a map afterwards",
 )
 LUN_NOT_SEEN = SETTINGS_CODES.warning(
     "lun-not-seen",
     "the new LUN is not visible on any node",
-    "die neue LUN ist auf keinem Knoten sichtbar",
     "Check the WWID. Each node creates the map as soon as it sees the LUN",
 )
 NO_WWID = SETTINGS_CODES.warning(
     "no-wwid",
     "a LUN is configured with an identifier that is not a WWID",
-    "eine LUN ist mit einer Kennung konfiguriert, die keine WWID ist",
     "Add the LUN with its WWID, then remove the LUN with the wrong identifier",
 )
 

@@ -11,72 +11,61 @@ TRUST_CODES = CodeGroup(
 EDITS_FELL = TRUST_CODES.warning(
     "edits-fell",
     "changes by an evicted node or an old key were revoked",
-    "Änderungen eines ausgeschlossenen Knotens oder alten Schlüssels wurden widerrufen",
     "Review the changes with `pathmesh node revoked`. On an admin node, repeat those that you want to keep, then run `pathmesh node "
     "revoked --confirm`. Until then, the hosts keep their current settings for the affected sections",
 )
 ENDED_WRITES = TRUST_CODES.warning(
     "ended-writes",
     "changes from a removed node are ignored",
-    "Änderungen eines entfernten Knotens werden ignoriert",
     "Shut down the removed node. If the problem persists, another node is relaying the changes",
 )
 SLOWED = TRUST_CODES.warning(
     "slowed",
     "a node's changes are delayed because it makes too many or restarts too often",
-    "die Änderungen eines Knotens werden verzögert, weil er zu viele macht oder zu oft neu startet",
     "Check whether the node's agent keeps restarting. If you do not trust the node, run `pathmesh node evict NODE` on an admin node",
 )
 SPLIT = TRUST_CODES.error(
     "split",
     "the cluster has split into two sides that retired each other",
-    "der Cluster ist in zwei Seiten zerfallen, die einander entfernt haben",
     "Choose the side to keep. "
     "On the other side, run `pathmesh node split` to list its changes since the split, then let its nodes join again",
 )
 NO_ADMIN = TRUST_CODES.warning(
     "no-admin",
     "the cluster has no admin, so no node can join or be retired",
-    "der Cluster hat keinen Admin, daher kann kein Knoten beitreten oder entfernt werden",
     "With 3 or more nodes, run `pathmesh node vote NODE` on the others and paste the votes into `pathmesh node promote -` on NODE. "
     "With fewer, run `systemctl stop pathmesh && pathmesh cluster force-new` on NODE",
 )
 NAMES_ALIKE = TRUST_CODES.warning(
     "names-alike",
     "node names differ only in case, so they are the same host name",
-    "Knotennamen unterscheiden sich nur in der Groß- und Kleinschreibung und sind daher derselbe Hostname",
     "Keep only one of the nodes. Run `pathmesh node retire NODE` on an admin node that you keep. "
     "A retired node can join again under another name",
 )
 EDITS_DAMAGED = TRUST_CODES.error(
     "edits-damaged",
     "this node is read-only and applies nothing because stored changes are damaged",
-    "dieser Knoten ist schreibgeschützt und wendet nichts an, weil gespeicherte Änderungen beschädigt sind",
     "Make another node reachable, so that this node can fetch the changes again. "
     "If there is no other node, restore a backup or run `pathmesh cluster force-new`",
 )
 EDITS_MENDED = TRUST_CODES.warning(
     "edits-mended",
     "damaged changes on this node's disk were fetched again",
-    "beschädigte Änderungen auf der Platte dieses Knotens wurden neu geladen",
     "Check this node's disk and memory",
 )
 KEY_FOREIGN = TRUST_CODES.error(
     "key-foreign",
     "a key file does not match this node's registered key",
-    "eine Schlüsseldatei passt nicht zum registrierten Schlüssel dieses Knotens",
     "Restore this node's own key file. If you no longer have it, retire the node and let it join again",
 )
 KEY_REPLACED = TRUST_CODES.error(
     "key-replaced",
     "this node is read-only because it uses keys that were replaced",
-    "dieser Knoten ist schreibgeschützt, weil er ersetzte Schlüssel benutzt",
     "Restore a backup that was made after the key rotation, or let the node join again. `pathmesh doctor` on that node lists the commands",
     outdates_view=True,
 )
 KEY_UNSIGNED = TRUST_CODES.warning(
     "key-unsigned",
     "the other nodes have not accepted this node's new keys yet",
-    "die anderen Knoten haben die neuen Schlüssel dieses Knotens noch nicht akzeptiert",
     "Run `pathmesh key status` on this node, and paste its request into `pathmesh key accept -` on another admin node",
 )

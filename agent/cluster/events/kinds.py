@@ -17,7 +17,7 @@ class EventCategory(StrEnum):
 
 
 class EventTemplate(NamedTuple):
-    """A message template in one language, with event fields in braces. `singular` is used if the kind's count field is 1."""
+    """A message template, with event fields in braces. `singular` is used if the kind's count field is 1."""
 
     text: str
     singular: str = ""
@@ -30,9 +30,8 @@ class EventKind(NamedTuple):
     about: str
     english: str
     """The label on the web page."""
-    german: str
-    templates: tuple[EventTemplate, EventTemplate] | None = None
-    """The page's English and German templates. If None, the page uses its own code or the event's message."""
+    template: EventTemplate | None = None
+    """The page's English template. If None, the page uses its own code or the event's message."""
     count_field: str = ""
     """The event field that selects between `singular` and `text`."""
     log_level: int = logging.DEBUG
@@ -44,56 +43,44 @@ AGENT_STOPPED = "agent-stopped"
 PATHS, CONFIGURATION, TASKS, NODES, AGENT = EventCategory
 
 EVENT_KINDS: Mapping[str, EventKind] = {
-    "lun": EventKind(PATHS, "The overall state of a LUN changed. Fields: `wwid`, `before`, `after`.", "LUN", "LUN"),
+    "lun": EventKind(PATHS, "The overall state of a LUN changed. Fields: `wwid`, `before`, `after`.", "LUN"),
     "cell": EventKind(
         PATHS,
         "The status of a LUN or another resource on one node changed. Fields: `node`, `resource_kind`, `id`, `before`, `after`, `reasons`.",
         "LUN on a node",
-        "LUN auf einem Knoten",
     ),
     "cells": EventKind(
         PATHS,
         "The status of all resources on a node changed, because the node stopped or resumed reporting. Fields: `node`, `count`, "
         "`states` (the number of resources in each state), `reasons`.",
         "LUNs of a node",
-        "LUNs eines Knotens",
     ),
     "cause-began": EventKind(
         PATHS,
         "All paths through a part of the SAN went down. Fields: `cause` (its ID), `name`, `parts`, and the numbers of `paths`, `luns` and "
         "`nodes`. The events of LUNs that a cause explains also have the field `cause`.",
         "outage began",
-        "Ausfall begonnen",
-        (
-            EventTemplate("{paths} paths through {name} are down", "The path through {name} is down"),
-            EventTemplate("{paths} Pfade über {name} sind ausgefallen", "Der Pfad über {name} ist ausgefallen"),
-        ),
+        EventTemplate("{paths} paths through {name} are down", "The path through {name} is down"),
         "paths",
     ),
     "cause-changed": EventKind(
         PATHS,
         "An outage has spread to a wider part of the SAN. Fields: `name` and the others of `cause-began`.",
         "outage spread",
-        "Ausfall ausgeweitet",
-        (EventTemplate("The outage has spread to {name}"), EventTemplate("Der Ausfall hat sich auf {name} ausgeweitet")),
+        EventTemplate("The outage has spread to {name}"),
     ),
     "cause-ended": EventKind(
         PATHS,
         "Paths through the part work again, or are no longer expected. Fields: `name` and the others of `cause-began`.",
         "outage ended",
-        "Ausfall beendet",
-        (EventTemplate("The outage of {name} has ended"), EventTemplate("Der Ausfall von {name} ist beendet")),
+        EventTemplate("The outage of {name} has ended"),
     ),
     "flapping": EventKind(
         PATHS,
         "LUNs on a node are flapping. Only changes for the worse are logged until the flapping stops. Fields: `node`, `resource_kind`, "
         "`ids` (the first few), `count`.",
         "flapping",
-        "instabil",
-        (
-            EventTemplate("{count} resources on {node} are flapping: {ids}", "{ids} on {node} is flapping"),
-            EventTemplate("{count} Ressourcen auf {node} sind instabil: {ids}", "{ids} auf {node} ist instabil"),
-        ),
+        EventTemplate("{count} resources on {node} are flapping: {ids}", "{ids} on {node} is flapping"),
         "count",
     ),
     "settled": EventKind(
@@ -101,50 +88,28 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "Flapping LUNs have been stable for ten minutes. Fields: `node`, `resource_kind`, `ids`, `count`, `states` (the number of LUNs "
         "in each state).",
         "stopped flapping",
-        "wieder stabil",
-        (
-            EventTemplate("{count} resources on {node} stopped flapping: {ids}", "{ids} on {node} stopped flapping"),
-            EventTemplate("{count} Ressourcen auf {node} sind wieder stabil: {ids}", "{ids} auf {node} ist wieder stabil"),
-        ),
+        EventTemplate("{count} resources on {node} stopped flapping: {ids}", "{ids} on {node} stopped flapping"),
         "count",
     ),
     "path-lost": EventKind(
         PATHS,
         "An expected path was removed from a node. Fields: `node`, `wwid`, `paths` (the first few), `count`.",
         "path lost",
-        "Pfad verloren",
-        (
-            EventTemplate("LUN {wwid} on {node} lost {count} paths: {paths}", "LUN {wwid} on {node} lost the path {paths}"),
-            EventTemplate(
-                "LUN {wwid} auf {node} hat {count} Pfade verloren: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} verloren"
-            ),
-        ),
+        EventTemplate("LUN {wwid} on {node} lost {count} paths: {paths}", "LUN {wwid} on {node} lost the path {paths}"),
         "count",
     ),
     "path-failed": EventKind(
         PATHS,
         "A path on a node failed. Fields: `node`, `wwid`, `paths` (the first few), `count`.",
         "path failed",
-        "Pfad ausgefallen",
-        (
-            EventTemplate("LUN {wwid} on {node}: {count} paths failed: {paths}", "LUN {wwid} on {node}: the path {paths} failed"),
-            EventTemplate(
-                "LUN {wwid} auf {node}: {count} Pfade sind ausgefallen: {paths}", "LUN {wwid} auf {node}: der Pfad {paths} ist ausgefallen"
-            ),
-        ),
+        EventTemplate("LUN {wwid} on {node}: {count} paths failed: {paths}", "LUN {wwid} on {node}: the path {paths} failed"),
         "count",
     ),
     "path-back": EventKind(
         PATHS,
         "A lost or failed path was restored. Fields: `node`, `wwid`, `paths`, `count`.",
         "path restored",
-        "Pfad zurück",
-        (
-            EventTemplate(
-                "LUN {wwid} on {node}: {count} paths were restored: {paths}", "LUN {wwid} on {node}: the path {paths} was restored"
-            ),
-            EventTemplate("LUN {wwid} auf {node} hat {count} Pfade wieder: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} wieder"),
-        ),
+        EventTemplate("LUN {wwid} on {node}: {count} paths were restored: {paths}", "LUN {wwid} on {node}: the path {paths} was restored"),
         "count",
     ),
     "paths-expected": EventKind(
@@ -152,16 +117,9 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "The expected paths changed, because new paths were learned or an admin accepted the current paths. Fields: `node`, `wwid`, "
         "`before`, `after`, `expected_source`.",
         "expected paths",
-        "erwartete Pfade",
-        (
-            EventTemplate(
-                "LUN {wwid} on {node}: expected paths changed from {before} to {after}",
-                "LUN {wwid} on {node}: expected paths changed from {before} to 1",
-            ),
-            EventTemplate(
-                "LUN {wwid} auf {node}: jetzt werden {after} Pfade erwartet, vorher {before}",
-                "LUN {wwid} auf {node}: jetzt wird ein Pfad erwartet, vorher {before}",
-            ),
+        EventTemplate(
+            "LUN {wwid} on {node}: expected paths changed from {before} to {after}",
+            "LUN {wwid} on {node}: expected paths changed from {before} to 1",
         ),
         "after",
     ),
@@ -169,11 +127,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         PATHS,
         "An NVMe namespace and its mounts disappeared from this node between two readings of the mount table. Fields: `node`, `wwid`.",
         "presumably detached",
-        "vermutlich getrennt",
-        (
-            EventTemplate("LUN {wwid} on {node} was unmounted and removed in an unknown order, and counts as detached"),
-            EventTemplate("LUN {wwid} auf {node} wurde in unbekannter Reihenfolge ausgehängt und entfernt und gilt als getrennt"),
-        ),
+        EventTemplate("LUN {wwid} on {node} was unmounted and removed in an unknown order, and counts as detached"),
         log_level=logging.INFO,
     ),
     "edit": EventKind(
@@ -181,7 +135,6 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "This node stored a change. Fields: `edit`, `edit_kind`, `author`, `person`, `reason`, `keys` (the first few), `more_keys` (the "
         "number of omitted keys).",
         "change",
-        "Änderung",
         log_level=logging.INFO,
     ),
     "late-edit": EventKind(
@@ -189,7 +142,6 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "This node stored a late change, which was rewritten by a node that was far behind, or made by a retired node. The fields are "
         "those of `edit`.",
         "late change",
-        "verspätete Änderung",
         log_level=logging.INFO,
     ),
     "conflict-opened": EventKind(
@@ -197,151 +149,118 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         "A section has conflicting changes. Fields: `key`, `edits`, `writers` (such as `alice@n1`), `applied` (the version that all "
         "nodes use).",
         "conflict",
-        "Konflikt",
-        (EventTemplate("{key} has conflicting changes"), EventTemplate("{key} wurde auf beiden Seiten geändert")),
+        EventTemplate("{key} has conflicting changes"),
         log_level=logging.WARNING,
     ),
     "conflict-changed": EventKind(
         CONFIGURATION,
         "Another version of a conflicting section now applies, for example after the feature level was raised. Fields: `key`, `applied`.",
         "conflict changed",
-        "Konflikt, anderer Wert",
-        (EventTemplate("Another conflicting version of {key} now applies"), EventTemplate("Es gilt der Wert einer anderen Seite: {key}")),
+        EventTemplate("Another conflicting version of {key} now applies"),
         log_level=logging.INFO,
     ),
     "conflict-resolved": EventKind(
         CONFIGURATION,
         "A conflict was resolved. Fields: `key`, `edit`, `writers`.",
         "conflict resolved",
-        "Konflikt gelöst",
-        (EventTemplate("The conflict in {key} was resolved"), EventTemplate("Der Konflikt ist gelöst: {key}")),
+        EventTemplate("The conflict in {key} was resolved"),
         log_level=logging.INFO,
     ),
     "apply": EventKind(
         CONFIGURATION,
         "The apply state or the apply errors of a node changed. Fields: `node`, `before`, `after`, `codes`.",
         "apply",
-        "Anwendung",
     ),
     "map-renamed": EventKind(
         CONFIGURATION,
         "A map on this node got another name. Fields: `node`, `wwid`, `old_name`, `new_name`.",
         "map renamed",
-        "Map umbenannt",
-        (
-            EventTemplate("The map {old_name} on {node} was renamed to {new_name}"),
-            EventTemplate("Die Map {old_name} auf {node} wurde in {new_name} umbenannt"),
-        ),
+        EventTemplate("The map {old_name} on {node} was renamed to {new_name}"),
         log_level=logging.INFO,
     ),
     "task-created": EventKind(
         TASKS,
         "This node received a rescan, a resize or a retirement. Fields: `task` (its ID), `operation`, `wwid`, `name`, `author`, `reason`.",
         "task created",
-        "Auftrag angelegt",
     ),
     "task-step": EventKind(
         TASKS,
         "A node's part of a task became `waiting`, `manual`, `done`, `failed` or `skipped`. Fields: `task`, `operation`, `wwid`, `name`, "
         "`node`, `state`, `code`, `detail` (the node's message).",
         "task on a node",
-        "Auftrag auf einem Knoten",
     ),
     "task-finished": EventKind(
         TASKS,
         "A task became `done`, `failed`, `cancelled`, `expired`, `conflict` or `invalid`. Fields: `task`, `operation`, `wwid`, `name`, "
         "`state`, `detail`.",
         "task finished",
-        "Auftrag beendet",
     ),
     "node": EventKind(
         NODES,
         "A node became `online`, `suspect`, `offline`, `left` or `retired`. Fields: `node`, `before`, `after`.",
         "node",
-        "Knoten",
         log_level=logging.INFO,
     ),
     "direct-use": EventKind(
         NODES,
         "The LUNs that a node uses through one of several paths, without a map, have changed. Fields: `node`, `wwids`.",
         "use without a map",
-        "Nutzung ohne Map",
     ),
     "double-use": EventKind(
         NODES,
         "Several nodes are proven to have one file system mounted, or one thin pool active. Fields: `code`, `wwid`, `nodes`.",
         "use on several nodes",
-        "Nutzung auf mehreren Knoten",
-        (
-            EventTemplate("A file system or a thin pool on {wwid} is in use on several nodes: {nodes}"),
-            EventTemplate("Ein Dateisystem oder Thin-Pool auf {wwid} wird auf mehreren Knoten benutzt: {nodes}"),
-        ),
+        EventTemplate("A file system or a thin pool on {wwid} is in use on several nodes: {nodes}"),
     ),
     "node-flapping": EventKind(
         NODES,
         "A node started or stopped flapping between online and unreachable. Fields: `node`, `flapping`.",
         "node flapping",
-        "Knoten instabil",
         log_level=logging.INFO,
     ),
     "member-joined": EventKind(
         NODES,
         "A node joined the cluster. Field: `node`.",
         "node joined",
-        "Knoten beigetreten",
-        (EventTemplate("{node} joined the cluster"), EventTemplate("{node} ist dem Cluster beigetreten")),
+        EventTemplate("{node} joined the cluster"),
         log_level=logging.INFO,
     ),
     "member-left": EventKind(
         NODES,
         "A node left the cluster. Field: `node`.",
         "node left",
-        "Knoten ausgetreten",
-        (EventTemplate("{node} left the cluster"), EventTemplate("{node} hat den Cluster verlassen")),
+        EventTemplate("{node} left the cluster"),
         log_level=logging.INFO,
     ),
     "member-retired": EventKind(
         NODES,
         "A node was retired. Field: `node`.",
         "node retired",
-        "Knoten entfernt",
-        (EventTemplate("{node} was retired from the cluster"), EventTemplate("{node} wurde aus dem Cluster entfernt")),
+        EventTemplate("{node} was retired from the cluster"),
         log_level=logging.INFO,
     ),
     "alarm": EventKind(
-        AGENT, "The agent had a problem in its background work. Repeats within a minute are omitted. Field: `code`.", "problem", "Problem"
+        AGENT, "The agent had a problem in its background work. Repeats within a minute are omitted. Field: `code`.", "problem"
     ),
     "agent-started": EventKind(
         AGENT,
         "The agent on this node started. Fields: `node`, `version`, `epoch`.",
         "agent started",
-        "Agent gestartet",
-        (
-            EventTemplate("The agent on {node} started, version {version}"),
-            EventTemplate("Der Agent von {node} wurde gestartet, Version {version}"),
-        ),
+        EventTemplate("The agent on {node} started, version {version}"),
     ),
     AGENT_STOPPED: EventKind(
         AGENT,
         "The agent on this node shut down cleanly. Field: `node`.",
         "agent stopped",
-        "Agent beendet",
-        (EventTemplate("The agent on {node} stopped"), EventTemplate("Der Agent von {node} wurde beendet")),
+        EventTemplate("The agent on {node} stopped"),
     ),
     "snapshot-taken": EventKind(
         AGENT,
         "This node caught up from a snapshot. Field: `edits` (the number of changes received).",
         "caught up",
-        "aufgeholt",
-        (
-            EventTemplate(
-                "Received {edits} changes in a snapshot from another node",
-                "Received one change in a snapshot from another node",
-            ),
-            EventTemplate(
-                "Ein Snapshot brachte {edits} Änderungen, die ein anderer Knoten nicht mehr im Log hat",
-                "Ein Snapshot brachte eine Änderung, die ein anderer Knoten nicht mehr im Log hat",
-            ),
+        EventTemplate(
+            "Received {edits} changes in a snapshot from another node",
+            "Received one change in a snapshot from another node",
         ),
         "edits",
         log_level=logging.INFO,
@@ -350,18 +269,13 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         AGENT,
         "Changes that all nodes have were compacted. Fields: `edits`, `kept`.",
         "log compacted",
-        "Log bereinigt",
-        (
-            EventTemplate("Compaction removed {edits} changes from the log", "Compaction removed one change from the log"),
-            EventTemplate("{edits} Änderungen wurden aus dem Log bereinigt", "Eine Änderung wurde aus dem Log bereinigt"),
-        ),
+        EventTemplate("Compaction removed {edits} changes from the log", "Compaction removed one change from the log"),
         "edits",
     ),
     "more": EventKind(
         AGENT,
         "There were too many events of one kind to log individually. Read the full state instead. Fields: `of`, `count`.",
         "events omitted",
-        "Ereignisse ausgelassen",
     ),
 }
 """All event kinds, grouped by category."""

@@ -1,10 +1,14 @@
 // Localization: texts in the browser's language, and locale-aware formatting of numbers, sizes and times.
+//
+// The page's own English texts are in strings/en.js, and the agent generates strings/agent.js from its tables. strings/de.json translates
+// both, and the agent serves it as strings/de.js.
 
-import codes from "./strings/codes.js";
+import agentTexts from "./strings/agent.js";
+import severities from "./strings/codes.js";
 import de from "./strings/de.js";
 import en from "./strings/en.js";
 
-const CATALOGUES = { en, de };
+const CATALOGUES = { en: { ...en, ...agentTexts }, de };
 const UNITS = ["byte", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 
 /** The page language: the first of the browser's languages that has a catalogue. */
@@ -26,15 +30,21 @@ function lazy(create) {
   return () => (value ??= create());
 }
 
+/** Return the text for `key` with its placeholders, in the form for the number `n`. Return undefined if there is none. */
+export function templateOf(key, n) {
+  const template = catalogue[key];
+  if (typeof template !== "object") return template;
+  return n === 1 ? template.one : template.other; // the plural rule of both English and German
+}
+
 /**
  * Return the text for `key`, with each `{name}` replaced from `values`.
  *
  * A text that depends on a number `n` is an object of plural forms (`one`, `other`). An unknown key is a bug and throws a RangeError.
  */
 export function t(key, values = {}) {
-  let template = catalogue[key];
+  const template = templateOf(key, values.n);
   if (template === undefined) throw new RangeError(`no text ${key}`);
-  if (typeof template === "object") template = values.n === 1 ? template.one : template.other; // the plural rule of both English and German
   return template.replace(/\{(\w+)\}/g, (_, name) => {
     const value = values[name];
     return typeof value === "number" ? formatNumber(value) : String(value);
@@ -47,13 +57,13 @@ export function tOr(key, fallback, values = {}) {
 }
 
 /** Return the description of a problem code, or the code itself if it is unknown. It may have commands in backticks. */
-export const codeMessage = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
+export const codeMessage = (code) => templateOf(`code.${code}`) ?? code;
 
 /** Return that description as plain text, for a tooltip, a label or a list of codes. */
 export const codeText = (code) => codeMessage(code).replace(/`([^`]+)`/g, language === "de" ? "„$1“" : "“$1”");
 
 /** Return the severity of a problem code, or null if the code is unknown. */
-export const codeSeverity = (code) => (Object.hasOwn(codes, code) ? codes[code].severity : null);
+export const codeSeverity = (code) => (Object.hasOwn(severities, code) ? severities[code] : null);
 
 /** Return whether a problem code has the severity "error", which requires an admin to act. */
 export const isCritical = (code) => codeSeverity(code) === "error";

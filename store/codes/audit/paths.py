@@ -7,20 +7,17 @@ AUDIT_PATHS_CODES = CodeGroup("Audit: each path can carry data")
 LARGE_FRAMES_LOST = AUDIT_PATHS_CODES.warning(
     "large-frames-lost",
     "an iSCSI path answers small pings but not full-size ones",
-    "ein iSCSI-Pfad beantwortet kleine Pings, aber keine in voller Größe",
     "Allow the host's MTU on every switch port of this path, then run `pathmesh audit --refresh`",
     no_incident=True,
 )
 MTU_DIFFERS = AUDIT_PATHS_CODES.warning(
     "mtu-differs",
     "the nodes use different MTUs for one iSCSI portal",
-    "die Knoten verwenden für ein iSCSI-Portal verschiedene MTUs",
     "Set the MTU that the switches and the array support in each node's network configuration. "
     "Then log the sessions out and in again, one path at a time",
 )
 LINK_ERRORS_GROWING = AUDIT_PATHS_CODES.warning(
     "link-errors-growing",
     "an error counter of a storage link is growing",
-    "ein Fehlerzähler einer Speicherverbindung steigt",
     "Check the cable, the optics and the switch port",
 )

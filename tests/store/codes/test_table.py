@@ -11,10 +11,10 @@ from store.codes.table import CODE_GROUPS, CODE_TABLE, CONDITIONS, describe_code
 
 
 @pytest.mark.parametrize(("code", "entry"), CONDITIONS.items(), ids=[*CONDITIONS])
-def test_a_code_has_both_translations_and_a_hint_if_it_needs_action(code: str, entry: CodeEntry) -> None:
-    assert entry.description and entry.german and entry.description != entry.german
+def test_a_code_has_a_description_and_a_hint_if_it_needs_action(code: str, entry: CodeEntry) -> None:
+    assert entry.description
     assert entry.hint or entry.severity is Severity.INFO
-    for text in (entry.description, entry.german, entry.hint):
+    for text in (entry.description, entry.hint):
         assert "\n" not in text and not text.endswith(".") and text.count("`") % 2 == 0
 
 
@@ -28,9 +28,9 @@ def test_descriptions_of_problems_fit_on_one_line() -> None:
 
 def test_a_code_is_in_one_group() -> None:
     group = CodeGroup("x")
-    group.info("a", "a", "a")
+    group.info("a", "a")
     with pytest.raises(AssertionError):
-        group.info("a", "a", "a")
+        group.info("a", "a")
     assert len(CODE_TABLE) == sum(len(each.entries) for each in CODE_GROUPS)
 
 
@@ -70,12 +70,12 @@ def test_codes_of_rejections_and_validation_have_a_description_and_do_not_affect
 
 def test_a_group_gives_default_traits_that_a_code_can_override() -> None:
     group = CodeGroup("x", no_incident=True)
-    usual, special = group.warning("a", "a", "a", "a", stops_io=True), group.info("b", "b", "b", no_incident=False)
+    usual, special = group.warning("a", "a", "a", stops_io=True), group.info("b", "b", no_incident=False)
     advice = Advice.of("a")._replace(default_of=usual)
-    assert group.entries[usual] == CodeEntry(Severity.WARNING, "a", advice, "a", stops_io=True, no_incident=True)
-    assert group.entries[special] == CodeEntry(Severity.INFO, "b", NO_ADVICE._replace(default_of=special), "b")
+    assert group.entries[usual] == CodeEntry(Severity.WARNING, "a", advice, stops_io=True, no_incident=True)
+    assert group.entries[special] == CodeEntry(Severity.INFO, "b", NO_ADVICE._replace(default_of=special))
     with pytest.raises(TypeError, match="stop_io"):
-        group.error("c", "c", "c", "c", stop_io=True)
+        group.error("c", "c", "c", stop_io=True)
 
 
 @pytest.mark.parametrize("trait", [name for name, default in CodeEntry._field_defaults.items() if default is False])

@@ -118,7 +118,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.SERVICE_NOT_ENABLED,
         "The storage daemons start at boot",
-        "Die Speicherdienste starten beim Booten",
         "After a reboot, the LUNs are missing or have no failover",
         boot_logins.services,
         objects=Objects("service"),
@@ -129,7 +128,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.SESSION_NOT_PERSISTENT,
         "Every iSCSI session returns after a reboot",
-        "Jede iSCSI-Sitzung kehrt nach einem Neustart zurück",
         "After a reboot, the session's paths are missing",
         boot_logins.sessions,
         objects=SESSIONS,
@@ -140,7 +138,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.RECORD_WITHOUT_SESSION,
         "Every needed iSCSI record has a session",
-        "Jeder benötigte iSCSI-Eintrag hat eine Sitzung",
         "The host lacks a path, or waits at boot for a portal that it does not need",
         boot_logins.records,
         objects=Objects("record"),
@@ -151,7 +148,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.INITIATOR_NAME_CHANGED,
         "The iSCSI initiator name and the NVMe host NQN stay the same after a reboot",
-        "Der iSCSI-Initiatorname und die NVMe-Host-NQN bleiben nach einem Neustart gleich",
         "After a reboot, the array may refuse the login or present other LUNs",
         boot_logins.initiator_names,
         objects=SESSIONS,
@@ -162,7 +158,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.MAP_NOT_PERSISTENT,
         "Every map in use returns after a reboot",
-        "Jede verwendete Map kehrt nach einem Neustart zurück",
         "After a reboot, the map's users do not start, or use one path without failover",
         _maps,
         objects=MAPS,
@@ -173,7 +168,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.GUEST_VG_ACTIVE,
         "No guest's volume group is active on a host",
-        "Keine Volume Group eines Gastes ist auf einem Host aktiv",
         "The host keeps the disk busy, and a write by the host can corrupt the guest's data",
         _guest_groups,
         objects=MAPS,
@@ -184,7 +178,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.PROXMOX_AUTOACTIVATION,
         "No volume of a shared Proxmox VE storage is activated at boot",
-        "Kein Volume eines gemeinsamen Proxmox-VE-Storage wird beim Booten aktiviert",
         "A node activates volumes that are in use elsewhere, and keeps their old layout after another node has changed or removed them",
         _shared_groups,
         objects=Objects("volume group"),
@@ -195,7 +188,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.SINGLE_INTERFACE,
         "Every iSCSI LUN uses more than one physical interface",
-        "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
         "If that interface, its cable or its switch fails, the LUN loses all paths",
         single_interfaces,
         objects=ISCSI_MAPS,

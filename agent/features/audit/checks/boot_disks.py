@@ -107,7 +107,6 @@ CHECKS = (
     Check(
         DISK_CLAIMED_AT_BOOT,
         "Neither multipathd nor LVM takes a disk from its user at boot",
-        "Weder multipathd noch LVM nimmt beim Booten einem Nutzer seine Disk",
         "After a reboot, multipathd holds the disk, and its users cannot open it",
         _claims,
         objects=DISKS,
@@ -118,7 +117,6 @@ CHECKS = (
     Check(
         INITRAMFS_NOT_READY,
         "The initramfs of a host that boots from a LUN matches its multipath files",
-        "Das initramfs eines Hosts, der von einer LUN bootet, passt zu seinen Multipath-Dateien",
         "The host boots with an old allow-list or configuration, and may miss or misname a map",
         _initramfs,
         objects=HOSTS,

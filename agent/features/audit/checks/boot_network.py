@@ -38,7 +38,6 @@ CHECKS = (
     Check(
         INTERFACE_NOT_STARTED,
         "The network interface of every iSCSI session and NVMe controller comes up at boot",
-        "Die Netzwerkschnittstelle jeder iSCSI-Sitzung und jedes NVMe-Controllers wird beim Booten gestartet",
         "After a reboot, the sessions' paths are missing, and their logins delay all network mounts by minutes",
         _interfaces,
         objects=SESSIONS,

@@ -89,7 +89,6 @@ def _attachments(evidence: AuditEvidence) -> Iterator[Result]:
 DOCTOR_CHECK = Check(
     HOST_PROBLEM,
     "The hosts and their paths have no other problem now",
-    "Die Hosts und ihre Pfade haben derzeit kein weiteres Problem",
     "The host may lose access to its storage at the next failure or reboot",
     _host_problems,
     objects=HOSTS,
@@ -100,7 +99,6 @@ DOCTOR_CHECK = Check(
 SAN_CHECK = Check(
     SINGLE_POINT_OF_FAILURE,
     "No single point of failure needs attention",
-    "Kein Single Point of Failure erfordert Aufmerksamkeit",
     "One failure can cut these nodes off from the LUNs",
     _attachments,  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
     objects=ATTACHMENTS,
@@ -108,6 +106,6 @@ SAN_CHECK = Check(
     reboot=Effect.NONE,
     needs_maps=True,
     compares_nodes=True,
-    fault=("LUNs depend on a single point of failure", "LUNs hängen von einem Single Point of Failure ab"),
+    fault="LUNs depend on a single point of failure",
     is_beyond_host=True,
 )

@@ -88,7 +88,6 @@ def _unknown_peers(evidence: AuditEvidence) -> dict[str, set[str]]:
 CHECK = Check(
     GUEST_ON_SEVERAL_NODES,
     "No boot starts a guest that another node runs or starts too",
-    "Kein Bootvorgang startet einen Gast, den auch ein anderer Knoten ausführt oder startet",
     "Two copies of the guest write to one disk, which destroys its file systems",
     _second_copies,
     objects=Objects("guest"),

@@ -47,7 +47,6 @@ def _conflict(mount: ExclusiveMount, other: ExclusiveMount) -> bool:
 CHECK = Check(
     MOUNT_ON_SEVERAL_NODES,
     "No boot mounts a file system that another node mounts too",
-    "Kein Bootvorgang hängt ein Dateisystem ein, das auch ein anderer Knoten einhängt",
     "Two nodes write to the file system without knowing of each other, which destroys it",
     _shared_mounts,
     objects=Objects("mount"),

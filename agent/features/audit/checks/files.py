@@ -51,19 +51,17 @@ CHECKS: tuple[Check, ...] = (
     Check(
         LOCAL_FILE_BROKEN,
         "multipathd understands every line of the host's own files",
-        "multipathd versteht jede Zeile der eigenen Dateien des Hosts",
         "multipathd uses other settings than the file intends, and reports that only in its log",
         partial(_results, lambda facts: facts.errors),
         objects=HOSTS,
         failover=Effect.DOUBTS,
         reboot=Effect.DOUBTS,
         needs=(FileFacts,),
-        fault=("a multipath configuration file has errors", "eine Multipath-Konfigurationsdatei enthält Fehler"),
+        fault="a multipath configuration file has errors",
     ),
     Check(
         SETTING_MISSES_LUN,
         "Settings reach the LUNs that they were meant for",
-        "Einstellungen erreichen die LUNs, für die sie gedacht sind",
         "The LUN may fail over or queue differently than you expect",
         partial(_results, lambda facts: facts.missed_settings),
         objects=HOSTS,
@@ -74,7 +72,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         FOREIGN_DISK_CLAIMED,
         "multipathd claims no disk of other storage software",
-        "multipathd belegt keinen Datenträger anderer Speichersoftware",
         "The other software cannot mount or detach its disk, because the disk is busy",
         partial(_results, lambda facts: facts.claimed_disks, reads_files=False),
         objects=MAPS,
@@ -85,7 +82,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         NAME_WITHOUT_MAP,
         "The map names that guests and boot files use exist",
-        "Die Map-Namen, die Gäste und Startdateien verwenden, sind vorhanden",
         "The guest does not start or the file system is not mounted. If another LUN gets the name, they use the wrong disk",
         _names_without_map,
         objects=Objects("name"),

@@ -25,7 +25,6 @@ CHECKS = (
     Check(
         SESSIONS_WITHOUT_ISCSID,
         "iscsid is running on every host with iSCSI sessions",
-        "iscsid läuft auf jedem Host mit iSCSI-Sitzungen",
         "A path that fails stays down, even after its portal has returned",
         _iscsid,
         objects=SESSIONS,

@@ -21,7 +21,6 @@ CHECKS = (
     Check(
         LAYER_NOT_PERSISTENT,
         "The boot restores every other layer between the users of LUNs and the wire",
-        "Das Booten stellt jede weitere Schicht zwischen den Nutzern der LUNs und der Leitung wieder her",
         "After a reboot, this part is missing or works differently, and so does everything that needs it",
         _omitted_layers,
         objects=Objects("layer"),

@@ -228,7 +228,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.MOUNT_WITHOUT_NETDEV,
         "File systems on iSCSI or NVMe over IP are mounted after the network has started",
-        "Dateisysteme auf iSCSI oder NVMe über IP werden nach dem Start des Netzwerks eingehängt",
         "The boot waits for the device before it starts the network. The mount fails, and the host can end in emergency mode",
         _netdev,
         objects=Objects("mount"),
@@ -239,7 +238,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.MOUNT_SOURCE_WRONG,
         "The sources of the mounts on LUNs stay the same after a reboot",
-        "Die Quellen der Mounts auf LUNs bleiben nach einem Neustart gleich",
         "After a reboot, the file system is not mounted, or another one is mounted in its place",
         _sources,
         objects=Objects("mount"),
@@ -250,7 +248,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.GUEST_DISK_UNSTABLE,
         "The guests that start at boot use lasting names for their LUNs",
-        "Die Gäste, die beim Booten starten, verwenden dauerhafte Namen für ihre LUNs",
         "After a reboot, the guest does not start, has no failover, or writes to another LUN",
         _guest_disks,
         objects=Objects("guest disk"),
@@ -264,7 +261,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.LUN_MISSING_AFTER_BOOT,
         "The LUNs that the host needs came back after the last boot",
-        "Die LUNs, die der Host benötigt, sind nach dem letzten Booten zurückgekehrt",
         "The guest cannot start or the file system is not mounted, so programs may write into the empty mount point",
         _missing_luns,
         objects=Objects("needed LUN"),

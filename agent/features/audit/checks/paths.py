@@ -160,7 +160,6 @@ CHECKS = (
     Check(
         LARGE_FRAMES_LOST,
         "Each iSCSI path carries full-size frames",
-        "Jeder iSCSI-Pfad überträgt Frames voller Größe",
         "The path passes multipathd's checks, but large reads and writes hang on it, so it cannot take over",
         _check_probes,
         objects=LINKS,
@@ -173,7 +172,6 @@ CHECKS = (
     Check(
         MTU_DIFFERS,
         "The nodes use the same MTU for each iSCSI portal",
-        "Die Knoten verwenden für jedes iSCSI-Portal dieselbe MTU",
         "A node with a smaller MTU may be slower, and one with a larger MTU may send frames that the network drops",
         _compare_mtus,
         objects=LINKS,
@@ -185,7 +183,6 @@ CHECKS = (
     Check(
         LINK_ERRORS_GROWING,
         "The error counters of the storage links are not growing",
-        "Die Fehlerzähler der Speicherverbindungen steigen nicht",
         "I/O over this link is delayed, and the link may fail under the load of a failover",
         _check_counters,
         objects=LINKS,

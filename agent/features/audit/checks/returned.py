@@ -124,7 +124,6 @@ CHECKS: tuple[Check, ...] = (
     _check(
         codes.MOUNT_MISSING_AFTER_BOOT,
         "The file systems on LUNs were mounted after the last boot",
-        "Die Dateisysteme auf LUNs wurden nach dem letzten Booten eingehängt",
         "systemd does not try again after a boot or an outage, so programs miss their data and may write into the empty mount point",
         _missing_mounts,
         objects=Objects("mount"),
@@ -134,7 +133,6 @@ CHECKS: tuple[Check, ...] = (
     _check(
         codes.RUNNING_ON_COPY,
         "No volume group or file system runs on a copy of its LUN",
-        "Keine Volume Group und kein Dateisystem läuft auf einer Kopie der eigenen LUN",
         "Programs work with old data, and their changes are missing on the original",
         _copies(codes.RUNNING_ON_COPY),
         objects=Objects("volume"),
@@ -144,7 +142,6 @@ CHECKS: tuple[Check, ...] = (
     _check(
         codes.DATA_ON_OTHER_LUN,
         "The volume groups and file systems are on the same LUNs as before",
-        "Die Volume Groups und Dateisysteme liegen auf denselben LUNs wie zuvor",
         "If the new LUN is a snapshot, programs work with old data",
         _copies(codes.DATA_ON_OTHER_LUN),
         objects=Objects("volume"),
@@ -154,7 +151,6 @@ CHECKS: tuple[Check, ...] = (
     _check(
         codes.FILE_SYSTEM_COPIED,
         "No file system of the host exists on two LUNs",
-        "Kein Dateisystem des Hosts existiert auf zwei LUNs",
         "A mount by UUID or label can get either LUN",
         _copies(codes.FILE_SYSTEM_COPIED),
         objects=Objects("volume"),

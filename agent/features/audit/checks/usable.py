@@ -92,7 +92,6 @@ CHECKS = (
     Check(
         IO_FAILING,
         "No LUN's I/O is failing on all of its paths",
-        "Bei keiner LUN schlägt die Ein-/Ausgabe auf allen Pfaden fehl",
         "Applications and guests get I/O errors, and a failover to another path does not help",
         _failing_io,
         objects=MAPS,
@@ -105,7 +104,6 @@ CHECKS = (
     Check(
         FILE_SYSTEM_ERRORS,
         "No file system on a LUN has had errors since it was mounted",
-        "Kein Dateisystem auf einer LUN hatte seit dem Einhängen Fehler",
         "A file system that has stopped refuses all writes, even after the paths have returned",
         _file_system_errors,
         objects=MAPS,

@@ -83,7 +83,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.VG_HIDDEN,
         "LVM finds the volume groups that the host needs",
-        "LVM findet die Volume Groups, die der Host benötigt",
         "After a reboot, the group's volumes are not activated",
         _hidden_groups,
         objects=Objects("volume group"),
@@ -94,7 +93,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         codes.VOLUME_NOT_ACTIVATED,
         "LVM activates the logical volumes that the boot mounts",
-        "LVM aktiviert die Logical Volumes, die beim Booten eingehängt werden",
         "After a reboot, the file system is not mounted, and the boot waits for it",
         _inactive_volumes,
         objects=Objects("logical volume"),

@@ -8,35 +8,34 @@ class Noun(NamedTuple):
     """The words for one kind."""
 
     english: str
-    german: str
     before_name: str | None = None
     """The words that introduce a layer's name in a sentence, if they are not its noun."""
 
 
 NOUNS: Mapping[str, Noun] = {
-    "mount": Noun("mount", "Mount"),
-    "swap": Noun("swap area", "Swap", "the"),
-    "guest": Noun("guest", "Gast", ""),
-    "storage": Noun("storage", "Storage"),
-    "device-name": Noun("device name", "Gerätename", "the name"),
-    "zfs-pool": Noun("ZFS pool", "ZFS-Pool"),
-    "logical-volume": Noun("logical volume", "Logical Volume"),
-    "volume-group": Noun("volume group", "Volume Group"),
-    "luks": Noun("encrypted volume", "verschlüsseltes Volume"),
-    "md": Noun("md array", "md-Array"),
-    "partition": Noun("partition", "Partition"),
-    "unknown": Noun("device", "Gerät"),
-    "map": Noun("map", "Map"),
-    "disk": Noun("disk", "Disk"),
-    "iscsi-session": Noun("iSCSI session", "iSCSI-Sitzung", "the session to"),
-    "nvme-controller": Noun("NVMe controller", "NVMe-Controller", "the controller of"),
-    "host-nqn": Noun("host NQN", "Host-NQN", "the host NQN"),
-    "adapter": Noun("adapter", "Adapter"),
-    "route": Noun("route", "Route"),
-    "address": Noun("IP address", "IP-Adresse", "address"),
-    "interface": Noun("interface", "Schnittstelle"),
-    "service": Noun("service", "Dienst", ""),
-    "software": Noun("package", "Paket"),
+    "mount": Noun("mount"),
+    "swap": Noun("swap area", "the"),
+    "guest": Noun("guest", ""),
+    "storage": Noun("storage"),
+    "device-name": Noun("device name", "the name"),
+    "zfs-pool": Noun("ZFS pool"),
+    "logical-volume": Noun("logical volume"),
+    "volume-group": Noun("volume group"),
+    "luks": Noun("encrypted volume"),
+    "md": Noun("md array"),
+    "partition": Noun("partition"),
+    "unknown": Noun("device"),
+    "map": Noun("map"),
+    "disk": Noun("disk"),
+    "iscsi-session": Noun("iSCSI session", "the session to"),
+    "nvme-controller": Noun("NVMe controller", "the controller of"),
+    "host-nqn": Noun("host NQN", "the host NQN"),
+    "adapter": Noun("adapter"),
+    "route": Noun("route"),
+    "address": Noun("IP address", "address"),
+    "interface": Noun("interface"),
+    "service": Noun("service", ""),
+    "software": Noun("package"),
 }
 """By the values of `apply.cells.audit.layers.Kind`."""
 

@@ -98,8 +98,6 @@ class Check(NamedTuple):
     code: Code
     title: str
     """The statement that is true if the check passes."""
-    german: str
-    """The title for the German web page."""
     consequence: str
     run: Callable[[AuditEvidence], Iterable[Result]]
     objects: Objects
@@ -117,5 +115,5 @@ class Check(NamedTuple):
     """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""
     is_beyond_host: bool = False
     """Whether many sound hosts cannot make the check, such as those without labels. A yes for failover then says that it is missing."""
-    fault: tuple[str, str] | None = None
-    """The English and German title of its warnings. The default is the description of its code."""
+    fault: str = ""
+    """The title of its warnings. The default is the description of its code."""

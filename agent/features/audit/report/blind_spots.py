@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from typing import NamedTuple
 
+from agent.base.german import german_texts
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
@@ -14,6 +15,7 @@ from store.health.cells import NVME_SUBSYSTEM
 
 _ALWAYS, _SESSIONS, _FABRIC, _IP, _NATIVE_NVME, _GUESTS = "always", "sessions", "fabric", "ip", "native-nvme", "guests"
 _BOOT_LUN, _LUKS, _MOUNTS = "boot-lun", "luks", "mounts"
+_GERMAN = german_texts("blind-spot.")
 
 
 class BlindSpot(NamedTuple):
@@ -22,7 +24,6 @@ class BlindSpot(NamedTuple):
     topic: str
     applies_to: Collection[str]
     text: str
-    german: str
 
 
 BLIND_SPOTS = (
@@ -30,84 +31,68 @@ BLIND_SPOTS = (
         "array",
         [_ALWAYS],
         "The array's own state: its controllers, disks, pools and replication, and changes to its LUN masking.",
-        "Den Zustand des Arrays selbst: Controller, Datenträger, Pools und Replikation sowie Änderungen am LUN-Masking.",
     ),
     BlindSpot(
         "vendor",
         [_ALWAYS],
         "Whether the settings are those that the array's vendor recommends, and how long the array takes to move a LUN.",
-        "Ob die Einstellungen den Empfehlungen des Herstellers entsprechen und wie lange das Array zum Verlagern einer LUN braucht.",
     ),
     BlindSpot(
         "switches",
         [_FABRIC],
         "The switches: whether their configuration is saved, and whether two paths share a switch, an uplink or a power supply.",
-        "Die Switches: ob ihre Konfiguration gespeichert ist und ob sich zwei Pfade einen Switch, einen Uplink oder ein Netzteil teilen.",
     ),
     BlindSpot(
         "chap",
         [_SESSIONS],
         "CHAP secrets and the targets' access lists. A wrong one fails only at the next login.",
-        "CHAP-Geheimnisse und die Zugriffslisten der Targets. Ein Fehler darin zeigt sich erst bei der nächsten Anmeldung.",
     ),
     BlindSpot(
         "firewall",
         [_IP],
         "The firewall rules that a host loads at its next boot, and whether the commands in its network files succeed.",
-        "Die Firewall-Regeln, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
     ),
     BlindSpot(
         "mounts",
         [_MOUNTS],
         "Whether the file systems pass their check at boot, and the key files of encrypted volumes. "
         "Also a failure at the last boot of an optional mount or a mount unit, if it was then mounted by hand and unmounted again.",
-        "Ob die Dateisysteme die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes. "
-        "Außerdem, ob ein optionaler Mount oder eine Mount-Unit beim letzten Start fehlschlug, wenn danach von Hand ein- und "
-        "wieder ausgehängt wurde.",
     ),
     BlindSpot(
         "luks",
         [_LUKS],
         "Whether the header of an encrypted volume still accepts its key file. A key that was changed there fails only at the next boot.",
-        "Ob der Header eines verschlüsselten Volumes die Schlüsseldatei noch annimmt. Eine Änderung dort zeigt sich erst beim Start.",
     ),
     BlindSpot(
         "boot-lun",
         [_BOOT_LUN],
         "The boot firmware, the boot loader, and the contents of an initramfs, of which the audit compares only the age.",
-        "Die Boot-Firmware, den Bootloader und den Inhalt eines initramfs, von dem das Audit nur das Alter vergleicht.",
     ),
     BlindSpot(
         "nvme",
         [_NATIVE_NVME],
         "Whether the NVMe discovery controllers answer and list the subsystems at the next boot, and whether stored keys are right.",
-        "Ob die NVMe-Discovery-Controller beim nächsten Start antworten und die Subsysteme nennen, und ob gespeicherte Schlüssel stimmen.",
     ),
     BlindSpot(
         "guests",
         [_GUESTS],
         "The inside of guests: their disk timeouts, their file systems and their own SAN connections. "
         "Also whether a guest that starts directly after the login overtakes udev, which creates its disk.",
-        "Das Innere der Gäste: ihre Timeouts für Datenträger, ihre Dateisysteme und ihre eigenen SAN-Verbindungen. "
-        "Außerdem, ob ein Gast, der direkt nach der Anmeldung startet, udev beim Anlegen seines Datenträgers überholt.",
     ),
     BlindSpot(
         "shutdown",
         [_ALWAYS],
         "The shutdown: whether guests and mounts stop before their paths do, and whether a dead LUN makes it hang.",
-        "Das Herunterfahren: ob Gäste und Mounts vor ihren Pfaden enden und ob es an einer ausgefallenen LUN hängen bleibt.",
     ),
     BlindSpot(
         "kernel",
         [_ALWAYS],
         "A new kernel: whether it has the drivers, and gives the network interfaces the same names.",
-        "Einen neuen Kernel: ob er die Treiber enthält und den Netzwerkschnittstellen dieselben Namen gibt.",
     ),
     BlindSpot(
         "real-event",
         [_ALWAYS],
         "A real failover or reboot. The audit reads settings and states, and never fails a path.",
-        "Ein echtes Failover oder einen echten Neustart. Das Audit liest Einstellungen und Zustände und lässt nie einen Pfad ausfallen.",
     ),
 )
 
@@ -131,9 +116,8 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
         present.add(_MOUNTS)
     if any(layer.kind == Kind.LUKS for facts in evidence.facts(LayerFacts).values() for layer in facts.layers):
         present.add(_LUKS)
-    return [
-        {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
-    ]
+    spots = [spot for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)]
+    return [{"topic": spot.topic, "text": spot.text, "text_de": _GERMAN[f"blind-spot.{spot.topic}"]} for spot in spots]
 
 
 def _things_of(transport: Transport | None) -> set[str]:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from agent import __version__
+from agent.base.german import german_texts
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances.covers import Place
@@ -31,7 +32,8 @@ NO_STORAGE = "no LUN, multipath map or iSCSI session was found"
 _MAX_LISTED_LUNS = 3
 _MAX_LISTED_NODES = 6
 _MAX_LISTED_PLACES = 4
-_DOUBT_TITLES = ("a layer was not checked", "eine Schicht wurde nicht geprüft")
+DOUBT_TITLE = "a layer was not checked"
+_GERMAN = german_texts("check.", "check-warning.", "code.")
 _LOWER_CASE_NAME = re.compile(r"(multipathd|iscsid|iSCSI|systemd|udev|libvirt|open-iscsi|fstab)\b")
 
 
@@ -118,7 +120,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
     return {
         "code": check.code,
         "title": check.title,
-        "title_de": check.german,
+        "title_de": _GERMAN.get(f"check.{check.code}", check.title),
         "status": status_of(outcome),
         "warnings": [warning_json(check, item, evidence) for item in outcome.warnings],
         "not_checked": list(_gaps_json(outcome, evidence)),
@@ -137,13 +139,19 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
     # The list of problems has completed its own hints.
     cure = text_of(item.warning.cure) if check.code == HOST_PROBLEM else advice.with_problem_ids([item.id]).instructions()
-    entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
-    title, german = _DOUBT_TITLES if item.is_doubt else check.fault or (entry.description, entry.german)
+    code = item.warning.cause if item.warning.cause in CONDITIONS else check.code  # a newer node may report an unknown code
+    entry = CONDITIONS[code]
+    if item.is_doubt:
+        title, key = DOUBT_TITLE, "check-warning.doubt"
+    elif check.fault:
+        title, key = check.fault, f"check-warning.{check.code}"
+    else:
+        title, key = entry.description, f"code.{code}"
     place = _place_json(item.places, evidence)
     return {
         "id": item.id,
         "title": _as_title(title),
-        "title_de": _as_title(german),
+        "title_de": _as_title(_GERMAN.get(key, title)),
         "severity": (Severity.ERROR if entry.severity is Severity.ERROR else Severity.WARNING).value,
         "broken": item.warning.broken,
         "evidence": evidence.label_ports(item.warning.evidence),

@@ -5,7 +5,7 @@
 import { authorLabel, keyName } from "../history/labels.js";
 import { stateLabel } from "../multipath/cells.js";
 import { pathLabel } from "../san/names.js";
-import { codeText, compare, formatNumber, language, t, tOr } from "../strings.js";
+import { codeText, compare, formatNumber, t, templateOf, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 import { taskStateLabel, taskTitle } from "../tasks/labels.js";
 
@@ -14,7 +14,7 @@ const MAX_NODES_SHOWN = 4;
 const MAX_KEYS_SHOWN = 3;
 
 /** Return the localized name of an event kind, or the kind itself if it is unknown. */
-export const kindName = (kind) => (Object.hasOwn(kinds, kind) ? kinds[kind][language].name : kind);
+export const kindName = (kind) => tOr(`event-name.${kind}`, kind);
 
 /** Return `{words, localized}`: the event's text, and whether it is in the page language. `names` looks up LUN names. */
 export function describeEvent(event, names) {
@@ -35,10 +35,9 @@ export function describeProgress({ nodes, steps }) {
 
 /** Fill in the agent's text template for an event's kind. Return null if there is no template or the event is missing a field. */
 function fromTemplate(event, names) {
-  const { number: countField, [language]: { says: templates } = {} } = Object.hasOwn(kinds, event.kind) ? kinds[event.kind] : {};
-  if (!templates) return null;
-  const [text, singular] = templates;
-  const template = (event[countField] === 1 && singular) || text;
+  const countField = Object.hasOwn(kinds, event.kind) ? kinds[event.kind].number : "";
+  const template = templateOf(`event.${event.kind}`, event[countField]);
+  if (!template) return null;
   const fields = Object.fromEntries([...template.matchAll(/\{(\w+)\}/g)].map(([, name]) => [name, formatField(event, name, names)]));
   if (Object.values(fields).includes(null) || (countField && !isCount(event[countField]))) return null;
   return template.replace(/\{(\w+)\}/g, (_, name) => fields[name]) + inBrackets(isStringList(event.writers) ? event.writers : []);

@@ -7,8 +7,7 @@ import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { abbreviate, describeProblem, nextStep, stepOptions } from "../problems/text.js";
-import { formatTime, language, t } from "../strings.js";
-import layerNouns from "../strings/layers.js";
+import { formatTime, language, t, tOr } from "../strings.js";
 import { command, commandView, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
@@ -180,7 +179,7 @@ const stepEntries = (steps, about) => steps.map((step) => [t("audit.step"), comm
 function stackItem({ nodes, layers }) {
   const statusOf = ({ accepted, result }) => (accepted ? "accepted" : result);
   // `count` includes a layer once for each node, so it does not give the number of further names.
-  const nameOf = ({ kind, names, count }) => `${layerNouns[kind]?.[language] ?? kind} ${names.join(", ")}${count > names.length * nodes.length ? ", …" : ""}`;
+  const nameOf = ({ kind, names, count }) => `${tOr(`layer.${kind}`, kind)} ${names.join(", ")}${count > names.length * nodes.length ? ", …" : ""}`;
   const worst = ["does-not-return", "not-checked", "accepted", "returns"].find((status) => layers.some((layer) => statusOf(layer) === status));
   const rows = layers.map((layer) => [t(`audit.status.${statusOf(layer)}`), [isolated(`${nameOf(layer)}: `, { lang: language }), messageView(layer.evidence)]]);
   return item(worst, "", isolated(`${nameOf(layers[0])} ${t("search.on", { nodes: abbreviate(nodes) })}`), details(...rows));

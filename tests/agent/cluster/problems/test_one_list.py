@@ -84,7 +84,7 @@ def test_a_path_that_is_used_directly():
 
 
 def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
-    entry, warm = CodeEntry(Severity.ERROR, "the LUN is too warm", Advice.of("Open a window"), "die LUN ist zu warm"), []
+    entry, warm = CodeEntry(Severity.ERROR, "the LUN is too warm", Advice.of("Open a window")), []
 
     def source(scope):
         return Contribution([finding(NEW_CODE, about=Subject.LUN, ids=[wwid], nodes=scope.nodes) for wwid in warm])

@@ -73,7 +73,7 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
 @pytest.mark.parametrize("luns", [[WWID], []])
 def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
     results = [Warn("n1", "it is broken", luns=luns, broken=True)]
-    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: results, MAPS, Effect.NONE, Effect.NONE, in_status=True)
+    broken = Check(FOREIGN_DISK_CLAIMED, "", "", lambda _: results, MAPS, Effect.NONE, Effect.NONE, in_status=True)
     for module in ("report.status_problems", "report.cluster"):
         monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", [broken if check.code == broken.code else check for check in CHECKS])
 
@@ -224,7 +224,6 @@ def test_accepting_further_kinds_of_fault_keeps_the_first(node, monkeypatch, com
     settings, present = node.settings, ["a"]
     check = Check(
         FOREIGN_DISK_CLAIMED,
-        "",
         "",
         "",
         lambda _: [Warn("n1", kind, key="x", faults=kind) for kind in present],

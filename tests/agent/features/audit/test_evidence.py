@@ -11,7 +11,7 @@ from store.codes.entry import Effect
 from store.health.cells import MULTIPATH_LUNS, NODE_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
-SILENT_CHECK = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [], MAPS, Effect.NONE, Effect.NONE, needs_maps=True)
+SILENT_CHECK = Check(FOREIGN_DISK_CLAIMED, "", "", lambda _: [], MAPS, Effect.NONE, Effect.NONE, needs_maps=True)
 
 
 def node_facts(**facts):

@@ -53,7 +53,7 @@ def lun(wwid, state="healthy", usable=1, path_id="fc:1>a"):
 
 
 def check(code, *results, **fields):
-    return Check(code, "it is sound", "", "", lambda _: results, BY_CODE[code].objects, Effect.NONE, Effect.NONE)._replace(**fields)
+    return Check(code, "it is sound", "", lambda _: results, BY_CODE[code].objects, Effect.NONE, Effect.NONE)._replace(**fields)
 
 
 def report_of(evidence, *checks, **options):

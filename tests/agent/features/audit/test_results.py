@@ -24,7 +24,7 @@ from store.codes.table import CONDITIONS
 from store.health.cells import AUDIT_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
-CHECK = Check(HOST_PROBLEM, "", "", "", lambda _: (), HOSTS, Effect.NONE, Effect.NONE, needs=(FileFacts,))
+CHECK = Check(HOST_PROBLEM, "", "", lambda _: (), HOSTS, Effect.NONE, Effect.NONE, needs=(FileFacts,))
 
 
 def outcome(*results, stored=None):

@@ -24,7 +24,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         LUN_WITH_ONE_PATH,
         "Every SAN LUN in use has more than one path",
-        "Jede verwendete SAN-LUN hat mehr als einen Pfad",
         "No failover is possible, so the LUN's users lose it when any part of that path fails",
         one_path_luns,
         objects=ATTACHMENTS,
@@ -35,7 +34,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         SINGLE_PHYSICAL_PORT,
         "The Fibre Channel, SAS and NVMe host ports of a LUN use more than one physical link",
-        "Die Fibre-Channel-, SAS- und NVMe-Host-Ports einer LUN nutzen mehr als eine physische Verbindung",
         "If that port, its cable or its switch fails, the LUN may lose all paths",
         single_physical_ports,
         objects=ATTACHMENTS,
@@ -46,7 +44,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         SLOW_FAILOVER,
         f"The transport gives up a failed path within {MAX_STALL_SECONDS} seconds",
-        f"Der Transport gibt einen ausgefallenen Pfad innerhalb von {MAX_STALL_SECONDS} Sekunden auf",
         "Guests and applications may time out, although another path works",
         slow_failovers,
         objects=ATTACHMENTS,
@@ -58,7 +55,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         OUTAGE_TOLERANCE,
         "It is known how long I/O stalls in a failover, and how long it survives a total outage",
-        "Es ist bekannt, wie lange I/O bei einem Failover stockt und wie lange es einen Totalausfall übersteht",
         "A longer outage causes I/O errors",
         outage_tolerance,
         objects=ATTACHMENTS,
@@ -69,7 +65,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         LUN_ON_ONE_CONTROLLER,
         "No LUN is known to depend on one controller",
-        "Keine LUN hängt erkennbar von einem einzigen Controller ab",
         "The LUN may lose all paths when that controller fails or restarts for an upgrade",
         single_controllers,
         objects=MAPS,
@@ -80,7 +75,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         REQUESTS_TOO_LARGE,
         "Each path accepts the largest requests of its map",
-        "Jeder Pfad nimmt die größten Anfragen seiner Map an",
         "The path passes multipathd's checks, but fails at each large request, so it cannot take over",
         request_sizes,
         objects=MAPS,
@@ -92,7 +86,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         ARRAY_SETTINGS,
         "The settings that are in effect for each array are known",
-        "Die Einstellungen, die für jedes Array gelten, sind bekannt",
         "The LUN may fail over or queue differently than you expect",
         array_settings,
         objects=MAPS,

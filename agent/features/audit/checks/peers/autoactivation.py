@@ -165,7 +165,6 @@ def _title(group: AutoactivatedGroup, family: Family) -> str:
 CHECK = Check(
     POOL_AUTOACTIVATION,
     "No boot activates a thin pool or a snapshot of another node",
-    "Kein Bootvorgang aktiviert einen Thin-Pool oder Snapshot eines anderen Knotens",
     "Two nodes change its metadata without knowing of each other, which loses data",
     _autoactivated,
     objects=Objects("volume group"),

@@ -26,7 +26,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         NEEDED_LUN_MISSING,
         "Each node has the LUNs of its storages",
-        "Jeder Knoten hat die LUNs seiner Storages",
         "Guests and services that use the LUN cannot start on this node or move to it",
         missing_luns,
         objects=MAPPED_LUNS,
@@ -39,7 +38,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         NODE_WITHOUT_AGENT,
         "Each node of Proxmox VE that can use a LUN has an agent",
-        "Jeder Knoten von Proxmox VE, der eine LUN verwenden kann, hat einen Agenten",
         "The paths and guests of this node are not checked, and tasks do not run on it",
         nodes_without_agent,
         objects=Objects("node"),
@@ -52,7 +50,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         PATHS_WITHOUT_MAP,
         "A shared LUN has a map on each node that sees it",
-        "Eine gemeinsame LUN hat auf jedem Knoten, der sie sieht, eine Map",
         "This node can use the LUN only through a single path, without failover",
         paths_without_map,
         objects=MAPPED_LUNS,
@@ -63,7 +60,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         PATH_COUNTS_DIFFER,
         "The nodes have the same number of paths to a shared LUN",
-        "Die Knoten haben gleich viele Pfade zu einer gemeinsamen LUN",
         "This node may lose the LUN in a failure that the other nodes survive",
         fewer_paths,
         objects=ATTACHMENTS,
@@ -75,7 +71,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         ALUA_IGNORED,
         "The maps follow the array's ALUA priorities",
-        "Die Maps folgen den ALUA-Prioritäten des Arrays",
         "I/O can go to a controller that does not own the LUN, which is slower and can make the LUN move between controllers",
         ignored_alua,
         objects=MAPS,
@@ -87,7 +82,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         MIXED_PATH_GROUP,
         "Optimized paths have their own path group",
-        "Optimierte Pfade haben eine eigene Pfadgruppe",
         "Part of the I/O goes to a controller that does not own the LUN",
         mixed_groups,
         objects=MAPS,
@@ -98,7 +92,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         PATH_GROUPS_DIFFER,
         "The nodes group the paths of a shared LUN in the same way",
-        "Die Knoten gruppieren die Pfade einer gemeinsamen LUN gleich",
         "Throughput and failover depend on the node that uses the LUN",
         different_groups,
         objects=MAPS,
@@ -110,7 +103,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         MAP_SETTINGS_DIFFER,
         "The nodes have the same settings in effect for a shared LUN",
-        "Für eine gemeinsame LUN gelten auf den Knoten dieselben Einstellungen",
         "The nodes react differently to the same load or failure",
         different_settings,
         objects=MAPS,
@@ -123,7 +115,6 @@ CHECKS: tuple[Check, ...] = (
     Check(
         MAP_NAME_AMBIGUOUS,
         "The name of a map means the same LUN on each node",
-        "Der Name einer Map bezeichnet auf jedem Knoten dieselbe LUN",
         "A guest, a file or a command that moves to the other node uses the wrong disk",
         ambiguous_names,
         objects=MAPS,
