@@ -11,13 +11,13 @@ from apply.config.host_facts import NO_HOST_FACTS
 from apply.config.message_aliases import document_aliases
 from apply.config.split_edit import edit_bytes, split_changes
 from store.codes.entry import Severity
-from store.document import TRIAL_KEY, WWID_PREFIX, Changes, Document, in_document
+from store.document import TRIAL_KEY, WWID_PREFIX, Changes, Document, Options, in_document
 from store.errors import ConflictError, UsageError, abbreviate_list
 from store.limits import limit
 from store.replica.clocks import short_edit_id
 from store.replica.feature_level import TRIALS_LEVEL
 from store.replica.registers import RegisterMap
-from store.replica.trials import Hold, Trial, end_changes, start_record
+from store.replica.trials import CONTINUED, OPEN, Hold, Trial, end_changes, start_record, tokens_in
 from store.shell import shell_command
 
 
@@ -106,6 +106,16 @@ def restart_draft(hold: Hold, registers: RegisterMap, trial: Trial, max_bytes: i
     changes = {key: value for key, value in trial.changes.items() if key not in hold.retired}
     started = start_draft(Draft(changes, _changed(aborted.after, changes), (), ()), TrialRequest(trial.canaries, trial.soak), max_bytes)
     return Draft({**aborted.changes, **changes}, started.after, (), (*aborted.parts, *started.parts))
+
+
+def resolution_draft(hold: Hold, registers: RegisterMap, chosen: Options | None, max_bytes: int) -> Draft:
+    """Return the write that puts one version of the trial's record into effect. It aborts the trials of all other versions."""
+    for trial in hold.trials:
+        if trial.token in tokens_in(chosen, OPEN):
+            return restart_draft(hold, registers, trial, max_bytes)
+        if trial.token in tokens_in(chosen, CONTINUED):
+            return end_draft(hold, registers, trial, max_bytes)
+    return end_draft(hold, registers, None, max_bytes)
 
 
 def _changed(document: Document, changes: Changes) -> Document:

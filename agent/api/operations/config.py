@@ -22,10 +22,11 @@ from agent.api.requests import (
     wants_text,
 )
 from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
+from agent.edits.decision import MAX_INLINE_SECTIONS
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import line_numbers_by_wwid
 from agent.edits.write_errors import EditRejected
-from agent.edits.writer import MAX_INLINE_SECTIONS, ExpectedDigests
+from agent.edits.writer import ExpectedDigests
 from agent.node import Node
 from agent.responses.config import ConfigJson, SectionJson, VersionedJson
 from agent.responses.writes import WriteJson

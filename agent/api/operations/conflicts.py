@@ -9,6 +9,7 @@ from agent.cluster.view.history.edit_json import explain_winner
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.cluster.view.time_format import format_timestamp
 from agent.edits.merge import Ancestor, merge_sides
+from agent.edits.resolution import check_dots
 from agent.node import Node
 from agent.reports.used_names import add_name_warnings
 from agent.responses.config import ConflictJson, ConflictsJson, SiblingJson
@@ -92,7 +93,7 @@ def _alias(node: Node, key: str) -> str | None:
 
 async def _merged_value(node: Node, key: str, dots: list[str]) -> Options | None:
     """Return the merge of all sides of a conflict, which must be exactly `dots`. Raises UsageError `not-mergeable`."""
-    sides = tuple(node.writer.check_dots(key, dots).values())
+    sides = tuple(check_dots(node.engine.replica.registers, key, dots).values())
     if len(sides) != len(dots):
         message = f"a merge keeps all {len(sides)} versions of {key}, but the request lists only {len(dots)}"
         raise ConflictError(message, code="stale-digest", hint="Run `pathmesh conflicts` to see the current versions")

@@ -1,6 +1,6 @@
 """The iSCSI portals at which this node may log in, and their durable record.
 
-An admin node stores an approval with each edit that names a new portal (`agent.edits.writer`). For edits without one, each node records
+An admin node stores an approval with each edit that names a new portal (`agent.edits.decision`). For edits without one, each node records
 the portals that an admin has named, because an editor may change the storage later and the admin's edit is then compacted away.
 
 Portals that were configured before this node distinguished admins from editors are recorded too, so that an upgrade removes no LUN

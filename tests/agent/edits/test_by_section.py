@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from agent.cluster.view.config_text_cache import ConfigTextCache
 from agent.cluster.view.config_view import ConfigView
-from agent.edits import writer
+from agent.edits import decision
 from agent.edits.draft import ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.writer import ExpectedDigests
 from apply.config.checks import validate
@@ -146,7 +146,7 @@ def test_document_limits_are_not_validated_against_a_part(monkeypatch: pytest.Mo
 async def test_one_lun_among_many_is_written_without_validating_all(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.replace({f"wwid/36001405b{n:024x}": {} for n in range(300)}, ExpectedDigests())
-    monkeypatch.delattr(writer, "make_draft")
+    monkeypatch.delattr(decision, "make_draft")
     for value in ({}, {"comment": "x" * 10_000}, {"alias": "other"}, None):
         written = await node.writer.change({LUNS[0]: value}, ExpectedDigests())
         assert written.edit is not None and written.digest == config_digest(node.view.config.document)

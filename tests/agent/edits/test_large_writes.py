@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.edits import writer
+from agent.edits import decision, writer
 from agent.edits.write_errors import StaleDigest
 from agent.edits.writer import ExpectedDigests
 from store.document import WWID_PREFIX, Options
@@ -24,7 +24,7 @@ def luns(count: int, **options: str) -> dict[str, Options]:
 def low_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Lower the limits so that twenty LUNs need three edits and are validated in a worker thread."""
     monkeypatch.setitem(LIMITS, "edit_bytes", Limit(2_800, "", "", ""))
-    monkeypatch.setattr(writer, "MAX_INLINE_SECTIONS", 10)
+    monkeypatch.setattr(decision, "MAX_INLINE_SECTIONS", 10)
 
 
 async def test_a_large_write_reports_all_of_its_edits(memory_cluster: Any) -> None:

@@ -103,7 +103,7 @@ async def test_a_trial_needs_the_level_and_names_an_older_node(memory_cluster):
 
 async def test_a_start_is_never_split_and_a_split_abort_ends_the_hold_last(cluster, monkeypatch):
     node, many = cluster["n1"], {f"{C}{n:02}": {"alias": f"lun-{n}-{'x' * 40}"} for n in range(12)}
-    monkeypatch.setattr(node.writer, "_max_bytes", lambda *_: 1000)
+    monkeypatch.setattr(node.engine, "available_bytes", lambda *_: 1000)
     with pytest.raises(PathmeshError, match="too large for one trial"):
         await write(node, many, "n1")
     await write(node, many)

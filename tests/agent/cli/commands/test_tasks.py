@@ -134,7 +134,7 @@ def test_a_resize_ignores_a_node_only_for_pvresize(agent: Agent) -> None:
 
 
 def test_a_low_feature_level_is_refused_before_any_inspection(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.edits.writer._PREFIX_LEVELS", {"task/": feature_level.MAX_LEVEL + 1})
+    monkeypatch.setattr("agent.edits.decision._PREFIX_LEVELS", {"task/": feature_level.MAX_LEVEL + 1})
     agent.inspections = [{}, {}]
     for line in ("lun rescan", "lun resize pool", "lun retire pool --yes"):
         assert "requires level" in agent(line).stderr
