@@ -217,7 +217,7 @@ class Problem(ProblemExtent):
             "severity": self.severity.value,
             "code": self.code,
             "message": self.message,
-            "parameters": dict(self.lead.parameters),
+            "parameters": {} if self.outage else dict(self.lead.parameters),
             "hint": self.next_step,
             "acceptable": self.offers_acceptance,
             **since,
