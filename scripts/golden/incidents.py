@@ -5,7 +5,19 @@ from collections.abc import Mapping
 
 import msgspec
 
-from agent.features.incidents.model import ACCESS, Anchor, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
+from agent.features.incidents.model import (
+    ACCESS,
+    Anchor,
+    Episode,
+    GapReason,
+    GuestDisk,
+    Headline,
+    Incident,
+    Level,
+    Step,
+    TrackerState,
+    Unobserved,
+)
 from agent.features.incidents.spans import Span
 from store.codes.maps import COMMON_CAUSE
 
@@ -34,17 +46,17 @@ def sample_incident(start: float, seconds: float, part: str, guests: Mapping[int
     )
 
 
-def golden_records() -> tuple[TrackerState, Incident, Gap]:
+def golden_records() -> tuple[TrackerState, Incident, Unobserved]:
     """Return the contents of the archive."""
     finished = sample_incident(START, 180, "controller CT0", {102: "db1"}, luns=2)
     finished.id, finished.stopped_on = "0000000a", {"n2": {min(finished.luns)}}
     finished.add_stopped(min(finished.luns), 60, 5)
     ongoing = msgspec.structs.replace(finished, id="0000000b", start=START + 3600, is_open=True)
     state = TrackerState(ongoing.end, episodes=[Episode(ongoing, ongoing.start, False, {("n2", "fc:01", "fc:02")})])
-    return state, finished, Gap(START + 600, START + 660, GapReason.STOPPED)
+    return state, finished, Unobserved(START + 600, START + 660, GapReason.STOPPED)
 
 
-def golden_span_records() -> tuple[TrackerState, Incident, Gap]:
+def golden_span_records() -> tuple[TrackerState, Incident, Unobserved]:
     """Return the contents of the archive that has spans, an anchor and the unobserved periods of single nodes."""
     state, finished, _ = golden_records()
     finished.spans = [Span(0, 115, "n2", "3", ("102",), 2), Span(115, 180, "n2", "1", ("102",), 0, is_error=True, is_stopped=True)]
@@ -53,12 +65,12 @@ def golden_span_records() -> tuple[TrackerState, Incident, Gap]:
     finished.reason, finished.reason_code = "The host port hba1 on n2 has no link", "no-link"
     ongoing.headline = msgspec.structs.replace(ongoing.headline, alternative="array port CT1.FC0")
     state.episodes[0].reasons = {"no-link"}
-    state.silences = {"n3": Gap(ongoing.start, ongoing.start, GapReason.NO_MULTIPATHD, "n3", ("*",))}
+    state.silences = {"n3": Unobserved(ongoing.start, ongoing.start, GapReason.NO_MULTIPATHD, "n3", ("*",))}
     state.boot_id, state.uptime = "golden", 500
-    return state, finished, Gap(START + 600, START + 660, GapReason.NODE_UNREACHABLE, "n2", ("102", "db1"))
+    return state, finished, Unobserved(START + 600, START + 660, GapReason.NODE_UNREACHABLE, "n2", ("102", "db1"))
 
 
-def golden_mount_records() -> tuple[TrackerState, Incident, Gap]:
+def golden_mount_records() -> tuple[TrackerState, Incident, Unobserved]:
     """Return the contents of the archive that has mount points, a lasting term of a part, and a failure without a diagnosis."""
     state, finished, gap = golden_records()
     finished.mounts = [("n2", "/srv/db")]

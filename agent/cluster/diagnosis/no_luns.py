@@ -40,7 +40,7 @@ _STEPS: dict[tuple[str, str], str] = {
 }
 
 
-class PortGap(NamedTuple):
+class PortStall(NamedTuple):
     """The first stage that a port does not reach, and the step that leads further."""
 
     reach: Reach
@@ -48,7 +48,7 @@ class PortGap(NamedTuple):
     hint: str
 
 
-def port_gaps(facts: ConnectionFacts, logins: Sequence[Logins], host_ports: Sequence[HostPort], node: str | None) -> list[PortGap]:
+def port_gaps(facts: ConnectionFacts, logins: Sequence[Logins], host_ports: Sequence[HostPort], node: str | None) -> list[PortStall]:
     """Return the gaps of a host that sees no LUN. `node` is its name, or None if it has no agent."""
     if node is None:
         rescan = "scan for it, for example with rescan-scsi-bus.sh from sg3_utils"
@@ -60,14 +60,16 @@ def port_gaps(facts: ConnectionFacts, logins: Sequence[Logins], host_ports: Sequ
         if key in _STATES:  # a later version may know more
             state = _STATES[key].format(targets=abbreviate_list(reach.targets, _MAX_LISTED))
             subject = " ".join(filter(None, (_PROTOCOL_NAMES[key[0]], reach.initiator)))
-            gaps.append(PortGap(reach, f"{subject} {state}", _STEPS[key].format(rescan=rescan)))
+            gaps.append(PortStall(reach, f"{subject} {state}", _STEPS[key].format(rescan=rescan)))
     return gaps
 
 
-def _interfaces_without_link(host_ports: Sequence[HostPort]) -> Iterator[PortGap]:
+def _interfaces_without_link(host_ports: Sequence[HostPort]) -> Iterator[PortStall]:
     """Yield the network interfaces without a link that sessions or controllers use, or have used."""
     for name in sorted({port.interface for port in host_ports if port.interface and port.link == "down"}):
-        yield PortGap(Reach(Protocol.IP, name, Stage.LINK), f"Network interface {name} has no link", "Check the cable and the switch port")
+        yield PortStall(
+            Reach(Protocol.IP, name, Stage.LINK), f"Network interface {name} has no link", "Check the cable and the switch port"
+        )
 
 
 def _with_unconnected(facts: ConnectionFacts, logins: Sequence[Logins]) -> Iterator[Reach]:

@@ -78,7 +78,7 @@ class OwnFindings(NamedTuple):
     recent: Sequence[Finding] = ()
 
 
-class RowProblems(NamedTuple):
+class RowEvidence(NamedTuple):
     """The rows with the findings of all sources and without the accepted ones, and the sources' findings that have no row."""
 
     rows: Rows
@@ -203,7 +203,7 @@ class Problems:
         """Bring the matrix's `outside_problems` up to date. Every method that returns problems does that too."""
         self.rows()
 
-    def rows(self, *, including: str = "") -> RowProblems:
+    def rows(self, *, including: str = "") -> RowEvidence:
         """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often.
 
         This also writes the sources' findings into the matrix, which can change the states of its rows, unless `including` is in
@@ -229,7 +229,7 @@ class Problems:
         setups = Setups.union(contribution.accepted for contribution in contributions)
         merged, without_row = _merge(rows, contributions, stranded)
         accepted_rows = {kind: setups.rows(by_id) for kind, by_id in merged.items()}
-        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance, last_stranded)
+        return RowEvidence(accepted_rows, without_row, reporters, direct, setups, contributions, reporting_in_maintenance, last_stranded)
 
     def _store_in_matrix(self, rows: Rows, contributions: Sequence[Contribution], stranded: Sequence[Finding]) -> Rows:
         """Give the matrix the findings that its own diagnosis lacks, and return its rows with the resulting states."""
@@ -237,7 +237,7 @@ class Problems:
         self.view.matrix.set_outside_problems(outside_problems([*contributed, *stranded], rows))
         return self.view.matrix.rows_by_kind()
 
-    def _evidence(self, found: RowProblems) -> Evidence:
+    def _evidence(self, found: RowEvidence) -> Evidence:
         view = self.view
         unconfirmed = self._stranded_guests.unconfirmed()
         evidence = Evidence(

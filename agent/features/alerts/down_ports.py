@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from agent.cluster.san.ports import path_ends
 from agent.features.alerts.delivery_state import DownPorts
-from agent.features.alerts.problem_tracker import AlertProblem
+from agent.features.alerts.problem_tracker import AlertFinding
 from store.codes.maps import FLAPPING
 from store.limits import limit
 
@@ -19,7 +19,7 @@ _PORTS_PER_MARK = 8
 """With this many ports for each permitted fingerprint, the record stays below a sixth of a cell."""
 
 
-def down_ports(problems: Iterable[AlertProblem]) -> DownPorts:
+def down_ports(problems: Iterable[AlertFinding]) -> DownPorts:
     """Return the record for an alert with these problems. A node whose ports exceed the limit is left out."""
     record, room = {}, _PORTS_PER_MARK * limit("alert_marks")
     for node, hashes in sorted(_hashes_by_node(problems).items()):
@@ -29,13 +29,13 @@ def down_ports(problems: Iterable[AlertProblem]) -> DownPorts:
     return record
 
 
-def has_unreported_port(problems: Iterable[AlertProblem], reported: DownPorts) -> bool:
+def has_unreported_port(problems: Iterable[AlertFinding], reported: DownPorts) -> bool:
     """Return whether a path is down at a port that the alert did not have. A node without a record counts as unchanged."""
     recorded = (problem for problem in problems if problem.node in reported and problem.finding.code != FLAPPING)
     return any(not hashes.issubset(reported[node].split()) for node, hashes in _hashes_by_node(recorded).items())
 
 
-def _hashes_by_node(problems: Iterable[AlertProblem]) -> dict[str, set[str]]:
+def _hashes_by_node(problems: Iterable[AlertFinding]) -> dict[str, set[str]]:
     paths: dict[str, set[str]] = defaultdict(set)
     for problem in problems:
         if problem.paths is not None:

@@ -16,7 +16,7 @@ from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
 from agent.features.alerts.lun_users import interrupted_users
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import split_cell
@@ -38,7 +38,7 @@ _UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
 class ProblemScan(NamedTuple):
     """The input of `ProblemTracker.update`."""
 
-    problems: list[AlertProblem]
+    problems: list[AlertFinding]
     epochs: dict[str, int | None]
     healthy: bool
     undecided: Collection[str] = ()
@@ -52,7 +52,7 @@ class ProblemCollector:
         self._problems = problems
         self._view = problems.view
         self._engine = engine
-        self._row_cache: dict[tuple[str, str], tuple[Row, list[AlertProblem]]] = {}
+        self._row_cache: dict[tuple[str, str], tuple[Row, list[AlertFinding]]] = {}
         self._cache_inputs: object = None
         """The other inputs of `row_findings`, for which the cached rows are valid."""
         self._outdated: set[tuple[str, str]] = set()
@@ -76,13 +76,13 @@ class ProblemCollector:
             evidence = replace(evidence, rows={**evidence.rows, STORAGE: storages})
         self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
-        problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
+        problems = [AlertFinding(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
         # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
         rowless = [item._replace(ids=(name,)) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
-        problems += [AlertProblem(item, users=interrupted_users(self._view, item)) for item in rowless]
+        problems += [AlertFinding(item, users=interrupted_users(self._view, item)) for item in rowless]
         state = diagnose_current(evidence).state if evidence.outages.maintenance or in_setup else diagnosis.state
         return ProblemScan(
             [*_with_outages(problems, evidence.outages)],
@@ -98,7 +98,7 @@ class ProblemCollector:
             self._cache_inputs, self._outdated = (evidence.direct, evidence.distributions), set(self._row_cache)
         return [row for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.findings]
 
-    def _row_problems(self, evidence: Evidence, row: Row) -> list[AlertProblem]:
+    def _row_problems(self, evidence: Evidence, row: Row) -> list[AlertFinding]:
         cached = self._row_cache.get((row.kind, row.id))
         if cached is None or cached[0] is not row or (row.kind, row.id) in self._outdated:
             self._outdated.discard((row.kind, row.id))
@@ -108,7 +108,7 @@ class ProblemCollector:
             problems = [problem._replace(recovering=True) for problem in (cached[1] if cached else ()) if problem.node in recovering]
             carried_over = {problem.node for problem in problems}
             problems += [
-                AlertProblem(
+                AlertFinding(
                     node_finding,
                     _path_summary(cells.get(node)),
                     recovering=node in recovering,
@@ -144,16 +144,16 @@ class ProblemCollector:
                 epochs[name] = self._engine.health.streams[name].head.epoch
         return epochs
 
-    def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertProblem]:
+    def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertFinding]:
         view = self._view
         for name in set(view.fresh_nodes()).intersection(names):
             if (cell := view.cell(name, *AGENT_CELL)) is not None:
                 codes = CONDITIONS.keys() & cell.read(AgentFindings).codes
                 findings = _split_by_node(_agent_finding(code, name) for code in codes)
-                yield from (AlertProblem(agent_finding, from_agent=True) for agent_finding in findings)
+                yield from (AlertFinding(agent_finding, from_agent=True) for agent_finding in findings)
 
 
-def _with_outages(problems: Iterable[AlertProblem], outages: Outages) -> Iterator[AlertProblem]:
+def _with_outages(problems: Iterable[AlertFinding], outages: Outages) -> Iterator[AlertFinding]:
     """Yield the problems with their causes. Skip those that the maintenance of a part explains."""
     for problem in problems:
         explanation = outages.explanation(problem.finding, problem.node)

@@ -6,7 +6,7 @@ from itertools import product
 
 from agent.cluster.diagnosis.impact.interrupted_io import RESUME_STEP, check_step, combined_guests, may_have_guests
 from agent.features.alerts.interruptions import Interruption
-from agent.features.alerts.problem_tracker import AlertProblem
+from agent.features.alerts.problem_tracker import AlertFinding
 from agent.features.alerts.schedule import DueAlert
 from agent.responses.cells import GuestsJson
 from store.codes.table import lookup_condition
@@ -54,7 +54,7 @@ def _guests_by_node(interruptions: Sequence[Interruption]) -> dict[str, GuestsJs
     return {node: combined_guests(of_node) for node, of_node in reports.items()}
 
 
-def _subjects_by_step(problems: Iterable[AlertProblem]) -> dict[str, set[tuple[str, str]]]:
+def _subjects_by_step(problems: Iterable[AlertFinding]) -> dict[str, set[tuple[str, str]]]:
     """Return pairs of a LUN and a doubled guest. The guest is empty if the step is about the whole LUN."""
     subjects: dict[str, set[tuple[str, str]]] = defaultdict(set)
     for problem in problems:

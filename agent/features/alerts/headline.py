@@ -17,7 +17,7 @@ from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.features.alerts.follow_up import interrupted_luns
 from agent.features.alerts.origin import Origin, alert_urgency
-from agent.features.alerts.problem_tracker import AlertProblem
+from agent.features.alerts.problem_tracker import AlertFinding
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import Headline
 from store.codes.entry import Severity
@@ -139,14 +139,14 @@ def _recovery(due: DueAlert, origin: Origin) -> _News | None:
     return _current_news("Now", problem, _belonging_to(problem, remaining), origin)
 
 
-def _as_ended(problem: AlertProblem) -> AlertProblem:
+def _as_ended(problem: AlertFinding) -> AlertFinding:
     """Return an unheard node as offline. After a restart, the agent only knows that a node which was alerted as offline is unheard."""
     if problem.finding.code != REPORTER_UNHEARD:
         return problem
     return problem._replace(finding=finding(REPORTER_OFFLINE, about=problem.finding.about, nodes=problem.finding.nodes))
 
 
-def _worst_part(changed: Sequence[AlertProblem], origin: Origin) -> Problem | None:
+def _worst_part(changed: Sequence[AlertFinding], origin: Origin) -> Problem | None:
     """Return the worst problem of the status, reduced to the changed findings."""
     parts = origin.problem_list().select(item.finding for item in changed)
     return min(parts, key=_is_aftermath, default=None)
@@ -157,14 +157,14 @@ def _is_aftermath(part: Problem) -> bool:
     return part.outage is not None and not part.outage.parts and part.severity is not Severity.ERROR
 
 
-def _belonging_to(problem: Problem, alerted: Iterable[AlertProblem]) -> list[AlertProblem]:
+def _belonging_to(problem: Problem, alerted: Iterable[AlertFinding]) -> list[AlertFinding]:
     ids = set(problem.ids)
     nodes = set(problem.nodes)
     with_code = (item for item in alerted if item.finding.code in problem.codes)
     return [item for item in with_code if ids.issuperset(item.finding.ids) and nodes.issuperset(item.finding.nodes)]
 
 
-def _current_news(label: str, problem: Problem, changed: Sequence[AlertProblem], origin: Origin) -> _News:
+def _current_news(label: str, problem: Problem, changed: Sequence[AlertFinding], origin: Origin) -> _News:
     is_about_guests = bool(changed) and all(item.finding.guests for item in changed)
     if problem.outage is not None and is_about_guests:  # a guest has paused during an outage that was already reported
         return _News(label, _finding_sentence(changed, origin), problem.id, is_minor=True)
@@ -181,7 +181,7 @@ def _current_news(label: str, problem: Problem, changed: Sequence[AlertProblem],
     return _News(label, _finding_sentence(changed, origin), problem.id, is_minor=True)
 
 
-def _finding_sentence(problems: Sequence[AlertProblem], origin: Origin) -> str:
+def _finding_sentence(problems: Sequence[AlertFinding], origin: Origin) -> str:
     """Return the sentence of the worst finding. The fault that leaves a single path says more than that consequence."""
     faults = [item for item in problems if item.finding.code != SINGLE_PATH]
     worst = origin.grouped(faults or problems)[0]
@@ -231,7 +231,7 @@ def _unnamed_harm(worst: Problem, harm: str) -> str:
     return harm or ("" if HANGS_IO.isdisjoint(worst.codes) else "I/O hangs")
 
 
-def _harm(problem: Problem, alerted: Iterable[AlertProblem]) -> str:
+def _harm(problem: Problem, alerted: Iterable[AlertFinding]) -> str:
     """Return the few words that say whether a problem makes I/O fail, or leaves a LUN with one path."""
     places = {node: set(names) for node, names in problem.places.items()}
     own = [item for item in alerted if item.finding.code in problem.codes and item.finding.wwid in places.get(item.node, ())]

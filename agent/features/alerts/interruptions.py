@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.impact.interrupted_io import LONG_WAIT_SECONDS, combined_guests, forbids_resuming
 from agent.features.alerts.delivery_state import Fingerprints
-from agent.features.alerts.problem_tracker import AlertProblem, ProblemLocation, ProblemSnapshot
+from agent.features.alerts.problem_tracker import AlertFinding, ProblemLocation, ProblemSnapshot
 from agent.responses.cells import GuestsJson
 from store.codes.audit.usable import IO_FAILING
 from store.codes.maps import DIRECT_PATH_DOWN, NAMESPACE_REPLACED
@@ -104,7 +104,7 @@ class Interruptions:
             self._missed[key] = _Period(sent_at, combined_guests([None]), {key}, is_harmful=True, mark=last_marks[key])
         self._seen_keys = last_marks.keys() | snapshot.problems.keys()
 
-    def _observe(self, problem: AlertProblem, since: float, *, is_late: bool) -> None:
+    def _observe(self, problem: AlertFinding, since: float, *, is_late: bool) -> None:
         period = self._periods.get(problem.location)
         if period is None:
             period = self._periods[problem.location] = _Period(since, combined_guests([]))

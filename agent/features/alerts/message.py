@@ -11,7 +11,7 @@ from agent.cluster.view.time_format import format_timestamp
 from agent.features.alerts.follow_up import follow_ups, interruption_steps
 from agent.features.alerts.headline import headline
 from agent.features.alerts.origin import Origin, alert_urgency
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from agent.features.alerts.remarks import remarks
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import subject_line
@@ -85,7 +85,7 @@ def compose_large_test(cluster: str, node: str, wall: float) -> AlertMessage:
     paths = PathSummary(1, 2, ("fc:0x2100000000000002>0x5000000000000002",))
     aliases = {f"3{number:032x}": f"example-{number:02}" for number in range(1, _EXAMPLE_LUNS + 1)}
     problems = [
-        AlertProblem(make_finding(code, about=Subject.LUN, ids=[wwid], nodes=[node]), paths)
+        AlertFinding(make_finding(code, about=Subject.LUN, ids=[wwid], nodes=[node]), paths)
         for wwid in aliases
         for code in (PATH_FAILED, SINGLE_PATH)
     ]
@@ -94,12 +94,12 @@ def compose_large_test(cluster: str, node: str, wall: float) -> AlertMessage:
     return compose(DueAlert(AlertKind.TEST, {}, problems), origin, wall) | {"severity": "ok"}
 
 
-def _explaining_outages(problems: Iterable[AlertProblem], origin: Origin) -> list[Outage]:
+def _explaining_outages(problems: Iterable[AlertFinding], origin: Origin) -> list[Outage]:
     causes = {cause for problem in problems for cause in problem.causes.values()}
     return [outage for outage in origin.outages.causes if outage.id in causes]
 
 
-def _outages(problems: Sequence[AlertProblem], origin: Origin) -> list[Outage]:
+def _outages(problems: Sequence[AlertFinding], origin: Origin) -> list[Outage]:
     """Return the causes to list with these problems: all unplanned ones, and the planned ones that contribute to a problem."""
     if not problems:
         return []
@@ -107,7 +107,7 @@ def _outages(problems: Sequence[AlertProblem], origin: Origin) -> list[Outage]:
     return [outage for outage in origin.outages.all_causes if not outage.planned or outage.id in explaining]
 
 
-def _problems(problems: Sequence[AlertProblem], origin: Origin) -> list[Problem]:
+def _problems(problems: Sequence[AlertFinding], origin: Origin) -> list[Problem]:
     """Return the problems of the status, as far as the alert has their findings."""
     selected = origin.problem_list().select((problem.finding for problem in problems), _outages(problems, origin))
     return [problem for problem in selected if problem.findings or problem.severity is not Severity.INFO]
@@ -143,19 +143,19 @@ def _follow_up_text(step: str, luns: Sequence[str]) -> str:
     return f"{abbreviate_list(luns, _MAX_LISTED_NAMES)}: {step}" if luns else step
 
 
-def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
+def _findings(problems: Iterable[AlertFinding], origin: Origin) -> list[FindingJson]:
     grouped = origin.grouped(problems)
     findings = map(origin.problems.with_ids, grouped) if origin.problems else grouped
     return [finding._replace(advice=finding.advice or GENERAL_HINT).json() for finding in findings]
 
 
-def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:
+def _path_summaries(problems: Iterable[AlertFinding]) -> dict[tuple[str, str], PathSummary]:
     """Return the paths by WWID and node, most urgent first."""
     by_urgency = sorted(problems, key=alert_urgency)
     return {(problem.finding.ids[0], problem.node): problem.paths for problem in by_urgency if problem.paths is not None}
 
 
-def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
+def _luns(problems: Iterable[AlertFinding], origin: Origin) -> list[dict[str, Any]]:
     return [
         {
             "wwid": wwid,
@@ -200,7 +200,7 @@ def _problem_lines(message: AlertMessage) -> Iterator[str]:
         yield from ("", f"and {message['more_problems']} more")
 
 
-def _path_lines(problems: Sequence[AlertProblem], origin: Origin) -> Iterator[str]:
+def _path_lines(problems: Sequence[AlertFinding], origin: Origin) -> Iterator[str]:
     max_lines, summaries = limit("alert_lines"), list(_path_summaries(problems).items())
     if summaries:
         yield from ("", "Usable paths:")

@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages
 from agent.cluster.diagnosis.rank import RANK_OK, paths_rank
-from agent.features.alerts.problem_tracker import AlertProblem
+from agent.features.alerts.problem_tracker import AlertFinding
 from agent.responses.cells import ImpactJson, SinceJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding
@@ -45,7 +45,7 @@ class Origin(NamedTuple):
         """Return the list from which an alert selects its problems."""
         return self.problems or ProblemList(Evidence(NO_ROWS, {}, name_of=self.short_name_of, aliases=self.aliases or {}))
 
-    def grouped(self, problems: Iterable[AlertProblem]) -> list[Finding]:
+    def grouped(self, problems: Iterable[AlertFinding]) -> list[Finding]:
         """Return the findings of these problems, grouped for display."""
         findings = (
             problem.finding._replace(cause=next(iter(problem.causes.values()), "")) for problem in sorted(problems, key=alert_urgency)
@@ -54,7 +54,7 @@ class Origin(NamedTuple):
         return group_findings(with_path_labels(advised, self.label_paths), self.short_name_of, self.aliases, self.node_count)
 
 
-def alert_urgency(problem: AlertProblem) -> tuple[object, ...]:
+def alert_urgency(problem: AlertFinding) -> tuple[object, ...]:
     """Return a sort key that puts the most urgent problem first."""
     finding, paths = problem.finding, problem.paths
     paths_left = (RANK_OK, RANK_OK) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)

@@ -31,7 +31,7 @@ from math import inf
 from agent.features.alerts.changes import Changes
 from agent.features.alerts.delivery_state import Fingerprints, SentAlert
 from agent.features.alerts.down_ports import has_unreported_port
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemId, ProblemLocation, ProblemSnapshot
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemId, ProblemLocation, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS, is_same_outage
 from store.codes.entry import Severity
 from store.codes.maps import (
@@ -62,7 +62,7 @@ class ChangeKind(Enum):
 _RECOVERIES = (ChangeKind.BETTER, ChangeKind.BETTER_BUT_FLAPPING)
 
 
-def worsened(current: Mapping[ProblemId, AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> list[AlertProblem]:
+def worsened(current: Mapping[ProblemId, AlertFinding], reported: Mapping[ProblemId, AlertFinding]) -> list[AlertFinding]:
     """Return the current problems that are new, or worse than they were reported."""
     usable = {problem.location: problem.paths.usable for problem in reported.values() if problem.paths is not None}
     places_with_errors = {problem.location for problem in reported.values() if is_error(problem)}
@@ -76,7 +76,7 @@ def worsened(current: Mapping[ProblemId, AlertProblem], reported: Mapping[Proble
     ]
 
 
-def _is_worse(problem: AlertProblem, before: AlertProblem | None, usable_before: int | None) -> bool:
+def _is_worse(problem: AlertFinding, before: AlertFinding | None, usable_before: int | None) -> bool:
     paths = problem.paths
     if before is None:
         regained_paths = paths is not None and usable_before is not None and paths.usable > usable_before
@@ -89,23 +89,23 @@ def _is_worse(problem: AlertProblem, before: AlertProblem | None, usable_before:
     return paths.usable < before.paths.usable or lost_another
 
 
-def has_new_error(worse: Iterable[AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> bool:
+def has_new_error(worse: Iterable[AlertFinding], reported: Mapping[ProblemId, AlertFinding]) -> bool:
     """Return whether one of the worsened problems is an error that was not reported as an error."""
     return any(is_error(problem) and not _is_same_error(problem, reported.get(problem.id)) for problem in worse)
 
 
-def _is_same_error(problem: AlertProblem, before: AlertProblem | None) -> bool:
+def _is_same_error(problem: AlertFinding, before: AlertFinding | None) -> bool:
     if before is None or (problem.io_fails and not before.io_fails):
         return False
     return is_error(before) and problem.namespaces <= before.namespaces
 
 
-def improved(current: Mapping[ProblemId, AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> list[AlertProblem]:
+def improved(current: Mapping[ProblemId, AlertFinding], reported: Mapping[ProblemId, AlertFinding]) -> list[AlertFinding]:
     """Return the reported problems that have ended, or that are milder now."""
     return [problem for problem_id, problem in reported.items() if problem_id not in current or is_milder(current[problem_id], problem)]
 
 
-def is_milder(problem: AlertProblem, before: AlertProblem) -> bool:
+def is_milder(problem: AlertFinding, before: AlertFinding) -> bool:
     """Return whether the same problem has more usable paths than before, affects fewer namespaces, or is less severe."""
     if problem.namespaces < before.namespaces or (before.io_fails and not problem.io_fails):
         return True
@@ -114,14 +114,14 @@ def is_milder(problem: AlertProblem, before: AlertProblem) -> bool:
     return is_error(before) and not is_error(problem)
 
 
-def _is_replaced(ended: AlertProblem, paths: PathSummary | None) -> bool:
+def _is_replaced(ended: AlertFinding, paths: PathSummary | None) -> bool:
     """Return whether a problem has ended while the same paths are down, as when a failed path is lost or a flapping path stays down."""
     if paths is None or ended.paths is None or not paths.gone:
         return False
     return paths.usable <= ended.paths.usable and len(paths.gone) >= len(ended.paths.gone)
 
 
-def is_error(problem: AlertProblem) -> bool:
+def is_error(problem: AlertFinding) -> bool:
     """Return whether the diagnosis rates the problem as an error."""
     return problem.finding.severity is Severity.ERROR
 
@@ -136,9 +136,9 @@ class PendingChanges:
         """When that change began, or when a recovery last made progress."""
         self.oldest = 0.0
         """When the last alert became outdated."""
-        self.current: Mapping[ProblemId, AlertProblem] = {}
+        self.current: Mapping[ProblemId, AlertFinding] = {}
         """The problems that are worth an alert now."""
-        self.transient: Sequence[AlertProblem] = ()
+        self.transient: Sequence[AlertFinding] = ()
         """The problems that came and went without being reported."""
         self.unconfirmed = False
         """Whether an alert would now present an outage that the next poll will probably show to be over."""
@@ -146,16 +146,16 @@ class PendingChanges:
         """Whether something is known to be better than in the last alert, and nothing may be worse."""
         self.only_spread = False
         """Whether the only change is that an outage, which was new when it was reported, has reached more paths."""
-        self._worse: Sequence[AlertProblem] = ()
-        self._better: Sequence[AlertProblem] = ()
+        self._worse: Sequence[AlertFinding] = ()
+        self._better: Sequence[AlertFinding] = ()
         self._began: dict[ProblemId, float] = {}
         """When each current problem began."""
-        self._reported: dict[ProblemId, AlertProblem] = {}
-        self._unreported: dict[ProblemId, AlertProblem] = {}
+        self._reported: dict[ProblemId, AlertFinding] = {}
+        self._unreported: dict[ProblemId, AlertFinding] = {}
         """The worst that each problem has been since the last alert, if that was worse than reported."""
         self._ended: set[ProblemId] = set()
         """The unreported problems that were seen to end. A problem that has only vanished with its node's report has not ended."""
-        self._reported_flaps: dict[ProblemId, AlertProblem] = {}
+        self._reported_flaps: dict[ProblemId, AlertFinding] = {}
         """The problems of flapping LUNs that were reported as transient. Another flap of the same depth does not trigger an alert."""
         self._timers: dict[Hashable, float] = {}
 
@@ -178,7 +178,7 @@ class PendingChanges:
         unknown_keys = last_marks.keys() - {key for key, _ in self._reported}
         return Changes(dict(self._reported), unknown_keys, self._worse, self._better, ended)
 
-    def mark_sent(self, problems: Iterable[AlertProblem] = (), passed: Iterable[AlertProblem] = ()) -> None:
+    def mark_sent(self, problems: Iterable[AlertFinding] = (), passed: Iterable[AlertFinding] = ()) -> None:
         """Reset the state after an alert. If another node sent the alert, its problems are unknown and the arguments are empty."""
         self._reported = {problem.id: problem for problem in problems}
         self._reported_flaps |= {problem.id: problem for problem in passed}
@@ -226,7 +226,7 @@ class PendingChanges:
         ]
         self.unconfirmed = all(problem.recovering for problem in worse) and bool(worse or recovering)
 
-    def _may_be_worse(self, better: Iterable[AlertProblem], ended_unseen: Iterable[str]) -> bool:
+    def _may_be_worse(self, better: Iterable[AlertFinding], ended_unseen: Iterable[str]) -> bool:
         """Return whether a problem may have ended because a worse state replaced it. Of `ended_unseen`, only the keys are known."""
         paths = {problem.location: problem.paths for problem in self.current.values() if problem.paths is not None}
         if any(_is_replaced(problem, paths.get(problem.location)) for problem in better if problem.id not in self.current):
@@ -234,7 +234,7 @@ class PendingChanges:
         with_down_paths = {node for (node, _), summary in paths.items() if summary.gone}
         return any(key.partition(" ")[0] in with_down_paths for key in ended_unseen)
 
-    def _reported_lately(self, now: float) -> list[AlertProblem]:
+    def _reported_lately(self, now: float) -> list[AlertFinding]:
         return [problem for problem_id, problem in self._reported.items() if now - self._began.get(problem_id, -inf) < SPREAD_SECONDS]
 
     def _update_timers(self, changes: Sequence[ChangeKind], progress: Hashable, now: float) -> None:
@@ -245,7 +245,7 @@ class PendingChanges:
             self.oldest = now
         self.change, self.since = (changes[0], self._timers[timers[0]]) if changes else (None, now)
 
-    def _track_transient(self, worse: Iterable[AlertProblem], snapshot: ProblemSnapshot, flapping: Collection[ProblemLocation]) -> None:
+    def _track_transient(self, worse: Iterable[AlertFinding], snapshot: ProblemSnapshot, flapping: Collection[ProblemLocation]) -> None:
         self._reported_flaps = {problem_id: problem for problem_id, problem in self._reported_flaps.items() if problem.location in flapping}
         for problem in worse:
             problem_id = problem.id
@@ -269,7 +269,7 @@ class PendingChanges:
         self._ended = ended
 
 
-def _as_dip(problem: AlertProblem) -> AlertProblem:
+def _as_dip(problem: AlertFinding) -> AlertFinding:
     """Describe a problem that persists, but was worse for a while."""
     if problem.paths is None:
         return problem

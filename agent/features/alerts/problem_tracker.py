@@ -72,7 +72,7 @@ class PathSummary(NamedTuple):
     io_fails: bool = False
 
 
-class AlertProblem(NamedTuple):
+class AlertFinding(NamedTuple):
     """A finding on a single node, or a cluster-wide finding. `from_agent` means that the agent reported it about itself.
 
     `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
@@ -137,7 +137,7 @@ class ProblemSnapshot:
     are not counted, which does not mean that they have ended either. `all_clear` means that nothing is wrong, unknown or pending.
     """
 
-    problems: Mapping[str, Sequence[AlertProblem]]
+    problems: Mapping[str, Sequence[AlertFinding]]
     hashes: Fingerprints
     alertable: frozenset[str]
     nearly_alertable: frozenset[str]
@@ -196,7 +196,7 @@ class ProblemTracker:
 
     def update(
         self,
-        problems: Iterable[AlertProblem],
+        problems: Iterable[AlertFinding],
         epochs: Mapping[str, int | None],
         now: float,
         *,
@@ -212,7 +212,7 @@ class ProblemTracker:
         of the cluster. The `undecided` nodes may have a problem that is not confirmed yet. `maintenance_epochs` are those of the
         nodes in maintenance whose state is known. The hosts of the `booting` nodes are in their first two minutes.
         """
-        by_key: dict[str, list[AlertProblem]] = {}
+        by_key: dict[str, list[AlertFinding]] = {}
         for problem in problems:
             by_key.setdefault(problem.key, []).append(problem)
         self._track_silence(by_key, epochs, now)
@@ -245,7 +245,7 @@ class ProblemTracker:
             observed,
         )
 
-    def _track_late_paths(self, by_key: Mapping[str, Sequence[AlertProblem]], booting: Collection[str]) -> None:
+    def _track_late_paths(self, by_key: Mapping[str, Sequence[AlertFinding]], booting: Collection[str]) -> None:
         """Update `_late_paths`. Call this before the new keys are recorded."""
         new_keys = {key for key, group in by_key.items() if key not in self._since and group[0].node in booting}
         keys = new_keys | self._late_paths.intersection(by_key)
@@ -268,17 +268,17 @@ class ProblemTracker:
                 self._silence_seen[key] = before[key]
 
 
-def _may_be_late_path(problem: AlertProblem) -> bool:
+def _may_be_late_path(problem: AlertFinding) -> bool:
     return problem.finding.code in _FROM_LATE_PATH and problem.finding.severity is Severity.WARNING
 
 
-def _has_failure(problem: AlertProblem) -> bool:
+def _has_failure(problem: AlertFinding) -> bool:
     """Return whether the problem's LUN has a failed path, or no usable one."""
     paths = problem.paths
     return paths is not None and (not paths.usable or len(paths.gone) > len(paths.lost))
 
 
-def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
+def _skips_grace(problem: AlertFinding, settling: Collection[str]) -> bool:
     """Return whether a problem needs no grace period, because a restart cannot have caused it."""
     code = problem.finding.code
     if code in (REPORTER_OFFLINE, REPORTER_STALE) and problem.finding.severity is Severity.ERROR:
@@ -288,7 +288,7 @@ def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
     return code in DESCRIBES_MAP or not (code in FOLLOWS_RESTART or problem.from_agent or problem.node in settling)
 
 
-def _fingerprint_fields(problem: AlertProblem) -> tuple[str, ...]:
+def _fingerprint_fields(problem: AlertFinding) -> tuple[str, ...]:
     """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions.
 
     The hashes are stored and shared, so an upgrade repeats an alert if it changes these fields, or the traits that they depend on.

@@ -24,7 +24,7 @@ from agent.features.alerts.down_ports import down_ports
 from agent.features.alerts.durations import Duration, Durations
 from agent.features.alerts.interruptions import Interruption, Interruptions
 from agent.features.alerts.pending import ChangeKind, PendingChanges
-from agent.features.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
+from agent.features.alerts.problem_tracker import UNREACHABLE_KEY, AlertFinding, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS
 from agent.features.alerts.subject import subject_mark
 from store.limits import limit
@@ -70,8 +70,8 @@ class DueAlert(NamedTuple):
 
     kind: AlertKind
     marks: Fingerprints
-    problems: Sequence[AlertProblem] = ()
-    transient: Sequence[AlertProblem] = ()
+    problems: Sequence[AlertFinding] = ()
+    transient: Sequence[AlertFinding] = ()
     improved: bool = False
     duration: Duration | None = None
     changes: Changes = Changes()

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from agent.features.incidents.model import ANY, Filters, Gap, GapReason, GuestDisk, Incident, TrackerState
+from agent.features.incidents.model import ANY, Filters, GapReason, GuestDisk, Incident, TrackerState, Unobserved
 from store.codes.node_lifecycle import STATE_DIR
 from store.database.files import quarantine_database, require_readable
 from store.errors import UnavailableError
@@ -61,7 +61,12 @@ class Archive:
             return msgspec.json.decode(zlib.decompress(row[0]), type=TrackerState) if row else TrackerState()
 
     def save(
-        self, state: bytes | None, incidents: Sequence[Incident], gaps: Sequence[Gap], expired: float = 0.0, moved: Collection[Gap] = ()
+        self,
+        state: bytes | None,
+        incidents: Sequence[Incident],
+        gaps: Sequence[Unobserved],
+        expired: float = 0.0,
+        moved: Collection[Unobserved] = (),
     ) -> None:
         """Store the JSON of the state and the new records durably.
 
@@ -82,7 +87,9 @@ class Archive:
                     break
                 _delete_until(db, ends[len(ends) // 20][0])
 
-    def scan(self, since: float, until: float, filters: Filters, most: int, visit: Callable[[Incident], None]) -> tuple[int, list[Gap]]:
+    def scan(
+        self, since: float, until: float, filters: Filters, most: int, visit: Callable[[Incident], None]
+    ) -> tuple[int, list[Unobserved]]:
         """Visit the latest `most` matching incidents, oldest first. Return the number of other matches, and the gaps in the range."""
         condition = "stop >= ? AND start <= ?"
         values: list[object] = [since, until]
@@ -91,16 +98,16 @@ class Archive:
             condition += f" AND {field} IN (SELECT id FROM lists WHERE field = ? AND ({has_term}))"
             values += [field, *(_joined([term]) for term in (*terms, ANY))]
         with self._transaction() as db:
-            gaps = [Gap(*row) for row in db.execute("SELECT * FROM gaps WHERE stop >= ? AND start <= ?", [since, until])]
+            gaps = [Unobserved(*row) for row in db.execute("SELECT * FROM gaps WHERE stop >= ? AND start <= ?", [since, until])]
             for start, stop, reason, node, guests in db.execute("SELECT * FROM node_gaps WHERE stop >= ? AND start <= ?", [since, until]):
-                gaps.append(Gap(start, stop, reason, node, tuple(str(guests).splitlines())))
+                gaps.append(Unobserved(start, stop, reason, node, tuple(str(guests).splitlines())))
             rows = db.execute(f"SELECT rowid, start, stop FROM incidents WHERE {condition} ORDER BY start", values).fetchall()
             read = _reader(db)
             for rowid, start, stop in rows[-most:]:
                 try:
                     incident = read(rowid)
                 except _DECODE_ERRORS:
-                    gaps.append(Gap(start, stop, GapReason.STORE_FAILED))
+                    gaps.append(Unobserved(start, stop, GapReason.STORE_FAILED))
                 else:
                     visit(incident)
         return max(0, len(rows) - most), gaps
@@ -122,7 +129,7 @@ class Archive:
                 if not db.execute("PRAGMA schema_version").fetchone()[0]:
                     for statement in _SCHEMA:
                         db.execute(statement)
-                    _insert_gap(db, Gap(0, time.time(), self._reason_if_new))
+                    _insert_gap(db, Unobserved(0, time.time(), self._reason_if_new))
                 db.execute(_NODE_GAPS)
                 yield db
         except (sqlite3.Error, OSError, UnicodeError, *_DECODE_ERRORS) as error:
@@ -167,7 +174,7 @@ def _insert(db: sqlite3.Connection, incident: Incident) -> None:
     db.execute("REPLACE INTO incidents VALUES (?, ?, ?, ?, ?, ?, ?, ?)", [incident.id, incident.start, incident.end, *keys, body])
 
 
-def _replace_gaps(db: sqlite3.Connection, old: Collection[Gap], new: Sequence[Gap]) -> None:
+def _replace_gaps(db: sqlite3.Connection, old: Collection[Unobserved], new: Sequence[Unobserved]) -> None:
     for gap in old:
         if gap.node:
             db.execute("DELETE FROM node_gaps WHERE start = ? AND node = ?", [gap.start, gap.node])
@@ -183,7 +190,7 @@ def _replace_gaps(db: sqlite3.Connection, old: Collection[Gap], new: Sequence[Ga
         db.execute("DELETE FROM gaps WHERE stop = start")
 
 
-def _insert_gap(db: sqlite3.Connection, gap: Gap) -> None:
+def _insert_gap(db: sqlite3.Connection, gap: Unobserved) -> None:
     statement = "INSERT INTO gaps VALUES (?, ?, ?) ON CONFLICT (start) DO UPDATE SET stop = max(stop, excluded.stop)"
     db.execute(statement, [gap.start, gap.end, str(gap.reason)])
 
@@ -209,7 +216,7 @@ def _reader(db: sqlite3.Connection) -> Callable[[int], Incident]:
 def _delete_until(db: sqlite3.Connection, end: float) -> None:
     for table in ("incidents", "gaps", "node_gaps"):
         db.execute(f"DELETE FROM {table} WHERE stop <= ?", [end])
-    _insert_gap(db, Gap(0, end, GapReason.NOT_RECORDED))
+    _insert_gap(db, Unobserved(0, end, GapReason.NOT_RECORDED))
     for field in _LISTS:
         db.execute(f"DELETE FROM lists WHERE field = ? AND id NOT IN (SELECT {field} FROM incidents)", [field])
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
-from agent.features.incidents.faults import NO_LINKS, Fault
+from agent.features.incidents.faults import NO_LINKS, SeenFault
 from agent.features.incidents.mixtures import is_failed_part
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
 from agent.features.incidents.observation import MAX_NAMED, Observation
@@ -54,7 +54,7 @@ class Course:
             self._described.clear()
             self._described_seconds = 0.0
 
-    def record(self, faults: Sequence[Fault], seen: Observation, now: float, down_before: Set[tuple[str, str, str]] = NO_LINKS) -> bool:
+    def record(self, faults: Sequence[SeenFault], seen: Observation, now: float, down_before: Set[tuple[str, str, str]] = NO_LINKS) -> bool:
         """Add the episode's current faults, and return whether they are a new step. `down_before` are the links of earlier incidents."""
         incident = self._episode.incident
         main = max(faults, key=lambda fault: fault.headline.rank)
@@ -79,7 +79,7 @@ class Course:
         incident.add_step(now, kind if incident.steps else "began", message)
         return True
 
-    def _note_reason(self, faults: Sequence[Fault], seen: Observation) -> str:
+    def _note_reason(self, faults: Sequence[SeenFault], seen: Observation) -> str:
         """Update the incident's reason, and return the sentence for this moment if the paths have only one reason."""
         episode, incident = self._episode, self._episode.incident
         current = current_reason(faults, seen.reasons, episode.links)
@@ -94,7 +94,7 @@ class Course:
         incident.reason_code = self._widest_reason.code if incident.reason else ""
         return current.sentence if len(current.codes) == 1 else ""
 
-    def _note_suspects(self, main: Fault, offset: float) -> None:
+    def _note_suspects(self, main: SeenFault, offset: float) -> None:
         """Remember which parts nobody has seen working. A node that returns may first show its outdated report."""
         self._lacked_reports |= bool(main.headline.alternative)
         for part in main.headline.suspects:
@@ -128,7 +128,7 @@ class Course:
         incident.partly_observed |= now - since > REPORT_SECONDS and self._lacked_reports
         self.timeline.widen(since - incident.start)
 
-    def record_harm(self, faults: Sequence[Fault], seen: Observation, now: float, was_unknown: Callable[[str], bool]) -> None:
+    def record_harm(self, faults: Sequence[SeenFault], seen: Observation, now: float, was_unknown: Callable[[str], bool]) -> None:
         """Update the spans, after `record` if there are faults. `was_unknown(node)` refers to the previous observation."""
         incident, stopped = self._episode.incident, dict[str, Set[str]]()
         if incident.headline.family == ACCESS:
@@ -169,7 +169,7 @@ class Course:
         if not incident.steps or incident.steps[-1].kind != "unobserved":
             incident.add_step(now, "unobserved", message)
 
-    def _update_headline(self, main: Fault, seen: Observation, now: float) -> bool:
+    def _update_headline(self, main: SeenFault, seen: Observation, now: float) -> bool:
         """Keep the widest form of the failure. Return whether it has come back after a partial recovery."""
         episode, incident, current = self._episode, self._episode.incident, main.headline
         if current.rank > incident.headline.rank:
@@ -199,21 +199,21 @@ class Course:
         incident.planned &= main.planned
         return relapsed
 
-    def _was_not_the_node(self, main: Fault, seen: Observation, now: float) -> bool:
+    def _was_not_the_node(self, main: SeenFault, seen: Observation, now: float) -> bool:
         """Return whether a node was named only because it was the first to report a shared part, beside a failure of its own port."""
         episode = self._episode
         names_node = episode.incident.headline.id.startswith("host:") and main.headline.level is Level.PART
         is_recent = now - episode.grew_at < FIRST_REPORTS_SECONDS
         return names_node and is_recent and main.links < episode.links <= seen.down_links
 
-    def _settles_doubt(self, main: Fault) -> bool:
+    def _settles_doubt(self, main: SeenFault) -> bool:
         """Return whether the failure is unchanged, but a node that has returned confirms or clears its subject."""
         former, current = self._episode.incident.headline, main.headline
         if not self._lacked_reports or current.alternative or current.rank != former.rank or main.links != self._episode.links:
             return False
         return bool(former.alternative) if current.id == former.id else former.id not in current.suspects
 
-    def _add(self, fault: Fault, seen: Observation, now: float, down_before: Set[tuple[str, str, str]]) -> None:
+    def _add(self, fault: SeenFault, seen: Observation, now: float, down_before: Set[tuple[str, str, str]]) -> None:
         episode, incident = self._episode, self._episode.incident
         episode.minor &= fault.minor
         incident.is_error |= fault.is_error
@@ -244,7 +244,7 @@ class Course:
         elif fault.headline.code == IO_FAILING:
             self._failed |= _note_stopped(incident, fault, fault.affected)
 
-    def _message(self, main: Fault, faults: Sequence[Fault], seen: Observation, reason: str) -> str:
+    def _message(self, main: SeenFault, faults: Sequence[SeenFault], seen: Observation, reason: str) -> str:
         sentences = [main.message]
         if not main.message:
             alike = [fault for fault in faults if fault.headline.code == main.headline.code]
@@ -266,7 +266,7 @@ class Course:
         return " ".join(sentences)
 
 
-def _note_stopped(incident: Incident, fault: Fault, stopped: Mapping[str, Set[str]]) -> set[str]:
+def _note_stopped(incident: Incident, fault: SeenFault, stopped: Mapping[str, Set[str]]) -> set[str]:
     """Return the fault's LUNs that are among the `stopped` ones, and record their nodes."""
     result: set[str] = set()
     for node in stopped.keys() & fault.affected.keys():

@@ -21,7 +21,7 @@ class Share(NamedTuple):
     is_error: bool
 
 
-class Fault(NamedTuple):
+class SeenFault(NamedTuple):
     """A cause or a problem at one moment. A `minor` fault also occurs during normal work, so it counts only if it lasts."""
 
     headline: Headline
@@ -50,7 +50,7 @@ class Fault(NamedTuple):
             luns = frozenset(() if self.headline.kind == "storage" else self.affected[node])
             yield Share(node, luns, self.paths_left if luns else None, self.is_error and self.headline.level is not Level.PART)
 
-    def without(self, dead: Mapping[str, Set[str]]) -> "Fault":
+    def without(self, dead: Mapping[str, Set[str]]) -> "SeenFault":
         """Return the fault of a part without these LUNs, which are given by node."""
         if not any(dead.get(node) for node in self.affected):
             return self
@@ -64,14 +64,16 @@ class Fault(NamedTuple):
         )
 
 
-def problem_fault(family: str, level: Level, kind: str, code: Code, node: str, ids: Set[str], links: frozenset[Link] = NO_LINKS) -> Fault:
+def problem_fault(
+    family: str, level: Level, kind: str, code: Code, node: str, ids: Set[str], links: frozenset[Link] = NO_LINKS
+) -> SeenFault:
     """Return the fault for a problem of these resources on one node."""
     entry = lookup_condition(code)
     is_error = entry is not None and entry.severity is Severity.ERROR
     headline = Headline(family, level, code, code_description(code), kind, weight=code_weight(code), suspects=common_ports(links))
     leaves_damage = entry is not None and bool(entry.follow_up)
     minor = not is_error and not leaves_damage and family != ACCESS
-    return Fault(headline, {node: ids}, links=links, is_error=is_error, minor=minor)
+    return SeenFault(headline, {node: ids}, links=links, is_error=is_error, minor=minor)
 
 
 def code_description(code: Code) -> str:

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from agent.cluster.view.clock_steps import STEP_SECONDS
-from agent.features.incidents.model import ANY, SILENT, Gap, GapReason, TrackerState
+from agent.features.incidents.model import ANY, SILENT, GapReason, TrackerState, Unobserved
 from agent.features.incidents.observation import Observation
 
 DETECTION_SECONDS = 60.0
@@ -35,32 +35,32 @@ class _Seam:
     end: float
     least: float = 0.0
 
-    def gaps(self) -> list[Gap]:
+    def gaps(self) -> list[Unobserved]:
         if self.reason is GapReason.CLOCK_JUMP:
-            return [Gap(self.start, self.end, self.reason)] if self.end - self.start > STEP_SECONDS else []
+            return [Unobserved(self.start, self.end, self.reason)] if self.end - self.start > STEP_SECONDS else []
         is_too_short = self.end - self.start < self.least - STEP_SECONDS or self.end <= self.start
-        return [Gap(self.end - max(self.least, 1.0) if self.start and is_too_short else self.start, self.end, self.reason)]
+        return [Unobserved(self.end - max(self.least, 1.0) if self.start and is_too_short else self.start, self.end, self.reason)]
 
 
 class GapTracker:
     """The unobserved periods. The caller removes items from `settled` once it has stored them."""
 
     def __init__(self, state: TrackerState) -> None:
-        self.settled: list[Gap] = []
+        self.settled: list[Unobserved] = []
         self._state = state
-        self._recent: list[Gap] = []
+        self._recent: list[Unobserved] = []
         self._seam: _Seam | None = None
         self._newcomers: set[str] = set()
 
-    def recent(self) -> list[Gap]:
+    def recent(self) -> list[Unobserved]:
         """Return the periods that have ended, but may still move."""
         return [*(self._seam.gaps() if self._seam else ()), *self._recent]
 
-    def ongoing(self) -> list[Gap]:
+    def ongoing(self) -> list[Unobserved]:
         """Return the periods that still last."""
         gaps = [replace(gap, end=math.inf) for gap in self._state.silences.values() if not self._is_joining(gap, self._state.seen_at)]
         if self._state.cut_off_at is not None:
-            gaps.append(Gap(self._state.cut_off_at, math.inf, GapReason.CUT_OFF))
+            gaps.append(Unobserved(self._state.cut_off_at, math.inf, GapReason.CUT_OFF))
         return gaps
 
     def resume(self, now: float, downtime: float) -> None:
@@ -85,7 +85,7 @@ class GapTracker:
         if since is not None:
             state.cut_off_at = state.cut_off_at or since
         elif state.cut_off_at is not None:
-            self._recent.append(Gap(state.cut_off_at, now, GapReason.CUT_OFF))
+            self._recent.append(Unobserved(state.cut_off_at, now, GapReason.CUT_OFF))
             state.cut_off_at = None
 
     def track_nodes(self, seen: Observation, now: float, *, after_gap: bool) -> None:
@@ -105,7 +105,7 @@ class GapTracker:
         for node in reasons.keys() - silences.keys():
             unnoticed = 0.0 if after_gap else min(seen.report_age(node), DETECTION_SECONDS)
             guests = seen.guest_terms(node) if seen.has_reported(node) else {ANY}
-            silences[node] = Gap(now - unnoticed, now, reasons[node], node, tuple(sorted(guests)))
+            silences[node] = Unobserved(now - unnoticed, now, reasons[node], node, tuple(sorted(guests)))
             if not seen.has_reported(node):
                 self._newcomers.add(node)
 
@@ -117,9 +117,9 @@ class GapTracker:
         while self._recent and self._recent[0].end <= until:
             self.settled.append(self._recent.pop(0))
 
-    def _is_joining(self, gap: Gap, now: float) -> bool:
+    def _is_joining(self, gap: Unobserved, now: float) -> bool:
         return gap.node in self._newcomers and now - gap.start < JOINING_SECONDS
 
 
-def _shifted(gap: Gap, seconds: float) -> Gap:
+def _shifted(gap: Unobserved, seconds: float) -> Unobserved:
     return replace(gap, start=gap.start + seconds, end=gap.end + seconds)

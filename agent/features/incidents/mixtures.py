@@ -9,7 +9,7 @@ from collections.abc import Sequence, Set
 from msgspec.structs import replace
 
 from agent.cluster.san.parts import Link
-from agent.features.incidents.faults import Fault
+from agent.features.incidents.faults import SeenFault
 from agent.features.incidents.model import ACCESS, Episode, Headline, Level
 
 
@@ -18,13 +18,13 @@ def is_failed_part(headline: Headline) -> bool:
     return headline.level is Level.PART and headline.family == ACCESS
 
 
-def continues(fault: Fault, episode: Episode) -> bool:
+def continues(fault: SeenFault, episode: Episode) -> bool:
     """Return whether the fault of a part or a node is the episode's failure, or a remainder of it."""
     headline = episode.incident.headline
     return headline.id == fault.headline.id or (headline.level is Level.PART and fault.links <= episode.links)
 
 
-def is_still_named(episode: Episode, fault: Fault, faults: Sequence[Fault]) -> bool:
+def is_still_named(episode: Episode, fault: SeenFault, faults: Sequence[SeenFault]) -> bool:
     """Return whether the episode's part has a fault of its own beside this failed part, and so is a second failure."""
     headline = episode.incident.headline
     if not is_failed_part(headline) or not is_failed_part(fault.headline):
@@ -32,7 +32,7 @@ def is_still_named(episode: Episode, fault: Fault, faults: Sequence[Fault]) -> b
     return any(other is not fault and is_failed_part(other.headline) and other.headline.id == headline.id for other in faults)
 
 
-def remainders(fault: Fault, episodes: Sequence[Episode], down_links: Set[Link]) -> dict[Episode, Fault]:
+def remainders(fault: SeenFault, episodes: Sequence[Episode], down_links: Set[Link]) -> dict[Episode, SeenFault]:
     """Return each episode's share of a fault that consists of the rest of several failures, of which one has begun to recover."""
     if not is_failed_part(fault.headline) or any(continues(fault, episode) for episode in episodes):
         return {}
@@ -48,7 +48,7 @@ def remainders(fault: Fault, episodes: Sequence[Episode], down_links: Set[Link])
     return shares
 
 
-def links_of_others(episode: Episode, fault: Fault, faults: Sequence[Fault]) -> set[Link]:
+def links_of_others(episode: Episode, fault: SeenFault, faults: Sequence[SeenFault]) -> set[Link]:
     """Return the links that the other `faults` explain, if the episode's part is no longer named and is a mixture of them and `fault`."""
     if not is_failed_part(episode.incident.headline) or not is_failed_part(fault.headline) or fault.links.isdisjoint(episode.links):
         return set()

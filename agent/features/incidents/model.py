@@ -266,7 +266,7 @@ class GapReason(StrEnum):
     NO_MULTIPATHD = "no-multipathd"
 
 
-class Gap(Struct, frozen=True, order=True):
+class Unobserved(Struct, frozen=True, order=True):
     """An unobserved period. It has no beginning if `start` is 0, and still lasts if `end` is infinite."""
 
     start: float
@@ -299,7 +299,7 @@ class TrackerState(Struct):
     episodes: list[Episode] = []
     recent: list[Incident] = []
     """The incidents that have ended, but are not archived yet because a further failure may continue them."""
-    silences: dict[str, Gap] = {}
+    silences: dict[str, Unobserved] = {}
     """The nodes that do not report the state of their LUNs. The `end` of these periods has no meaning."""
     boot_id: str = ""
     uptime: float = 0.0

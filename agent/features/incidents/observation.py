@@ -26,7 +26,7 @@ from agent.cluster.san.storage_ports import missing_ports
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.guests import mounts_by_lun
 from agent.cluster.view.san.reasons import current_reasons
-from agent.features.incidents.faults import NO_LINKS, Fault, code_description, code_weight, links_of_down_paths, problem_fault
+from agent.features.incidents.faults import NO_LINKS, SeenFault, code_description, code_weight, links_of_down_paths, problem_fault
 from agent.features.incidents.guests import doubled_guests, guest_disks
 from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level
 from agent.features.incidents.part_faults import PartFaults, links_of_subject, not_working
@@ -233,7 +233,7 @@ class Observation:
             elif not STOPS_IO.isdisjoint(reasons) or maps.NAMESPACE_REPLACED in reasons:
                 self.failed[node].update(ids)
 
-    def _stranded_guests(self, node: str) -> Iterator[Fault]:
+    def _stranded_guests(self, node: str) -> Iterator[SeenFault]:
         """Yield the stopped I/O of the guests that still run on a node in maintenance. The diagnosis omits such a node."""
         self._read_situations(node)
         disks, _ = guest_disks(self._view, node, self.queued[node] | self.failed[node])
@@ -242,7 +242,7 @@ class Observation:
             if luns := used & stopped:
                 yield problem_fault(ACCESS, Level.UNUSABLE, "lun", code, node, luns)._replace(lacks_diagnosis=True)
 
-    def _part_faults(self) -> list[Fault]:
+    def _part_faults(self) -> list[SeenFault]:
         if not self._causes:
             return []
         planned = {cause.id for cause in self._outages.causes if cause.planned} if self._view.san_maintenance() else set()
@@ -253,7 +253,7 @@ class Observation:
         has_silent_node = any(state is not Freshness.FRESH for state in self._freshness.values())
         return has_silent_node or any(self.is_unknown(node, luns) for node in self._watched)
 
-    def _node_faults(self, problems: _Problems) -> Iterator[Fault]:
+    def _node_faults(self, problems: _Problems) -> Iterator[SeenFault]:
         for node, freshness in self._freshness.items():
             if freshness in _SILENT_CODES:
                 yield self._node_fault(node, _SILENT_CODES[freshness])
@@ -267,7 +267,7 @@ class Observation:
             for code in of_daemon or sorted(errors):
                 yield self._node_fault(node, code)._replace(is_error=True)
 
-    def _node_fault(self, node: str, code: Code) -> Fault:
+    def _node_fault(self, node: str, code: Code) -> SeenFault:
         is_silent = code in _SILENT_CODES.values()
         is_offline = code == maps.REPORTER_OFFLINE and self.has_reported(node)  # a node that has just joined has not failed
         hides_luns = is_silent or code in DAEMON_CODES.entries  # a reboot causes both
@@ -275,9 +275,11 @@ class Observation:
         weight = (int(is_offline), *code_weight(code))
         headline = Headline(SILENT if hides_luns else code, Level.NODE, code, condition, "node", node, f"node {node}", weight)
         luns = frozenset(self._view.maps(node).cells if hides_luns else ())
-        return Fault(headline, {node: luns}, f"{node}: {code_description(code)}.", planned=node in self._maintenance, minor=not is_offline)
+        return SeenFault(
+            headline, {node: luns}, f"{node}: {code_description(code)}.", planned=node in self._maintenance, minor=not is_offline
+        )
 
-    def _resource_faults(self, problems: _Problems, of_nodes: Iterable[Fault]) -> Iterator[Fault]:
+    def _resource_faults(self, problems: _Problems, of_nodes: Iterable[SeenFault]) -> Iterator[SeenFault]:
         reported = {(fault.headline.code, fault.headline.id) for fault in of_nodes}
         for (kind, code, node), ids in problems.items():
             if (code, node) in reported or (kind == "storage" and code in FOLLOWS_LUN):
@@ -333,7 +335,7 @@ class Observation:
             if not any(path in cause.direct for cause in self._causes):
                 problems["lun", maps.DIRECT_PATH_DOWN, path.link.node] |= path.luns
 
-    def _access_faults(self, kind: str, code: Code, node: str, ids: set[str]) -> Iterator[Fault]:
+    def _access_faults(self, kind: str, code: Code, node: str, ids: set[str]) -> Iterator[SeenFault]:
         """Yield a problem that down paths can produce, unless all of these paths belong to the cause of a part."""
         rest = ids - self._recovering[node]  # for one poll, a resource still has its former problems
         for members, links, paths_left in self._lost_sessions(node, ids) if kind == "storage" else self._lost_paths(node):

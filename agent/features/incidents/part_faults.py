@@ -10,7 +10,7 @@ from agent.cluster.san.faults.losses import paths_left_of
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import LunAccess
-from agent.features.incidents.faults import NO_LINKS, Fault, Share, common_ports, links_of_down_paths
+from agent.features.incidents.faults import NO_LINKS, SeenFault, Share, common_ports, links_of_down_paths
 from agent.features.incidents.model import ACCESS, SICK, Headline, Level, fewest
 from store.codes import maps
 
@@ -33,7 +33,7 @@ class PartFaults:
         self._planned = planned
         self._lacks_reports = lacks_reports
 
-    def faults(self) -> list[Fault]:
+    def faults(self) -> list[SeenFault]:
         """Return a fault for each cause. The down ports of a controller that is only proposed have a cause each, but share a fault."""
         faults = list(map(self._cause_fault, self._causes))
         for proposal in self._san.proposals:
@@ -46,11 +46,11 @@ class PartFaults:
                 faults.append(_joined_ports(members, sorted(map(self._san.port_name, ports))))
         return faults
 
-    def _cause_fault(self, cause: Cause) -> Fault:
+    def _cause_fault(self, cause: Cause) -> SeenFault:
         down = self._own_down_links(cause)
         links = down or cause.sick_links
         shares, dead = self._shares(cause)
-        fault = Fault(
+        fault = SeenFault(
             self._headline(cause, links, is_down=bool(down)),
             cause.affected,
             cause.message,
@@ -125,7 +125,7 @@ def links_of_subject(san: San, subject: str) -> frozenset[Link]:
     return NO_LINKS.union(*(san.by_id[part_id].links for part_id in part_ids if part_id in san.by_id))
 
 
-def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
+def _joined_ports(faults: Sequence[SeenFault], names: Sequence[str]) -> SeenFault:
     """Return one fault for those of several array ports. It names the ports, because their controller is not certain."""
     affected: dict[str, set[str]] = defaultdict(set)
     for fault in faults:
@@ -135,7 +135,7 @@ def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
     subject, name = _JOINED_PREFIX + "+".join(headline.id for headline in headlines), f"array ports {', '.join(names)}"
     condition = "down" if all(headline.condition == "down" for headline in headlines) else "failing"
     weight = tuple(map(sum, zip(*(headline.weight for headline in headlines), strict=True)))
-    return Fault(
+    return SeenFault(
         Headline(ACCESS, Level.PART, maps.COMMON_CAUSE, condition, "part", subject, name, weight),
         affected,
         f"The paths to {name} are {condition}. These ports are probably on one controller.",

@@ -20,7 +20,7 @@ from agent.cluster.view.queries.guests import running_guests
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.change_words import change_in_words
-from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
+from agent.features.incidents.model import ANY, Filters, GapReason, Incident, Unobserved
 from agent.features.incidents.old_names import without_misleading_names
 from agent.features.incidents.part_terms import lasting_terms
 from agent.features.incidents.recorder import IncidentRecorder
@@ -151,7 +151,7 @@ async def scan(
             visit(archived)
 
         skipped = 0
-        stored = [Gap(0, math.inf, GapReason.STORE_FAILED)]
+        stored = [Unobserved(0, math.inf, GapReason.STORE_FAILED)]
         if can_read:
             with contextlib.suppress(UnavailableError):
                 skipped, stored = await recorder.in_archive_thread(
@@ -183,7 +183,7 @@ def _selecting(query: Query, view: ClusterView, visit: Callable[[Selection, Figu
     return select
 
 
-async def _current(recorder: IncidentRecorder) -> tuple[list[Incident], list[Gap]]:
+async def _current(recorder: IncidentRecorder) -> tuple[list[Incident], list[Unobserved]]:
     await recorder.view.prepare_diagnosis()
     recorder.observe()
     return recorder.unarchived()

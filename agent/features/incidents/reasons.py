@@ -9,7 +9,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.diagnosis.reasons.steps import reason_step
-from agent.features.incidents.faults import Fault
+from agent.features.incidents.faults import SeenFault
 from agent.features.incidents.model import ACCESS
 from agent.responses.incidents import IncidentDetailJson
 from apply.cells.path_reasons import Reason
@@ -25,7 +25,7 @@ class KnownReason(NamedTuple):
     luns: frozenset[str] = frozenset()
 
 
-def current_reason(faults: Sequence[Fault], reasons: Reasons, failed_links: Set[tuple[str, str, str]]) -> KnownReason:
+def current_reason(faults: Sequence[SeenFault], reasons: Reasons, failed_links: Set[tuple[str, str, str]]) -> KnownReason:
     """Return why the paths of these faults are down. `failed_links` are all links that the failure has had so far."""
     paths = []
     for fault in faults if reasons else ():

@@ -26,7 +26,7 @@ from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.incidents.archive import Archive
-from agent.features.incidents.model import Gap, GapReason, Incident, TrackerState
+from agent.features.incidents.model import GapReason, Incident, TrackerState, Unobserved
 from agent.features.incidents.observation import Observation
 from agent.features.incidents.tracker import Tracker
 from gossip.runner import boottime_ms
@@ -70,7 +70,7 @@ class IncidentRecorder:
         """When old incidents are deleted next. A clock that is wrong for less than a day deletes nothing."""
         self._unsaved_since: float | None = None
         self._clock = ClockSteps()
-        self._saved_gaps: set[Gap] = set()
+        self._saved_gaps: set[Unobserved] = set()
         """The periods that were stored while a step of the clock could still move them."""
 
     @asynccontextmanager
@@ -80,7 +80,7 @@ class IncidentRecorder:
             self._tracker = self._new_tracker(await self.in_archive_thread(self.archive.load))
         except UnavailableError as error:
             log.warning("failed to load incidents", why=error.message)
-            self._tracker.gaps.settled.append(Gap(0, time.time(), GapReason.STORE_FAILED))
+            self._tracker.gaps.settled.append(Unobserved(0, time.time(), GapReason.STORE_FAILED))
         saving = asyncio.create_task(self._save_forever(), name="incidents")
         try:
             yield
@@ -113,17 +113,19 @@ class IncidentRecorder:
                 log.exception("failed to record incidents")
             self._is_observing, self._has_logged_bug = False, True
 
-    def unarchived(self) -> tuple[list[Incident], list[Gap]]:
+    def unarchived(self) -> tuple[list[Incident], list[Unobserved]]:
         """Return the incidents and the unobserved periods that are not in the archive. The next observation changes the incidents."""
         state, periods = self._tracker.state, self._tracker.gaps
         gaps = [gap for gap in (*periods.settled, *periods.recent()) if gap not in self._saved_gaps] + periods.ongoing()
         if not self._is_observing:
-            gaps.append(Gap(min(state.seen_at, time.time()), math.inf, GapReason.STOPPED if state.seen_at else GapReason.NOT_RECORDED))
+            gaps.append(
+                Unobserved(min(state.seen_at, time.time()), math.inf, GapReason.STOPPED if state.seen_at else GapReason.NOT_RECORDED)
+            )
         if self._unsaved_since is not None:
-            gaps.append(Gap(self._unsaved_since, math.inf, GapReason.STORE_FAILED))
+            gaps.append(Unobserved(self._unsaved_since, math.inf, GapReason.STORE_FAILED))
         return self._tracker.incidents(), gaps
 
-    def moved_gaps(self) -> set[Gap]:
+    def moved_gaps(self) -> set[Unobserved]:
         """Return the periods in the archive that a step of the clock has outdated."""
         return self._saved_gaps.difference(self._tracker.gaps.settled, self._tracker.gaps.recent())
 
@@ -196,9 +198,11 @@ class IncidentRecorder:
     def _bound_unsaved(self) -> None:
         """Replace too many unsaved records with one unobserved period."""
         tracker = self._tracker
-        unsaved: list[Incident | Gap] = [*tracker.finished, *tracker.gaps.settled]
+        unsaved: list[Incident | Unobserved] = [*tracker.finished, *tracker.gaps.settled]
         if len(unsaved) > limit("incidents_in_memory"):
-            tracker.gaps.settled = [Gap(min(item.start for item in unsaved), max(item.end for item in unsaved), GapReason.STORE_FAILED)]
+            tracker.gaps.settled = [
+                Unobserved(min(item.start for item in unsaved), max(item.end for item in unsaved), GapReason.STORE_FAILED)
+            ]
             tracker.finished = []
 
 

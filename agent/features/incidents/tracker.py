@@ -28,7 +28,7 @@ from msgspec.structs import replace
 
 from agent.cluster.san.parts import Link
 from agent.features.incidents.course import Course
-from agent.features.incidents.faults import Fault
+from agent.features.incidents.faults import SeenFault
 from agent.features.incidents.gaps import GapTracker
 from agent.features.incidents.mixtures import continues, is_failed_part, is_still_named, links_of_others, remainders
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
@@ -68,7 +68,7 @@ class Tracker:
         """The latest time at which the earlier run can have ended, by the present setting of the clock."""
         self._changes = changes
         self._courses = {episode: Course(episode) for episode in state.episodes}
-        self._assigned: dict[Episode, list[Fault]] = defaultdict(list)
+        self._assigned: dict[Episode, list[SeenFault]] = defaultdict(list)
 
     def incidents(self) -> list[Incident]:
         """Return all incidents that are not archived yet."""
@@ -157,7 +157,7 @@ class Tracker:
 
     # -- finding the episode of a fault -------------------------------------------------------------------------------
 
-    def _assign(self, fault: Fault, seen: Observation, unusable: Set[str], now: float) -> None:
+    def _assign(self, fault: SeenFault, seen: Observation, unusable: Set[str], now: float) -> None:
         """Find or begin the episode of a fault. `unusable` are all resources that some node cannot use now."""
         family = [episode for episode in self.state.episodes if episode.incident.headline.family == fault.headline.family]
         # The narrowest episode comes first, so that a wider one ends when only an older failure is left.
@@ -184,17 +184,17 @@ class Tracker:
             owners += self._precursors(fault, others, seen, now)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
 
-    def _overlaps(self, episode: Episode, fault: Fault) -> bool:
+    def _overlaps(self, episode: Episode, fault: SeenFault) -> bool:
         """Return whether a fault has a node or a resource in common with an episode, including the faults of this observation."""
         nodes = episode.incident.nodes.union(*(other.affected for other in self._assigned.get(episode, ())))
         return not nodes.isdisjoint(fault.affected) or not self._resources(episode).isdisjoint(fault.resources)
 
-    def _is_beside(self, fault: Fault, episode: Episode) -> bool:
+    def _is_beside(self, fault: SeenFault, episode: Episode) -> bool:
         """Return whether the episode has a wider fault that contains this one, which is then a second failure and no remainder."""
         of_parts = (other for other in self._assigned.get(episode, ()) if other.headline.level is Level.PART)
         return bool(fault.links) and any(fault.links < other.links for other in of_parts)
 
-    def _precursors(self, fault: Fault, episodes: Sequence[Episode], seen: Observation, now: float) -> list[Episode]:
+    def _precursors(self, fault: SeenFault, episodes: Sequence[Episode], seen: Observation, now: float) -> list[Episode]:
         """Return the episodes of which the fault is a wider form. A part can fail in several steps, each soon after the one before."""
         precursors, next_step = [], now
         for episode in sorted(episodes, key=lambda episode: episode.grew_at, reverse=True):
@@ -212,7 +212,7 @@ class Tracker:
         """Return an episode's resources, with those that this observation has added."""
         return episode.incident.resources.union(*(fault.resources for fault in self._assigned.get(episode, ())))
 
-    def _assign_known_resources(self, fault: Fault, family: Sequence[Episode]) -> Fault:
+    def _assign_known_resources(self, fault: SeenFault, family: Sequence[Episode]) -> SeenFault:
         """Assign a problem's resources to the episodes that already have them, and return the problem of the other resources."""
         rest = fault.resources
         if fault.headline.code in (FLAPPING, PATH_MARGINAL):  # these outlast the failures that they refer to
@@ -237,7 +237,7 @@ class Tracker:
         """Return the links for which this observation blames the episode's part."""
         return {link for fault in self._assigned.get(episode, ()) if fault.headline.level is Level.PART for link in fault.links}
 
-    def _begin(self, fault: Fault, now: float) -> Episode:
+    def _begin(self, fault: SeenFault, now: float) -> Episode:
         before = [Step(at - now, kind, message) for at, kind, message in self._changes if 0 <= now - at <= BEFORE_SECONDS]
         episode = Episode(Incident(self._new_id(), fault.headline, now, planned=fault.planned, before=before, spans=[]), now)
         self.state.episodes.append(episode)
@@ -279,7 +279,7 @@ class Tracker:
                 incident.headline = replace(incident.headline, suspects=frozenset())  # the remaining faults are no relapse of this part
                 self._end(episode, now, "A path through this part works. Any remaining failure is recorded as another incident.", "ended")
 
-    def _follow_remainder(self, episode: Episode, faults: Sequence[Fault], seen: Observation, now: float) -> None:
+    def _follow_remainder(self, episode: Episode, faults: Sequence[SeenFault], seen: Observation, now: float) -> None:
         """Split off the remainder of a narrowed episode when its time is up. Connecting paths again is a part of a maintenance."""
         if not faults or episode.narrowed_at is None:
             return
@@ -288,7 +288,7 @@ class Tracker:
         elif now - episode.narrowed_at >= NOTICE_SECONDS:
             self._split_off(episode, episode.narrowed_at, faults, seen, now)
 
-    def _split_off(self, episode: Episode, narrowed_at: float, faults: Sequence[Fault], seen: Observation, now: float) -> None:
+    def _split_off(self, episode: Episode, narrowed_at: float, faults: Sequence[SeenFault], seen: Observation, now: float) -> None:
         """End an episode of which only a remainder is left, and begin one for the remainder."""
         incident = episode.incident
         self._courses[episode].timeline.close()
@@ -348,7 +348,7 @@ def _counts(episode: Episode) -> bool:
     return not episode.minor or episode.incident.seconds >= MINOR_SECONDS
 
 
-def _awaits_admin(fault: Fault) -> bool:
+def _awaits_admin(fault: SeenFault) -> bool:
     """Return whether a fault is planned, and has only paths that the kernel may have given up."""
     return fault.planned and bool(fault.links) and all(may_be_given_up(link.array_port) for link in fault.links)
 
@@ -366,11 +366,11 @@ def _not_recovered(episode: Episode, seen: Observation) -> str:
     return ""
 
 
-def _restricted(fault: Fault, resources: Set[str]) -> Fault:
+def _restricted(fault: SeenFault, resources: Set[str]) -> SeenFault:
     return fault._replace(affected={node: common for node, ids in fault.affected.items() if (common := ids & resources)})
 
 
-def _owned(episode: Episode, fault: Fault, resources: set[str]) -> set[str]:
+def _owned(episode: Episode, fault: SeenFault, resources: set[str]) -> set[str]:
     """Return those resources whose problem is the episode's failure, or a remainder of it."""
     incident = episode.incident
     if incident.headline.level < fault.headline.level:
@@ -384,12 +384,12 @@ def _owned(episode: Episode, fault: Fault, resources: set[str]) -> set[str]:
     return set(resources) if fault.links <= episode.links and fault.headline.code != SUSPENDED else set()
 
 
-def _gathers(episode: Episode, fault: Fault, now: float) -> bool:
+def _gathers(episode: Episode, fault: SeenFault, now: float) -> bool:
     incident = episode.incident
     return incident.headline.level is fault.headline.level and incident.planned == fault.planned and now - incident.start < GATHER_SECONDS
 
 
-def _has_spread(episode: Episode, links: Set[tuple[str, str, str]], fault: Fault, now: float) -> bool:
+def _has_spread(episode: Episode, links: Set[tuple[str, str, str]], fault: SeenFault, now: float) -> bool:
     """Return whether the fault is a wider form of the episode's failure, which consists of these links."""
     incident = episode.incident
     if now - episode.grew_at >= _spread_seconds(episode, fault) or incident.planned != fault.planned:
@@ -401,7 +401,7 @@ def _has_spread(episode: Episode, links: Set[tuple[str, str, str]], fault: Fault
     return incident.headline.level < fault.headline.level and not fault.resources.isdisjoint(incident.luns)
 
 
-def _spread_seconds(episode: Episode, fault: Fault) -> float:
+def _spread_seconds(episode: Episode, fault: SeenFault) -> float:
     """Return for how long after its last growth an episode can become part of a wider fault.
 
     A part was working while other ports, LUNs or nodes kept using it, so its incident does not begin with their earlier failure.

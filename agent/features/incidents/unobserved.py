@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.gaps import DETECTION_SECONDS
-from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
+from agent.features.incidents.model import ANY, Filters, GapReason, Incident, Unobserved
 from agent.responses.incidents import UnobservedJson
 from store.errors import abbreviate_list
 
@@ -30,7 +30,7 @@ class _Period:
     reason: str
     nodes: set[str]
 
-    def absorbs(self, gap: Gap) -> bool:
+    def absorbs(self, gap: Unobserved) -> bool:
         """Return whether a gap is this period, or a part of it. Gaps must be offered in order, but those of single nodes last."""
         if self.reason == GapReason.CUT_OFF and gap.reason == GapReason.NODE_UNREACHABLE:
             is_within = self.start - DETECTION_SECONDS <= gap.start and gap.end <= self.end + DETECTION_SECONDS
@@ -38,15 +38,15 @@ class _Period:
         return self.reason == gap.reason and self.nodes == {gap.node} - {""} and gap.start <= self.end
 
 
-def gaps_of_older_version(incident: Incident) -> list[Gap]:
+def gaps_of_older_version(incident: Incident) -> list[Unobserved]:
     """Return the time of an unreachable node, if the recording version has stored it only as this incident."""
     if incident.spans is not None or not incident.headline.is_unreachable:
         return []
     guests = {name.lower() for disk in incident.guests for name in (disk.id, disk.name)} | (set() if incident.guests_complete else {ANY})
-    return [Gap(incident.start, incident.end, GapReason.NODE_UNREACHABLE, incident.headline.id, tuple(guests))]
+    return [Unobserved(incident.start, incident.end, GapReason.NODE_UNREACHABLE, incident.headline.id, tuple(guests))]
 
 
-def unobserved_json(gaps: Iterable[Gap], filters: Filters, own_name: str, now: float) -> list[UnobservedJson]:
+def unobserved_json(gaps: Iterable[Unobserved], filters: Filters, own_name: str, now: float) -> list[UnobservedJson]:
     """Return the periods in order. Periods with the same reason are joined if they touch, and none ends after `now`."""
     periods: list[_Period] = []
     latest: dict[tuple[str, str], _Period] = {}
@@ -68,7 +68,7 @@ def unobserved_json(gaps: Iterable[Gap], filters: Filters, own_name: str, now: f
     return [_json(period, own_name, now) for period in sorted(past, key=lambda period: (period.start, period.end))]
 
 
-def _concerns(gap: Gap, filters: Filters) -> bool:
+def _concerns(gap: Unobserved, filters: Filters) -> bool:
     """Return whether a gap may hide harm to the selection. Any node may have had a LUN or a part."""
     if not gap.node:
         return True

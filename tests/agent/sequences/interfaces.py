@@ -20,7 +20,7 @@ from agent.cli.screens.filters import StatusFilter
 from agent.cluster.diagnosis.cluster import Evidence, all_findings
 from agent.cluster.diagnosis.reached_luns import is_reached_by_others
 from agent.features.audit.report.cluster import audit_report_json
-from agent.features.incidents.faults import Fault
+from agent.features.incidents.faults import SeenFault
 from agent.features.incidents.model import Incident
 from agent.features.incidents.observation import Observation
 from agent.features.trials.evidence import health_snapshot
@@ -153,7 +153,7 @@ class Answers(NamedTuple):
     alerts: list[Finding]
     """The findings that the next alert would have, and `recovering` the places for which it would repeat the former ones."""
     recovering: set[tuple[str, str]]
-    faults: list[Fault]
+    faults: list[SeenFault]
     incidents: list[Incident]
     trial: list[Finding]
 

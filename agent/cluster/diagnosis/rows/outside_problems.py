@@ -13,7 +13,7 @@ from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import CellState, RollUp, Row, worst
 
 
-class OutsideProblems(NamedTuple):
+class RowEffect(NamedTuple):
     """The codes of one row's warnings and errors, worst first, and the best state that the row can have with them."""
 
     codes: tuple[Code, ...] = ()
@@ -30,7 +30,7 @@ def named_namespaces(findings: Iterable[Finding], rows: Rows) -> dict[str, set[s
     return named
 
 
-def outside_problems(findings: Sequence[Finding], rows: Rows) -> Mapping[tuple[str, str], OutsideProblems]:
+def outside_problems(findings: Sequence[Finding], rows: Rows) -> Mapping[tuple[str, str], RowEffect]:
     """Return the effect of these findings by the kind and the ID of a row. A namespace belongs to the row of its subsystem."""
     namespaces = named_namespaces(findings, rows)
     by_row = defaultdict(list)
@@ -45,7 +45,7 @@ def outside_problems(findings: Sequence[Finding], rows: Rows) -> Mapping[tuple[s
     effects = {}
     for (kind, name), items in by_row.items():
         codes = sorted({item.code for item in items}, key=worst_first)
-        effects[kind, name] = OutsideProblems(tuple(codes), best_state_with(items, rows[kind][name]))
+        effects[kind, name] = RowEffect(tuple(codes), best_state_with(items, rows[kind][name]))
     return effects
 
 

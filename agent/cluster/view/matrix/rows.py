@@ -17,7 +17,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.cluster.diagnosis.rows.map_classes import MapRowBuilder
-from agent.cluster.diagnosis.rows.outside_problems import OutsideProblems
+from agent.cluster.diagnosis.rows.outside_problems import RowEffect
 from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
@@ -80,7 +80,7 @@ class Matrix:
         self._refresh_lock = asyncio.Lock()
         self._ordered: list[RowKey] = []
         self._excluded: frozenset[str] = frozenset()
-        self.outside_problems: Mapping[RowKey, OutsideProblems] = {}
+        self.outside_problems: Mapping[RowKey, RowEffect] = {}
         self._version = 0
         self._previous_rows: dict[RowKey, Row | None] | None = None
         """The previous values of the rows that changed since the last `pop_row_changes`. None while tracking is off."""
@@ -132,7 +132,7 @@ class Matrix:
         self._mark_dirty()
         return self._tracker.lun_names
 
-    def set_outside_problems(self, problems: Mapping[RowKey, OutsideProblems]) -> None:
+    def set_outside_problems(self, problems: Mapping[RowKey, RowEffect]) -> None:
         """Record the problems that the rows' own diagnosis lacks, so that no reader of the matrix calls their LUNs healthy."""
         changed = {key for key, _ in problems.items() ^ self.outside_problems.items()}
         if not changed:

@@ -2,7 +2,7 @@
 
 from msgspec import UNSET
 
-from agent.cluster.diagnosis.no_luns import PortGap, port_gaps
+from agent.cluster.diagnosis.no_luns import PortStall, port_gaps
 from agent.cluster.view.queries.unmapped_luns import sightings_on
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.boot import BootFacts
@@ -25,7 +25,7 @@ def reports_san_lun(cells: ReportedCells, node: str) -> bool:
     return bool(cells.direct_disks(node).disks or sightings_on(cells, node).keys() - internal)
 
 
-def gaps_without_luns(cells: ReportedCells, node: str, *, has_agent: bool = True) -> list[PortGap]:
+def gaps_without_luns(cells: ReportedCells, node: str, *, has_agent: bool = True) -> list[PortStall]:
     """Return the first gap of each port of a node that sees no SAN LUN. Any other node has none."""
     facts, error = read_facts(cells.cell(node, AUDIT_FACTS, ConnectionFacts.SUBJECT), ConnectionFacts)
     if facts is None or error or facts.reach is UNSET or reports_san_lun(cells, node):

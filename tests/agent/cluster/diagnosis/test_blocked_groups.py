@@ -4,7 +4,7 @@ import pytest
 
 from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList
-from agent.features.alerts.problem_tracker import AlertProblem, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, ProblemTracker
 from store.codes.entry import Severity
 from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, PATH_FAILED, SUSPENDED
 from store.codes.storages import LVM_BLOCKED
@@ -45,6 +45,6 @@ def test_a_selection_of_the_unknown_group_does_not_get_the_error():
 def test_an_upgrade_changes_no_fingerprint_of_an_alert(diagnose_row):
     def marks(cell):
         findings = [of_lun(IO_HANGS), *diagnose_row({"n1": cell}, expected=("n1",)).findings]
-        return ProblemTracker(0).update(map(AlertProblem, findings), {}, 0, healthy=False).hashes
+        return ProblemTracker(0).update(map(AlertFinding, findings), {}, 0, healthy=False).hashes
 
     assert marks(OTHER_LUN_HANGS) == marks(OWN_LUN_HANGS)

@@ -3,7 +3,7 @@
 from agent.features.alerts.delivery_state import DeliveryReport
 from agent.features.alerts.message import AlertMessage, compose
 from agent.features.alerts.origin import Origin
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from store.codes.entry import Code
 from store.codes.finding import Subject, finding
@@ -13,8 +13,8 @@ from store.health.detail import read_detail
 NAMES = ("n1", "n2", "n3")
 
 
-def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> AlertProblem:
-    return AlertProblem(finding(code, about=Subject.LUN, ids=[name], nodes=[node]), PathSummary(usable, 4, ("fc:1>2",)))
+def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> AlertFinding:
+    return AlertFinding(finding(code, about=Subject.LUN, ids=[name], nodes=[node]), PathSummary(usable, 4, ("fc:1>2",)))
 
 
 class World:
@@ -31,7 +31,7 @@ class World:
         self.maintenance: set[str] = set()
         self.last: AlertMessage = {}
 
-    def run(self, seconds: int, *problems: AlertProblem, step: int = 1) -> list[tuple[int, str, str]]:
+    def run(self, seconds: int, *problems: AlertFinding, step: int = 1) -> list[tuple[int, str, str]]:
         """Advance time and return each delivery attempt as (elapsed seconds, node, alert kind or "failed")."""
         tries = []
         for passed in range(0, seconds, step):
@@ -43,11 +43,11 @@ class World:
             self.now += step
         return tries
 
-    def _check_node(self, name: str, reports: dict[str, DeliveryReport], problems: tuple[AlertProblem, ...]) -> str:
+    def _check_node(self, name: str, reports: dict[str, DeliveryReport], problems: tuple[AlertFinding, ...]) -> str:
         tracker, schedule = self.nodes[name]
         away = [each for each in NAMES if each not in reports]
         seen = [each for each in problems if each.node not in away] + [
-            AlertProblem(finding(REPORTER_OFFLINE, nodes=[each])) for each in away
+            AlertFinding(finding(REPORTER_OFFLINE, nodes=[each])) for each in away
         ]
         seen = [each for each in seen if each.node not in self.maintenance]
         incarnations = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}

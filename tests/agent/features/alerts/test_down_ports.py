@@ -7,7 +7,7 @@ import pytest
 
 from agent.features.alerts.delivery_state import decode_sent
 from agent.features.alerts.down_ports import down_ports, has_unreported_port
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from scripts.golden.alerts import alert_port_files
 from store.codes.finding import Subject, finding
@@ -18,7 +18,7 @@ from tests.agent.features.alerts.schedules import NAMES, World
 
 def down(*array_ports, node="n3", code=PATH_FAILED):
     gone = tuple(f"fc:0x2100000000000001>0x50000000{port:08x}" for port in array_ports)
-    return AlertProblem(finding(code, about=Subject.LUN, ids=["a"], nodes=[node]), PathSummary(2, 4, gone))
+    return AlertFinding(finding(code, about=Subject.LUN, ids=["a"], nodes=[node]), PathSummary(2, 4, gone))
 
 
 def restart_all(world, *, keeps_ports):

@@ -3,7 +3,7 @@
 import pytest
 
 from agent.cluster.diagnosis.impact.interrupted_io import RESUME_STEP, check_step
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.short_message import short_body
 from store.codes.finding import Subject, finding
@@ -20,7 +20,7 @@ NAMED = "a: I/O has failed or waited for more than 30 s. Check the state and the
 
 def stopped(code, name="a", users=SHOP, *, io_fails=False):
     paths = PathSummary(0, 4, ("fc:1>2",), io_fails=io_fails)
-    return AlertProblem(finding(code, about=Subject.LUN, ids=[name], nodes=["n3"]), paths, users=users)
+    return AlertFinding(finding(code, about=Subject.LUN, ids=[name], nodes=["n3"]), paths, users=users)
 
 
 def fails(name="a", users=SHOP):
@@ -169,7 +169,7 @@ def test_a_wait_counts_from_the_alert_of_an_earlier_process(world):
 
 @pytest.mark.parametrize(("name", "may_resume"), [("a", False), ("b", True)])
 def test_no_step_resumes_a_guest_whose_data_was_at_risk(world, name, may_resume):
-    twice = AlertProblem(finding("mounted-twice", about=Subject.LUN, ids=[name], nodes=["n2"]))
+    twice = AlertFinding(finding("mounted-twice", about=Subject.LUN, ids=[name], nodes=["n2"]))
     world.run(200, fails(), twice, step=5)
     world.run(200, lun("a"), step=5)
     steps = last_steps(world)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.features.alerts.message import AlertMessage, compose
 from agent.features.alerts.origin import Origin
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import Headline, subject_line
 from store.codes.finding import Subject, finding
@@ -17,11 +17,11 @@ WWID = "3600140500000000a0000000000000001"
 ORIGIN = Origin("demo", "n1", name_of=lambda wwid: f"vm-01 ({wwid})", short_name_of=lambda _: "vm-01")
 
 
-def failed(paths: PathSummary) -> AlertProblem:
-    return AlertProblem(finding(PATH_FAILED, "a path has failed", about=Subject.LUN, ids=[WWID], nodes=["n3"]), paths)
+def failed(paths: PathSummary) -> AlertFinding:
+    return AlertFinding(finding(PATH_FAILED, "a path has failed", about=Subject.LUN, ids=[WWID], nodes=["n3"]), paths)
 
 
-def alert(*problems: AlertProblem) -> AlertMessage:
+def alert(*problems: AlertFinding) -> AlertMessage:
     return compose(DueAlert(AlertKind.PROBLEM, {}, problems), ORIGIN, 0)
 
 
@@ -32,7 +32,7 @@ def test_the_subject_is_the_sentence_of_the_problem() -> None:
 
 
 def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> None:
-    other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
+    other = AlertFinding(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
     subject = alert(other, failed(PathSummary(1, 2)))["subject"]
     assert subject == "[pathmesh demo] WARNING: One path left. vm-01 on n3: a path has failed (and 1 more problem)"
 
@@ -41,7 +41,7 @@ def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> No
 def test_the_subject_has_the_lost_disks_only_if_its_own_problem_has_some(monkeypatch, node: str, harm: str) -> None:
     impact = Problem.impact
     monkeypatch.setattr(Problem, "impact", lambda problem: impact(problem) | {"guests_without_disk": 2 if node in problem.nodes else 0})
-    other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
+    other = AlertFinding(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
     assert alert(other, failed(PathSummary(1, 2)))["subject"].startswith(f"[pathmesh demo] WARNING: {harm}. vm-01 on n3")
 
 
@@ -88,7 +88,7 @@ def test_a_long_subject_keeps_the_harm_and_gives_up_the_counts_then_the_names(se
 
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)
 any_problem = st.builds(
-    lambda text, about, name, node, usable: AlertProblem(
+    lambda text, about, name, node, usable: AlertFinding(
         finding(PATH_FAILED, f"fault{text}", about=about, ids=name, nodes=node), PathSummary(usable, 4) if name else None
     ),
     st.sampled_from(["", " x" * 20, "\n" * 200]),
@@ -101,7 +101,7 @@ any_problem = st.builds(
 
 @given(st.sampled_from(AlertKind), st.lists(any_problem, max_size=6), st.booleans(), names, names)
 def test_every_subject_is_one_line_of_at_most_100_characters(
-    kind: AlertKind, problems: list[AlertProblem], improved: bool, cluster: str, node: str
+    kind: AlertKind, problems: list[AlertFinding], improved: bool, cluster: str, node: str
 ) -> None:
     subject = compose(DueAlert(kind, {}, problems, improved=improved), Origin(cluster, node), 0)["subject"]
     assert len(subject) <= 100 and subject.isprintable()

@@ -23,7 +23,7 @@ from agent.features.alerts.message import AlertMessage, compose, compose_large_t
 from agent.features.alerts.notify import client
 from agent.features.alerts.notify.worker import fit
 from agent.features.alerts.origin import Origin
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.short_message import MAX_BODY_BYTES, neutralize, short_body, short_document
 from agent.reports.own_node.file_checks import check_files
@@ -67,12 +67,12 @@ def deliver(message: AlertMessage, **settings: Any) -> dict[str, Any]:
     return asyncio.run(send())
 
 
-def alert(*problems: AlertProblem, name: str = "vm-01") -> AlertMessage:
+def alert(*problems: AlertFinding, name: str = "vm-01") -> AlertMessage:
     return compose(DueAlert(AlertKind.PROBLEM, {}, problems), Origin("demo", "n1", short_name_of=lambda _: name), 0)
 
 
-def problem(text: str = "a path has failed", hint: str = "Check the cable", code: Any = PATH_FAILED) -> AlertProblem:
-    return AlertProblem(finding(code, text, hint, about=Subject.LUN, ids=["3600"], nodes=["n2"]), PathSummary(1, 2))
+def problem(text: str = "a path has failed", hint: str = "Check the cable", code: Any = PATH_FAILED) -> AlertFinding:
+    return AlertFinding(finding(code, text, hint, about=Subject.LUN, ids=["3600"], nodes=["n2"]), PathSummary(1, 2))
 
 
 def write_24_luns(node: Node, second_fabric: str) -> None:

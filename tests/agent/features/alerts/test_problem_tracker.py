@@ -2,12 +2,12 @@
 
 import pytest
 
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from store.codes.entry import Severity
 from store.codes.finding import finding
 from store.codes.maps import ALL_PATHS_FAILED, NO_PATHS, PATH_FAILED, PATH_LOST, PATH_SLOW, SINGLE_PATH
 
-HARM = AlertProblem(finding(ALL_PATHS_FAILED, ids=["a"], nodes=["n2"]))
+HARM = AlertFinding(finding(ALL_PATHS_FAILED, ids=["a"], nodes=["n2"]))
 GRACE = 30
 
 
@@ -29,7 +29,7 @@ LATE = PathSummary(1, 2, gone=("b",), lost=("b",))
 
 
 def problem(code, paths=LATE, lun="a", **options):
-    return AlertProblem(finding(code, ids=[lun], nodes=["n2"])._replace(**options), paths)
+    return AlertFinding(finding(code, ids=[lun], nodes=["n2"])._replace(**options), paths)
 
 
 def test_too_few_paths_after_a_boot_wait_for_the_grace_even_beyond_the_two_minutes():

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from agent.features.alerts.delivery_state import DeliveryReport, SentAlert, decode_sent
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.features.alerts.short_message import short_body
 from scripts.golden.alerts import alert_files
@@ -94,7 +94,7 @@ def test_nodes_retry_in_rotation_when_all_fail_and_no_alert_is_lost(world: World
 
 @pytest.mark.parametrize("name", ["n1", "n3"])
 def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str) -> None:
-    faults = (lun("a"), AlertProblem(finding(WRITE_FAILED, nodes=[name])))
+    faults = (lun("a"), AlertFinding(finding(WRITE_FAILED, nodes=[name])))
     world.run(200, *faults)
     world.sides = [tuple(each for each in NAMES if each != name)]
     assert world.run(25, *faults) == []
@@ -103,7 +103,7 @@ def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str
 
 
 def test_problems_caused_by_a_restart_have_a_grace_time_but_a_failed_path_has_none(world: World) -> None:
-    stopped, unwritten = AlertProblem(finding(DAEMON_DOWN, nodes=["n2"])), AlertProblem(finding(WRITE_FAILED, nodes=["n2"]))
+    stopped, unwritten = AlertFinding(finding(DAEMON_DOWN, nodes=["n2"])), AlertFinding(finding(WRITE_FAILED, nodes=["n2"]))
     assert world.run(20, stopped) + world.run(5) + world.run(40, stopped) == [(32, "n1", "problem")]
     assert World().run(40, unwritten) == [(32, "n1", "problem")]
     assert World().run(40, lun("a")) == [(2, "n1", "problem")]
@@ -151,11 +151,11 @@ def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_
 # -- sequences of problems ---------------------------------------------------------------------------------------------
 
 
-def down(name: str = "a", node: str = "n3") -> AlertProblem:
+def down(name: str = "a", node: str = "n3") -> AlertFinding:
     return lun(name, 0, node, ALL_PATHS_FAILED)
 
 
-def flapping(usable: int) -> list[AlertProblem]:
+def flapping(usable: int) -> list[AlertFinding]:
     return [lun("a", usable, code=FLAPPING), *([lun("a", usable)] if usable < 4 else [])]
 
 
@@ -231,7 +231,7 @@ def test_a_sender_that_takes_over_distinguishes_better_from_worse(world: World) 
 
 
 @pytest.mark.parametrize(("afterwards", "sent"), [((), ["resolved"]), ((lun("a"),), [])])
-def test_maintenance_ends_no_problem(world: World, afterwards: tuple[AlertProblem, ...], sent: list[str]) -> None:
+def test_maintenance_ends_no_problem(world: World, afterwards: tuple[AlertFinding, ...], sent: list[str]) -> None:
     world.run(10, lun("a"))
     world.run(10, lun("a"), lun("b"))
     world.maintenance = {"n3"}
@@ -294,7 +294,7 @@ def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: Wor
 
 
 def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
-    world.run(10, lun("a"), AlertProblem(finding(LUN_SHRUNK, about=Subject.LUN, ids=["b"], nodes=["n1"])))
+    world.run(10, lun("a"), AlertFinding(finding(LUN_SHRUNK, about=Subject.LUN, ids=["b"], nodes=["n1"])))
     assert re.search(r"ERROR: b on n1: data at risk.* \((and 1 more problem|\+1)\)$", world.last["subject"])
 
 
@@ -311,7 +311,7 @@ def test_standby_paths_that_return_after_an_outage_are_a_recovery(world: World) 
 
 
 def test_each_further_lost_namespace_is_a_new_error(world: World) -> None:
-    def lost(*wwids: str) -> AlertProblem:
+    def lost(*wwids: str) -> AlertFinding:
         return lun("nqn.a", 4, code=NAMESPACE_LOST)._replace(namespaces=frozenset(wwids))
 
     world.run(20, lost("eui.1"))
@@ -346,7 +346,7 @@ def test_an_alert_from_the_future_delays_no_other_after_a_restart(world: World, 
 
 def test_each_doubled_guest_on_a_lun_gets_its_own_alert_and_is_named_when_it_ends(world: World) -> None:
     double = finding(GUEST_RUNNING_TWICE, about=Subject.LUN, ids=["a"], nodes=["n3"])
-    shop, wiki = (AlertProblem(double._replace(guests=(("n3", name),))) for name in ("shop", "wiki"))
+    shop, wiki = (AlertFinding(double._replace(guests=(("n3", name),))) for name in ("shop", "wiki"))
     world.run(400, shop, step=10)
     assert world.run(10, shop, wiki) == [(2, "n1", "change")]
     world.run(400, shop, wiki, step=10)
@@ -358,10 +358,10 @@ def test_each_doubled_guest_on_a_lun_gets_its_own_alert_and_is_named_when_it_end
 
 
 @pytest.mark.parametrize("others", [(), (lun("b"),)])
-def test_the_last_message_about_a_double_mount_says_to_check_the_file_system(others: tuple[AlertProblem, ...]) -> None:
+def test_the_last_message_about_a_double_mount_says_to_check_the_file_system(others: tuple[AlertFinding, ...]) -> None:
     world = World()
     for code in (MOUNTED_TWICE, MOUNT_OUTDATED):
-        assert world.run(200, AlertProblem(finding(code, about=Subject.LUN, ids=["a"], nodes=["n3"])), *others, step=10)
+        assert world.run(200, AlertFinding(finding(code, about=Subject.LUN, ids=["a"], nodes=["n3"])), *others, step=10)
         assert not world.last["follow_up"]
     world.broken = {"n1"}  # the next sender knows only the marks of the last message
     world.run(300, *others, step=10)
@@ -397,7 +397,7 @@ def test_nodes_that_hear_each_other_bypass_the_sender_with_one_alert(world: Worl
 @pytest.mark.parametrize(("epoch_between", "gap", "alertable"), [(None, 2, True), (1, 2, False), (None, 40, False)])
 def test_only_a_report_or_a_long_gap_restarts_the_grace_time_of_silence(epoch_between: int | None, gap: int, alertable: bool) -> None:
     tracker = ProblemTracker(30)
-    silence = [AlertProblem(finding(REPORTER_OFFLINE, nodes=["n3"]))]
+    silence = [AlertFinding(finding(REPORTER_OFFLINE, nodes=["n3"]))]
     for now in (0, 29):
         tracker.update(silence, {"n3": None}, now, healthy=False)
     assert not tracker.update([], {"n3": epoch_between}, 29 + gap, healthy=False).alertable

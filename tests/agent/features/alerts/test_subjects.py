@@ -13,7 +13,7 @@ from agent.features.alerts.delivery_state import decode_sent
 from agent.features.alerts.message import compose
 from agent.features.alerts.notify.worker import fit
 from agent.features.alerts.origin import Origin
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.subject import Headline, subject_line, subject_mark
 from store.codes.entry import Code
@@ -25,7 +25,7 @@ WWID = "3600140500000000a0000000000000001"
 
 def lun(name, code="path-failed", usable=3, node="n1", *, io_fails=False):
     paths = PathSummary(usable, 4, tuple("wxyz"[usable:]), io_fails=io_fails)
-    return AlertProblem(finding(Code(code), about=Subject.LUN, ids=[name], nodes=[node]), paths)
+    return AlertFinding(finding(Code(code), about=Subject.LUN, ids=[name], nodes=[node]), paths)
 
 
 def mounted_twice(name):
@@ -171,7 +171,7 @@ def test_a_lun_without_paths_is_no_news_when_its_failed_paths_are_removed(in_mai
 
 def test_the_end_of_an_offline_node_has_the_same_words_after_a_restart():
     def silent(code):
-        return AlertProblem(finding(Code(code), about=Subject.NODE, nodes=["n1"]))
+        return AlertFinding(finding(Code(code), about=Subject.NODE, nodes=["n1"]))
 
     sender = Sender()
     assert sender.see(silent("reporter-offline")).endswith("n1: the node is offline")

@@ -4,14 +4,14 @@ from itertools import permutations
 
 import pytest
 
-from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.short_message import short_body
 from store.codes.entry import Code
 from tests.agent.features.alerts.schedules import NAMES, World, lun
 
 
-def state(usable: int, codes: str, *, io_fails: bool = False) -> list[AlertProblem]:
+def state(usable: int, codes: str, *, io_fails: bool = False) -> list[AlertFinding]:
     paths = PathSummary(usable, 4, tuple("wxyz"[usable:]), io_fails=io_fails)
     return [lun("a", code=Code(code))._replace(paths=paths) for code in codes.split()]
 

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import astuple
 
 from agent.features.incidents.archive import FILE_NAME, Archive
-from agent.features.incidents.model import SILENT, Gap, Headline, Level
+from agent.features.incidents.model import SILENT, Headline, Level, Unobserved
 from agent.features.incidents.report import Totals
 from agent.features.incidents.selection import Selection
 from agent.features.incidents.spans import Span
@@ -38,13 +38,13 @@ def scan(archive, most=1000, **filters):
 def test_deleted_incidents_become_unobserved_time(tmp_path, monkeypatch):
     archive, incidents = Archive(tmp_path), outages(300)
     archive.save(None, incidents[:3], [], expired=LATER + 500)
-    assert scan(archive) == (incidents[1:3], [Gap(0, LATER + 500, "not-recorded")])
+    assert scan(archive) == (incidents[1:3], [Unobserved(0, LATER + 500, "not-recorded")])
     monkeypatch.setitem(LIMITS, "incident_bytes", dataclasses.replace(LIMITS["incident_bytes"], value=100 * KIB))
     for first in range(0, len(incidents), 10):
         archive.save(None, incidents[first : first + 10], [])
     kept, gaps = scan(archive)
     assert 20 < len(kept) < 300 and kept == incidents[-len(kept) :]
-    assert gaps == [Gap(0, incidents[-len(kept) - 1].end, "not-recorded")]
+    assert gaps == [Unobserved(0, incidents[-len(kept) - 1].end, "not-recorded")]
     assert (tmp_path / FILE_NAME).stat().st_size < 125 * KIB
     assert scan(archive, most=2)[0] == incidents[-2:]
 
@@ -65,11 +65,11 @@ def test_damage_is_unobserved_time(tmp_path):
     with closing(sqlite3.connect(file)) as db, db:
         db.execute("UPDATE incidents SET body = substr(body, 1, 40) WHERE id = ?", [damaged.id])
     incidents, gaps = scan(archive)
-    assert incidents == [intact] and Gap(damaged.start, damaged.end, "store-failed") in gaps
+    assert incidents == [intact] and Unobserved(damaged.start, damaged.end, "store-failed") in gaps
     file.write_bytes(file.read_bytes()[:5000])
     with pytest.raises(UnavailableError):
         scan(archive)
-    assert scan(archive) == ([], [Gap(0, pytest.approx(time.time(), abs=60), "store-failed")])
+    assert scan(archive) == ([], [Unobserved(0, pytest.approx(time.time(), abs=60), "store-failed")])
     assert (tmp_path / f"{FILE_NAME}.damaged-1").exists()
 
 
@@ -104,7 +104,7 @@ def test_an_unreachable_node_of_an_older_version_is_unobserved_time():
 
 
 def test_no_period_ends_in_the_future():
-    periods = unobserved_json([Gap(10, 120, "stopped"), Gap(130, 140, "stopped")], {}, "n1", 60)
+    periods = unobserved_json([Unobserved(10, 120, "stopped"), Unobserved(130, 140, "stopped")], {}, "n1", 60)
     assert [period["end"] for period in periods] == ["1970-01-01T00:01:00Z"]
 
 
