@@ -93,7 +93,7 @@ def _alias(node: Node, key: str) -> str | None:
 
 async def _merged_value(node: Node, key: str, dots: list[str]) -> Options | None:
     """Return the merge of all sides of a conflict, which must be exactly `dots`. Raises UsageError `not-mergeable`."""
-    sides = tuple(check_dots(node.engine.replica.registers, key, dots).values())
+    sides = tuple(check_dots(node.runner.engine.replica.registers, key, dots).values())
     if len(sides) != len(dots):
         message = f"a merge keeps all {len(sides)} versions of {key}, but the request lists only {len(dots)}"
         raise ConflictError(message, code="stale-digest", hint="Run `pathmesh conflicts` to see the current versions")
