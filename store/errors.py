@@ -11,6 +11,7 @@ import re
 from collections.abc import Sequence
 from typing import Self
 
+from store.codes.advice import Advice, Hint, as_advice
 from store.codes.entry import Code
 
 
@@ -59,24 +60,33 @@ def quote_for_message(text: str) -> str:
     return repr(text if len(text) <= 60 else text[:57] + "...")
 
 
-def _default_hint(code: str) -> str:
-    from store.codes.table import hint_for  # imported lazily, so that successful commands start faster
+def _default_advice(code: str) -> Advice:
+    from store.codes.table import advice_for  # imported lazily, so that successful commands start faster
 
-    return hint_for(code)
+    return advice_for(code)
 
 
 class PathmeshError(Exception):
     """An error that a user can act on.
 
     `message` is one line that gives the location (file, line, field, peer), then the problem, then the rule. `code` is stable and
-    machine-readable. `hint` is the suggested action. It defaults to the hint in the code table, which may be empty.
+    machine-readable. `advice` is the suggested action. It defaults to the hint in the code table, which may be empty.
     """
 
-    def __init__(self, message: str, *, code: str = "failed", hint: str = "") -> None:
+    def __init__(self, message: str, *, code: str = "failed", hint: Hint = "") -> None:
         super().__init__(message)
         self.message = message
         self.code = code
-        self.hint = hint or _default_hint(code)
+        self.advice = as_advice(hint or _default_advice(code))
+
+    @property
+    def hint(self) -> str:
+        """The advice as text. To extend it, assign `Advice.of(error.advice, ...)`, which keeps the roles."""
+        return self.advice.text
+
+    @hint.setter
+    def hint(self, hint: Hint) -> None:
+        self.advice = as_advice(hint)
 
     def detached(self) -> Self:
         """Return a copy without traceback and cause. Use it to store an error, and to raise a stored error.
@@ -92,21 +102,21 @@ class PathmeshError(Exception):
 class UsageError(PathmeshError):
     """The request is malformed or was refused."""
 
-    def __init__(self, message: str, *, code: str = "invalid", hint: str = "") -> None:
+    def __init__(self, message: str, *, code: str = "invalid", hint: Hint = "") -> None:
         super().__init__(message, code=code, hint=hint)
 
 
 class MonitorModeError(UsageError):
     """A change to the host of a node that is in monitor mode. `action` completes the clause "so it does not"."""
 
-    def __init__(self, action: str, hint: str = "") -> None:
+    def __init__(self, action: str, hint: Hint = "") -> None:
         super().__init__(f"this node is in monitor mode, so it does not {action}", code="monitor-mode", hint=hint)
 
 
 class ConflictError(PathmeshError):
     """The write is based on an outdated state, or changes a key that is in conflict."""
 
-    def __init__(self, message: str, *, code: str = "conflict", hint: str = "") -> None:
+    def __init__(self, message: str, *, code: str = "conflict", hint: Hint = "") -> None:
         super().__init__(message, code=code, hint=hint)
 
 
@@ -115,7 +125,7 @@ class UnavailableError(PathmeshError):
 
     code: Code
 
-    def __init__(self, message: str, *, code: Code, hint: str = "") -> None:
+    def __init__(self, message: str, *, code: Code, hint: Hint = "") -> None:
         super().__init__(message, code=code, hint=hint)
 
 

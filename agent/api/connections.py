@@ -91,7 +91,7 @@ class LocalProtocol(TimeoutProtocol):
 
         Most clients do not read the response if sending their request fails.
         """
-        response = problem_response(HTTPStatus.SERVICE_UNAVAILABLE, error.code, error.message, error.hint)
+        response = problem_response(HTTPStatus.SERVICE_UNAVAILABLE, error.code, error.message, error.advice)
         head = [b"HTTP/1.1 503 Service Unavailable", b"connection: close", *(b": ".join(header) for header in response.raw_headers)]
         self.transport.write(b"\r\n".join([*head, b"", response.body]))
         if self.transport.is_closing():  # the client has already disconnected

@@ -20,6 +20,7 @@ from apply.options.option import Scope
 from gossip.join.tokens import TokenState
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import FailureReason
+from store.codes.advice import Role as StepRole
 from store.codes.entry import Severity
 from store.codes.finding import Subject
 from store.health.matrix import CellState, Freshness, RollUp
@@ -42,6 +43,7 @@ _KNOWN_VALUES: dict[str, Iterable[str]] = {
     "row_kinds": ROW_KINDS,
     "section_types": Scope,
     "severities": Severity,
+    "step_roles": StepRole,
     "subjects": Subject,
     "token_states": TokenState,
     "verdicts": PluginStatus.__members__,

@@ -12,6 +12,7 @@ from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.features.tasks.retirement import RetirementRefused
 from agent.reports.san.maintenance_check import MaintenanceRefused
 from agent.responses.writes import ErrorDetailsJson, ErrorJson
+from store.codes.advice import Hint, steps_json, text_of
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.finding import finding_at
 from store.codes.host import INTERNAL, MONITOR_MODE, PURGE_FAILED, STOPPING
@@ -56,7 +57,7 @@ def http_status_of(error: PathmeshError) -> HTTPStatus:
     return HTTPStatus.SERVICE_UNAVAILABLE if isinstance(error, UnavailableError) else HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-def problem_response(status: HTTPStatus, code: str, message: str, hint: str = "", extra: ErrorDetailsJson | None = None) -> Response:
+def problem_response(status: HTTPStatus, code: str, message: str, hint: Hint = "", extra: ErrorDetailsJson | None = None) -> Response:
     """Build a problem document response. Additional keyword arguments become additional members of the document."""
     body: ErrorJson = {
         "type": f"about:blank#{code}",
@@ -64,7 +65,8 @@ def problem_response(status: HTTPStatus, code: str, message: str, hint: str = ""
         "status": status.value,
         "code": code,
         "detail": message,
-        "hint": hint,
+        "hint": text_of(hint),
+        "steps": steps_json(hint),
     }
     # Close a refused stream's connection. Otherwise it would still occupy one of its user's connection slots.
     headers = {"connection": "close"} if code == "too-many-streams" else None
@@ -89,7 +91,7 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
         extra["check"] = error.check
     elif isinstance(error, InvalidText):
         extra["problems"] = [finding_at(error.code, "", str(i), line=i.line, column=i.column).problem_json() for i in error.issues]
-    return problem_response(http_status_of(error), error.code, error.message, error.hint, extra)
+    return problem_response(http_status_of(error), error.code, error.message, error.advice, extra)
 
 
 async def handle_unexpected_error(request: Request, error: Exception) -> Response:

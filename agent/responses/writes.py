@@ -6,7 +6,7 @@ from typing import NotRequired, TypedDict
 from agent.responses.cells import ImpactJson
 from agent.responses.ok_to_stop import OkToStopJson
 from agent.responses.trials import NewTrialJson
-from store.codes.finding_json import ProblemJson
+from store.codes.finding_json import HintJson, ProblemJson
 
 
 class RecordedJson(TypedDict):
@@ -84,7 +84,7 @@ class ErrorDetailsJson(TypedDict):
     check: NotRequired[OkToStopJson]
 
 
-class ErrorJson(ErrorDetailsJson):
+class ErrorJson(ErrorDetailsJson, HintJson):
     """A problem document (RFC 9457)."""
 
     type: str
@@ -92,4 +92,3 @@ class ErrorJson(ErrorDetailsJson):
     status: int
     code: str
     detail: str
-    hint: str

@@ -121,6 +121,7 @@ The status also has them [grouped by cause](../how-to/problems.md#read-the-probl
 |--|--|
 | `code`, `severity` | The [problem code](codes.md) and its severity. |
 | `message`, `hint` | What happened, and what to do. |
+| `steps` | The steps of `hint`, each with its `role`, its `text`, its `commands` of Pathmesh as data, and the `nodes` to run them on. |
 | `about` | The affected kind of object: `cluster`, `node`, `lun`, `storage` or `subsystem`. |
 | `ids` | The affected WWIDs, storages or NQNs. |
 | `nodes` | The nodes that have the problem. |
@@ -176,8 +177,8 @@ _ERRORS = """
 ## Errors
 
 An error is an `application/problem+json` document (RFC 9457) with `status`, `title`, `detail` (a one-line description and location), `hint`
-(what to do, may be empty) and `code`. Codes are stable. A rejected change lists all of its errors in `problems`, each with `code`, `key`,
-`option`, `message`, `hint` and `severity`.
+(what to do, may be empty), its `steps`, and `code`. Codes are stable. A rejected change lists all of its errors in `problems`, each with
+`code`, `key`, `option`, `message`, `hint`, `steps` and `severity`.
 
 For a code that is not in this table, the status is 422 if the requested action is rejected. It is 503 if a resource that the node needs is
 currently unavailable.

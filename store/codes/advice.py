@@ -6,9 +6,13 @@ The text is derived from the steps, and only `Advice.of` joins them. Nodes publi
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from itertools import takewhile
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
+from store.codes.commands import Command, pathmesh_commands
 from store.codes.hints import fill_problem_ids
+
+if TYPE_CHECKING:
+    from store.codes.finding_json import CommandJson, StepJson
 
 BY_HAND_MARKER = "By hand: "
 """Part of the wire format: every released agent recognizes the alternative in a published hint by these words."""
@@ -23,6 +27,7 @@ class Role(StrEnum):
     ACCEPT = "accept"  # offers `pathmesh accept ID`; it gets the problem's ID, or is left out if the command would refuse
     BY_HAND = "by-hand"  # another way to do the same; the next step ends before it
     LOSES_DATA = "loses-data"  # discards data or writes; the next step omits it
+    QUOTED = "quoted"  # a node's whole hint, whose steps are unknown; any part of it may lose data, so it has no commands
 
 
 class Step(NamedTuple):
@@ -32,11 +37,27 @@ class Step(NamedTuple):
     role: Role = Role.FIRST
     retires: str = ""
     """The WWID or the placeholder of the LUN that the step offers to retire, in case the array has removed it."""
+    nodes: tuple[str, ...] = ()
+    """The nodes on which to run the step's commands, if that matters and they are known."""
+    has_ids: bool = False
+    """Of an offer of an acceptance: whether its command has got the problems' IDs."""
 
     @property
     def text(self) -> str:
         """The step as it is shown."""
         return BY_HAND_MARKER + self.template if self.role is Role.BY_HAND else self.template
+
+    @property
+    def commands(self) -> list[Command]:
+        """The commands of Pathmesh that the step runs."""
+        return [] if self.role is Role.QUOTED else pathmesh_commands(self.template)
+
+    def json(self) -> "StepJson":
+        """Return the form in which responses carry the step."""
+        commands: list[CommandJson] = [
+            {"name": command.name, "arguments": list(command.arguments), "placeholders": command.placeholders} for command in self.commands
+        ]
+        return {"role": self.role.value, "text": self.text, "commands": commands, "nodes": list(self.nodes)}
 
 
 class Advice(NamedTuple):
@@ -65,7 +86,7 @@ class Advice(NamedTuple):
                 steps += part.steps
             elif part:
                 steps.append(part if isinstance(part, Step) else Step(part))
-        offers_acceptance = any(step.role is Role.ACCEPT for step in steps)
+        offers_acceptance = any(step.role is Role.ACCEPT and not step.has_ids for step in steps)
         return Advice(tuple(steps), ". ".join(step.text for step in steps), offers_acceptance, key, is_general)
 
     def __bool__(self) -> bool:
@@ -84,9 +105,13 @@ class Advice(NamedTuple):
         """Return the advice with these IDs in its `pathmesh accept`. Without any, nothing can be accepted, so that step is removed."""
         if not self.offers_acceptance:
             return self
-        if not ids:
-            return Advice.of(*(step for step in self.steps if step.role is not Role.ACCEPT))
-        return Advice.of(*(fill_problem_ids(step.template, ids) if step.role is Role.ACCEPT else step for step in self.steps))
+        steps = []
+        for step in self.steps:
+            if step.role is not Role.ACCEPT or step.has_ids:
+                steps.append(step)
+            elif ids:
+                steps.append(step._replace(template=fill_problem_ids(step.template, ids), has_ids=True))
+        return Advice.of(*steps)
 
     def first_steps(self) -> "Advice":
         """Return the advice without the steps that lose data, and without the way to do the same by hand, unless nothing else is left."""
@@ -94,7 +119,7 @@ class Advice(NamedTuple):
         safe = [step for step in usual if step.role is not Role.LOSES_DATA]
         if not safe:
             return self
-        last = Step(safe[-1].template.rstrip(". "), safe[-1].role)  # a reported hint can end with a full stop
+        last = safe[-1]._replace(template=safe[-1].template.rstrip(". "))  # a reported hint can end with a full stop
         return Advice.of(*safe[:-1], last, key=self.key)
 
 
@@ -112,3 +137,8 @@ def as_advice(hint: Hint) -> Advice:
 def text_of(hint: Hint) -> str:
     """Return a hint as text, to show or to publish it."""
     return hint if isinstance(hint, str) else hint.text
+
+
+def steps_json(hint: Hint) -> "list[StepJson]":
+    """Return the field `steps` of a response. Its field `hint` is the text of the same hint."""
+    return [step.json() for step in as_advice(hint).steps]

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from store.codes.advice import Advice, Hint, Role, Step, as_advice, text_of
+from store.codes.advice import Advice, Hint, Role, Step, as_advice, steps_json, text_of
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders
+from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders, runs_on_host
 from store.codes.table import CODE_TABLE, lookup_condition
 
 if TYPE_CHECKING:
@@ -130,13 +130,13 @@ class Finding(NamedTuple):
 
     def instructions(self) -> str:
         """Return all steps for display, with their nodes. Call this once, on a hint that is still a template."""
-        return self._completed().text if self.nodes else self.hint
+        return self.all_steps().text
 
     def first_steps(self) -> Advice:
         """Return the part of `instructions` that is safe to do first."""
-        return self._completed().first_steps()
+        return self.all_steps().first_steps()
 
-    def _completed(self) -> Advice:
+    def all_steps(self) -> Advice:
         """Return the advice with its placeholders filled. It loses its translation if it gets further steps.
 
         The commands are those of the first LUN. A map or a device can have another name on each node, and the same name can mean
@@ -150,18 +150,19 @@ class Finding(NamedTuple):
         used = placeholders(advice.text) & values.keys()
         hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
         if not used:
-            return _with_hosts(advice, hosts)
+            return _with_hosts(advice, self.nodes, hosts)
         variants = self._nodes_by_commands(advice)
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
-        where, further = hosts, []
+        nodes, where, further = self.nodes, hosts, []
         if len(variants) > 1 and self._has_local_names(used):
-            where, further = ", ".join(next(iter(variants.values()))), list(_other_commands(variants))
+            nodes = tuple(next(iter(variants.values())))
+            where, further = ", ".join(nodes), list(_other_commands(variants))
         elif len(variants) > 1:
-            where = first
+            nodes, where = (first,), first
             repeats.append(", ".join(others) if len(others) <= _MAX_NAMED_HOSTS else "the other nodes")
         if repeats:
             further.append(Step(f"Do the same for {', and for '.join(repeats)}"))
-        filled = _with_hosts(advice, where).rewritten(lambda template: fill_placeholders(template, values, where))
+        filled = _with_hosts(advice, nodes, where).rewritten(lambda template: fill_placeholders(template, values, where))
         return Advice.of(filled, *further) if further else filled
 
     def _has_local_names(self, used: Set[str]) -> bool:
@@ -190,11 +191,13 @@ class Finding(NamedTuple):
 
     def json(self) -> "FindingJson":
         """Return the JSON form that the doctor report uses."""
+        advice = self.all_steps()
         document: FindingJson = {
             "code": self.code,
             "severity": self.severity,
             "message": self.message,
-            "hint": self.instructions(),
+            "hint": advice.text,
+            "steps": steps_json(advice),
             "about": self.about,
             "ids": list(self.ids),
             "nodes": list(self.nodes),
@@ -209,12 +212,14 @@ class Finding(NamedTuple):
 
     def problem_json(self) -> "ProblemJson":
         """Return the JSON form that the API uses in its lists of problems and warnings."""
+        advice = self.all_steps()
         document: ProblemJson = {
             "code": self.code,
             "key": self.key,
             "option": self.option,
             "message": self.message,
-            "hint": self.instructions(),
+            "hint": advice.text,
+            "steps": steps_json(advice),
             "severity": self.severity.value,
         }
         if self.line:
@@ -224,15 +229,18 @@ class Finding(NamedTuple):
         return document
 
 
-def _with_hosts(advice: Advice, hosts: str) -> Advice:
-    """Return the advice with the hosts named after its first host-specific command, unless a step already names a host."""
-    if names_host(advice.text, hosts):
+def _with_hosts(advice: Advice, nodes: tuple[str, ...], hosts: str) -> Advice:
+    """Return the advice with the nodes in its host-specific steps. The first of those names them, unless a step already names a host."""
+    steps = list(advice.steps)
+    places = [index for index, step in enumerate(steps) if runs_on_host(step.template)]
+    if not places or (names_host(advice.text, hosts) and NODE not in placeholders(advice.text)):
         return advice
-    for index, step in enumerate(advice.steps):
-        named = Step(name_host(step.template, hosts), step.role)
-        if named != step:
-            return Advice.of(*advice.steps[:index], named, *advice.steps[index + 1 :], key=advice.key)
-    return advice
+    for index in places:
+        steps[index] = steps[index]._replace(nodes=steps[index].nodes or nodes)
+    if not names_host(advice.text, hosts):
+        first = steps[places[0]]
+        steps[places[0]] = first._replace(template=name_host(first.template, hosts))
+    return advice._replace(steps=tuple(steps), text=Advice.of(*steps).text)
 
 
 def _other_commands(variants: Mapping[_Commands, Sequence[str]]) -> Iterator[Step]:
@@ -243,7 +251,7 @@ def _other_commands(variants: Mapping[_Commands, Sequence[str]]) -> Iterator[Ste
         own = [(command, role) for command, role in commands if command not in usual]
         listed = " and ".join(dict.fromkeys(f"`{command}`" for command, _ in own))
         loses_data = any(role is Role.LOSES_DATA for _, role in own)
-        yield Step(f"On {', '.join(nodes)}, use {listed} instead", Role.LOSES_DATA if loses_data else Role.FIRST)
+        yield Step(f"On {', '.join(nodes)}, use {listed} instead", Role.LOSES_DATA if loses_data else Role.FIRST, nodes=tuple(nodes))
     if len(others) > _MAX_COMMAND_VARIANTS:
         yield Step("The names differ on the other nodes too. Look them up with `pathmesh node maps` on each node")
 

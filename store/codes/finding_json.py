@@ -3,12 +3,35 @@
 from typing import NotRequired, TypedDict
 
 
-class MessageJson(TypedDict):
+class CommandJson(TypedDict):
+    """A command of Pathmesh."""
+
+    name: str
+    arguments: list[str]
+    placeholders: list[str]
+
+
+class StepJson(TypedDict):
+    """One step of a hint."""
+
+    role: str
+    text: str
+    commands: list[CommandJson]
+    nodes: list[str]
+
+
+class HintJson(TypedDict):
+    """What to do. `hint` is rendered from the `steps`."""
+
+    hint: str
+    steps: NotRequired[list[StepJson]]
+
+
+class MessageJson(HintJson):
     """A code, with what happened and what to do. `message` is rendered from the `parameters`, whose names depend on the code."""
 
     code: str
     message: str
-    hint: str
     parameters: NotRequired[dict[str, str | int]]
 
 

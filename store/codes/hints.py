@@ -33,7 +33,7 @@ def placeholders(hint: str) -> set[str]:
 
 def commands_in(hint: str) -> list[str]:
     """Return the commands of a hint."""
-    return hint.split("`")[1::2]
+    return hint.split("`")[1:-1:2]
 
 
 def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> str:
@@ -95,6 +95,11 @@ def fill_alternatives(hint: str, placeholder: str, values: Sequence[str]) -> str
 def names_host(hint: str, hosts: str) -> bool:
     """Return whether a hint says on which host to run its commands."""
     return re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint) is not None or bool(_HOST_COMMAND_AND_NODE.search(hint))
+
+
+def runs_on_host(hint: str) -> bool:
+    """Return whether a hint has a command whose effect or answer depends on the host that runs it."""
+    return _HOST_COMMAND.search(hint) is not None
 
 
 def name_host(hint: str, hosts: str) -> str:

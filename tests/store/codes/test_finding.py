@@ -9,6 +9,7 @@ from store.codes.table import CODE_TABLE
 def test_both_forms_of_a_finding_have_the_same_content() -> None:
     found = Finding("frozen", "two keys differ", "write them anew", Severity.ERROR, nodes=("n1",))
     reported = {"code": "frozen", "severity": "error", "message": "two keys differ", "hint": "write them anew"}
+    reported["steps"] = [{"role": "first", "text": "write them anew", "commands": [], "nodes": []}]
     assert found.json() == {**reported, "about": "node", "ids": [], "nodes": ["n1"]}
     assert found.problem_json() == {**reported, "key": "", "option": ""}, "it is about no section of the configuration"
 
@@ -21,7 +22,7 @@ def test_a_finding_defaults_to_the_table_entry_unless_overridden() -> None:
 
 
 def test_a_validation_result_has_a_position_only_in_a_text() -> None:
-    plain = {"code": "bad-value", "key": "defaults", "option": "prio", "message": "m", "hint": "", "severity": "error"}
+    plain = {"code": "bad-value", "key": "defaults", "option": "prio", "message": "m", "hint": "", "steps": [], "severity": "error"}
     assert finding_at("bad-value", "defaults", "m", "prio").problem_json() == plain
     assert finding_at("bad-value", "defaults", "m", "prio", line=2, column=5).problem_json() == {**plain, "line": 2, "column": 5}
 

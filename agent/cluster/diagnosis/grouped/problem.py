@@ -20,7 +20,7 @@ from agent.cluster.diagnosis.removed_paths import LOSS_CODES, removal_hint
 from agent.responses.cells import SinceJson
 from agent.responses.problems import ClusterProblemJson, ProblemImpactJson
 from apply.cells.situations import split_cell
-from store.codes.advice import NO_ADVICE, Advice, Hint, as_advice
+from store.codes.advice import NO_ADVICE, Advice, Hint, as_advice, steps_json
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding
 from store.codes.maps import ANA_INACCESSIBLE, PATH_LOST, RECOVERING
@@ -219,6 +219,7 @@ class Problem(ProblemExtent):
             "message": self.message,
             "parameters": {} if self.outage else dict(self.lead.parameters),
             "hint": self.next_step,
+            "steps": steps_json(self.advice),
             "acceptable": self.offers_acceptance,
             **since,
             "cause": self.outage.id if self.outage else None,

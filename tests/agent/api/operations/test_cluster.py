@@ -62,7 +62,7 @@ class DictOf:
 
 
 NUMBER = (int, float)
-PROBLEM = {"code": str, "key": str, "option": str, "message": str, "hint": str, "severity": {"error", "warning", "info"}}
+PROBLEM = {"code": str, "key": str, "option": str, "message": str, "hint": str, "steps": [dict], "severity": {"error", "warning", "info"}}
 PATHS = {
     "usable": int,
     "active": int,
@@ -93,6 +93,7 @@ FINDING = {
     "severity": {"error", "warning", "info"},
     "message": str,
     "hint": str,
+    "steps": [dict],
     "about": {"cluster", "node", "lun", "storage", "subsystem"},
     "ids": [str],
     "nodes": [str],

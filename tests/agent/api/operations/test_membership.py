@@ -108,6 +108,7 @@ def test_the_doctor_reports_a_problem_once_it_appears(own_node: LiveNode) -> Non
     assert own_node.get("/v1/doctor").items() >= {"node": "n1", "findings": []}.items()
     own_node.call(lambda: own_node.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
     reported = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
+    reported["steps"] = [{"role": "first", "text": "versions", "commands": [], "nodes": []}]
     assert own_node.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"], "listed": True}]
 
 
