@@ -4,10 +4,16 @@ import json
 
 from agent.base.demo_agent import is_demo_agent
 from agent.base.german import german_texts
+from agent.base.shared_texts import SharedText
+from agent.cluster.diagnosis.reasons.wording import NAMES as REASON_NAMES
+from agent.cluster.events.direct_use_events import DIRECT_USE_ENDED
 from agent.cluster.events.kinds import EVENT_KINDS
 from agent.features.audit.layers.nouns import NOUNS
+from agent.reports.san.ok_to_stop import SCOPE
 from agent.web.static_files import StaticFile, load_files, make_static_file
+from apply.config.nvme_targets import UNLIMITED, describe_wait
 from store.codes.table import CONDITIONS
+from store.wording import capitalized, with_full_stop
 
 AGENT_TEXTS, GERMAN, CODES, EVENTS = "strings/agent.js", "strings/de.js", "strings/codes.js", "strings/events.js"
 _STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
@@ -34,6 +40,12 @@ def agent_texts() -> dict[str, str | dict[str, str]]:
     """Return the English texts that the page takes from the agent's tables, by their keys in the German catalogue."""
     texts: dict[str, str | dict[str, str]] = {f"code.{code}": entry.description for code, entry in CONDITIONS.items()}
     texts |= {f"layer.{kind}": noun.english for kind, noun in NOUNS.items()}
+    texts |= {f"reason.name.{reason}": name for reason, name in REASON_NAMES.items()}
+    texts |= {"san.stop.scope": SCOPE, "events.text.direct-use-ended": DIRECT_USE_ENDED}
+    texts["configuration.waits-forever"] = describe_wait(UNLIMITED)
+    for shared in SharedText:
+        ended = shared if shared.endswith(":") else with_full_stop(shared)
+        texts[f"shared.{shared.name.lower().replace('_', '-')}"] = capitalized(ended)
     for name, kind in EVENT_KINDS.items():
         texts[f"event-name.{name}"] = kind.english
         if template := kind.template:

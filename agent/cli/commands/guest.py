@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from agent.base.shared_texts import SharedText
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.incidents.options import selection_query
@@ -50,7 +51,7 @@ def list_guests(console: Console, node: str | None, lun: str | None) -> None:
         console.json(body)
         return
     header = ("ID", "NAME", "TYPE", "NODE", "STATE", "LUNS", FormattedValue("HEALTHY ELSEWHERE", "HEALTHY ON"))
-    empty = "no running guest matches the filter" if selection.is_active else "no running guest was found on a LUN"
+    empty = SharedText.NO_GUEST_MATCHES if selection.is_active else SharedText.NO_GUEST
     console.table(header, [_guest_row(entry) for entry in body["guests"]], empty=empty)
     for gap in body["gaps"]:
         console.warn(f"the list may be incomplete: {gap['message']}")
@@ -92,7 +93,7 @@ def show(console: Console, guest: str, node: str | None) -> None:
         command = shell_command("pathmesh", "incidents", "--guest", name)
         console.info(f"earlier incidents are not shown ({recent['omitted']}): run `{command}`")
     for gap in body["gaps"]:
-        console.warn(f"the guest may use further LUNs: {gap['message']}")
+        console.warn(f"{SharedText.FURTHER_LUNS} {gap['message']}")
 
 
 def _guest_row(entry: "GuestSummaryJson") -> list[TableCell]:

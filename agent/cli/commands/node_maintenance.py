@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from agent.base.shared_texts import SharedText
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable, ApiError
@@ -67,9 +68,9 @@ def maintenance(console: Console, name: str, state: str, expires: float | None, 
         return
     console.info(_outcome(answer, name, state, dry_run=write.dry_run))
     if (guests := answer.get("guests")) and guests["running"]:
-        console.warn(f"still running on {name}: {describe_guests(guests, _MAX_SHOWN)}. Maintenance does not move or stop guests")
+        console.warn(SharedText.GUESTS_RUNNING.format(node=name, guests=describe_guests(guests, _MAX_SHOWN)))
     if mounts := answer.get("mounts"):
-        console.warn(f"still mounted on {name}: {abbreviate_list(mounts, _MAX_SHOWN)}. Maintenance does not unmount file systems")
+        console.warn(SharedText.STILL_MOUNTED.format(node=name, mounts=abbreviate_list(mounts, _MAX_SHOWN)))
 
 
 def _outcome(answer: "MaintenanceChangeJson", name: str, state: str, *, dry_run: bool) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from agent.base.shared_texts import SharedText
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, SocketMissing, default_hint
 from agent.cli.terminal.output import TableCell, format_records, format_table, paint, printable, printable_line
@@ -259,7 +260,7 @@ class Console:
 
     def _warn_unreplicated(self) -> None:
         if not self._has_warned_unreplicated:  # one command can send several writes
-            self.warn("no other node has this change yet, because none is reachable. They receive it when they reconnect.")
+            self.warn(SharedText.UNREPLICATED)
         self._has_warned_unreplicated = True
 
     def print_warnings(self, problems: Iterable[Mapping[str, object]]) -> None:

@@ -6,6 +6,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from store.errors import abbreviate_list
 from store.health.cells import DIRECT_DISKS
 
+DIRECT_USE_ENDED = "{node} no longer uses a LUN through one path"
 _MAX_LISTED = 16
 
 
@@ -28,5 +29,5 @@ class DirectUseEvents:
         wwids = sorted(wwid for wwid, _ in uses)
         names = abbreviate_list([*map(self._view.config.model.alias_or_wwid, wwids)], 3)
         how = "instead of a map" if any(disks[0].has_map for disks in uses.values()) else "without a map"
-        message = f"{node} uses {names} through one path {how}" if wwids else f"{node} no longer uses a LUN through one path"
+        message = f"{node} uses {names} through one path {how}" if wwids else DIRECT_USE_ENDED.format(node=node)
         self._events.append("direct-use", message, node=node, wwids=wwids[:_MAX_LISTED])

@@ -2,6 +2,7 @@
 
 import secrets
 
+from agent.base.shared_texts import SharedText
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.writer import EditWriter, ExpectedDigests
@@ -36,7 +37,7 @@ async def create_task(view: ClusterView, writer: EditWriter, task: Task, *, reas
         if task.id in tasks:
             raise ConflictError(f"task {task.id} already exists", code="exists", hint="Repeat the command")
         if sum(entry.key.startswith(ADMIN_TASK_PREFIX) == task.operation.retires for entry in tasks.values()) >= limit("tasks"):
-            hint = "Finished tasks are deleted after a day. List the tasks with `pathmesh task ls`"
+            hint = f"{SharedText.TASKS_EXPIRE}. List the tasks with `pathmesh task ls`"
             raise UsageError(f"the cluster has reached its limit of {limit('tasks')} tasks of this kind", code="too-many-tasks", hint=hint)
         return changes
 

@@ -10,21 +10,21 @@ const MAX_GUESTS = 4;
 
 /** Show a notice for each kind of warning in a response, except for the `shown` ones, which the user has confirmed in a preview. */
 export function showWriteWarnings({ body, unreplicated, shown }) {
-  if (unreplicated) notice(t("write.unreplicated"), { warning: true });
+  if (unreplicated) notice(t("shared.unreplicated"), { warning: true });
   const confirmed = new Set(shown.map((warning) => asFinding(warning).message));
   const findings = findingsOf(body).filter(({ severity, message }) => severity !== "info" && !confirmed.has(message));
   for (const [first, ...alike] of Map.groupBy(findings, ({ code, message }) => code ?? message).values()) {
     const message = alike.length > 0 ? t("configuration.alike", { message: first.message, n: alike.length }) : first.message;
     notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint) });
   }
-  if (body.unreached_nodes?.length) notice(t("write.cancel-unreached", { nodes: abbreviate(body.unreached_nodes) }), { warning: true });
+  if (body.unreached_nodes?.length) notice(t("shared.cancel-unreached", { nodes: abbreviate(body.unreached_nodes) }), { warning: true });
   if (body.maintenance && body.guests?.running.length) {
-    notice(t("write.guests-running", { node: body.name, guests: guestList(body.guests, MAX_GUESTS) }), { warning: true });
+    notice(t("shared.guests-running", { node: body.name, guests: guestList(body.guests, MAX_GUESTS) }), { warning: true });
   }
   if (body.maintenance && body.mounts?.length) {
     const more = body.mounts.length - MAX_GUESTS;
     const mounts = [...body.mounts.slice(0, MAX_GUESTS), ...(more > 0 ? [t("multipath.guests-more", { n: more })] : [])].join(", ");
-    notice(t("write.still-mounted", { node: body.name, mounts }), { warning: true });
+    notice(t("shared.still-mounted", { node: body.name, mounts }), { warning: true });
   }
 }
 

@@ -8,6 +8,7 @@ from datetime import datetime
 from itertools import groupby
 from typing import TYPE_CHECKING
 
+from agent.base.shared_texts import SharedText
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
@@ -35,9 +36,7 @@ _FULL_TIME = "%Y-%m-%d %H:%M:%S"
 _WEEKDAY_SECONDS = 6 * 86400
 """Up to this age, a weekday is unambiguous."""
 _MAX_NAMES, _MAX_PERIODS = 20, 10
-_ESTIMATED = (
-    "`about`: the record lacks exact times, for example because an older version wrote it. The figures are those of whole incidents"
-)
+_ESTIMATED = f"`about`: {SharedText.INEXACT_TIMES}. The figures are those of whole incidents"
 
 
 def print_incidents(console: Console, body: "IncidentsJson", max_periods: int = _MAX_PERIODS) -> None:

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from agent.base.shared_texts import SharedText
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.screens import show_task, state_cell
@@ -156,7 +157,7 @@ def cancel(console: Console, task_id: str, reason: str | None, dry_run: bool) ->
     else:
         console.info(f"cancelled task {answer['id']}" + (f". {answer['task']['hint']}" if answer["task"]["hint"] else ""))
     if console.output != "json" and (unreached := answer["unreached_nodes"]):
-        console.warn(f"the cancellation has not reached {', '.join(unreached)}, where the task may continue until it arrives")
+        console.warn(SharedText.CANCEL_UNREACHED.format(nodes=", ".join(unreached)))
 
 
 def _task_path(task_id: str) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from agent.base.shared_texts import SharedText
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
@@ -124,9 +125,9 @@ def plan_lines(title: str, plan: "PlanJson") -> Iterator[str]:
         yield from ("These users of the LUN will get I/O errors:", *users)
     contents = plan["contents"]
     if volumes := [volume for volume in plan["inactive_volumes"] if volume not in contents]:
-        yield "These inactive logical volumes are on the LUN, and may be the disks of stopped guests:"
+        yield SharedText.INACTIVE_VOLUMES
         yield from (f"  {printable(volume)}" for volume in volumes)
     if contents:
-        yield "The LUN is not blank. It contains:"
+        yield SharedText.NOT_BLANK
         yield from (f"  {printable_line(text)}" for text in contents.values())
     yield from (f"warning: {printable_line(warning)}" for warning in plan["warnings"])

@@ -1,4 +1,4 @@
-"""The sentences about the reasons of down paths. The web page has each key of `STEPS` and `NAMES` in its own languages."""
+"""The sentences about the reasons of down paths. The German catalogue has each key of `STEPS` and `NAMES`."""
 
 from apply.cells.path_reasons import Reason
 

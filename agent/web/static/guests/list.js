@@ -102,7 +102,7 @@ export class GuestList {
       (row, guest) => paintRow(row, guest, isLive));
     this.#tabindex.updateTabStop();
     this.empty.hidden = matching.length > 0;
-    text(this.empty, t(guests.length ? "guests.none-fits" : "guests.none"));
+    text(this.empty, t(guests.length ? "shared.no-guest-matches" : "shared.no-guest"));
     const omitted = matching.length - this.#limit;
     this.more.hidden = omitted <= 0;
     text(this.more, t("guests.more", { n: Math.min(omitted, PAGE_ROWS), total: omitted }));

@@ -86,7 +86,7 @@ export class GuestPage {
       ...problemViews(app.headlines, guest, this.#san.value?.parts),
       section("way", t("guests.way"), wayView(app, guest, model),
         guest.volumes.length > 0 && h("p", { class: "muted" }, isolated(t("guests.volumes", { volumes: abbreviated(guest.volumes, MAX_VOLUMES_SHOWN) }))),
-        guest.gaps.length > 0 && h("div", { class: "muted" }, h("p", {}, t("guests.further-luns")), h("ul", {}, gapItems(guest.gaps)))),
+        guest.gaps.length > 0 && h("div", { class: "muted" }, h("p", {}, t("shared.further-luns")), h("ul", {}, gapItems(guest.gaps)))),
       guest.targets.length > 0 && targetsView(guest, app.live.state === "live"),
       incidentsView(app, guestKey(guest), recent),
     ];

@@ -75,7 +75,7 @@ function detailView(app, incident, listed) {
     section(t("incidents.course"), incident.course.map(stepLine), incident.omitted_steps),
     reasonView(app, incident),
     listed.partly_observed && h("p", {}, t("incidents.partly-observed")),
-    listed.estimated && h("p", {}, t("incidents.estimated")),
+    listed.estimated && h("p", {}, t("shared.inexact-times"), " ", t("incidents.estimated")),
     section(t("incidents.stopped-io"), stopped.map(stoppedIoLine), incident.omitted_stopped_io),
     ...(incident.follow_up ?? []).map((step) => h("p", { lang: "en" }, `${step}.`)),
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),

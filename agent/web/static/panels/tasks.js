@@ -82,7 +82,7 @@ class Tasks {
     this.#requested = "";
     const element = [...this.list.children].find(({ dataset }) => dataset.task === id);
     this.missing.hidden = element !== undefined;
-    text(this.missing, t("tasks.missing", { id }));
+    text(this.missing, `${t("tasks.missing", { id })} ${t("shared.tasks-expire")}`);
     element?.firstElementChild.focus();
   }
 

@@ -76,7 +76,7 @@ class RetireDialog {
   }
 
   #confirmContents({ inactive_volumes: names, contents = {} }) {
-    const risk = Object.keys(contents).length > 0 ? t("tasks.retire.contents") : t("tasks.retire.volumes", { n: names.length });
+    const risk = t(Object.keys(contents).length > 0 ? "shared.not-blank" : "shared.inactive-volumes");
     return this.#confirmation("volumes", risk, textList(names.map((name) => contents[name] ?? name)));
   }
 

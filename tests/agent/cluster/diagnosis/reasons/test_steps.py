@@ -1,6 +1,5 @@
 """From a node's verdicts to its cell, and from the cells of all nodes to one next step."""
 
-import json
 import re
 from pathlib import Path
 
@@ -11,12 +10,11 @@ from agent.cluster.diagnosis.grouped.group import Group as FindingGroup
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
-from agent.cluster.diagnosis.reasons.wording import NAMES, OTHER_PATHS, STEPS, WITH_AGENT
+from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
 from agent.cluster.san.ports import path_ends
-from agent.web.static_files import STATIC
 from apply.cells.path_reasons import MAX_ENTRIES, PATH_REASONS_CELL, DownPaths, ListedDevice, PathReasons, Reason
 from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_reasons, suspects_of
 from apply.health.reasons.table import FoundReason, NetworkEvidence, TransportEvidence, find_reason
@@ -211,13 +209,8 @@ def test_a_command_that_needs_an_agent_is_only_in_the_sentences_that_a_local_aud
     assert [key for key, sentences in STEPS.items() if re.search(r"\{details\}|`pathmesh ", "".join(sentences))] == []
 
 
-def test_the_page_has_the_same_sentences():
-    page = {key: json.loads(text) for key, text in re.findall(r'"reason\.(\S+)": (".*"),', (STATIC / "strings/en.js").read_text())}
-    expected = {f"name.{reason}": NAMES[reason] for reason in Reason}
-    expected |= {f"step.{key}": f"{fact}. {action}." for key, (fact, action) in STEPS.items()}
-    expected |= {f"step.{key}": f"{expected[f'step.{key}']} {sentence}." for key, sentence in WITH_AGENT.items()}
-    expected["others"] = f"{OTHER_PATHS}."
-    assert {key: re.sub("[“”]", "`", text) for key, text in page.items()} == expected
+def test_every_reason_has_a_name_and_a_step():
+    assert NAMES.keys() == set(Reason)
     assert STEPS.keys() >= set(Reason)
 
 
