@@ -10,9 +10,12 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from scripts.comparison.report import SHOWN_DIFFERENCES, Comparison
+from scripts.comparison.rewording import without_words, write_reworded_copy
 from scripts.comparison.scenarios.catalogue import SCENARIOS
 from scripts.comparison.trees import playing
 from scripts.revisions import CHECKOUT, extract_revision
+
+REWORDED = "reworded"
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -22,7 +25,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         description="Play the same scenarios on a commit and on the work tree, in virtual time, and print how their answers differ.",
         epilog="Exit status: 0 no differences, 1 differences or a scenario that could not be compared, 2 usage error.",
     )
-    parser.add_argument("revision", nargs="?", metavar="REV", help="a commit, branch or tag")
+    parser.add_argument(
+        "revision", nargs="?", metavar="REV", help=f"a commit, branch or tag; or {REWORDED}, for a copy with other words in all messages"
+    )
     parser.add_argument("patterns", nargs="*", metavar="SCENARIO", help="a name, or a pattern such as 'nvme-*' (default: all scenarios)")
     parser.add_argument("--list", action="store_true", help="list the scenarios, and exit")
     parser.add_argument("--all", action="store_true", help=f"show all differences in full, instead of the first {SHOWN_DIFFERENCES}")
@@ -41,7 +46,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with tempfile.TemporaryDirectory(prefix="cmp-") as directory:
         tree = Path(directory, "tree")
         try:
-            extract_revision(options.revision, tree)
+            if options.revision == REWORDED:
+                write_reworded_copy(tree)
+            else:
+                extract_revision(options.revision, tree)
         except OSError as error:
             parser.error(str(error))
         comparison = compare({options.revision: tree, "the work tree": CHECKOUT}, names, Path(directory))
@@ -56,7 +64,8 @@ def compare(trees: dict[str, Path], names: Sequence[str], directory: Path) -> Co
     print(f"Playing {len(names)} of {len(SCENARIOS)} scenarios on {' and '.join(trees)}.", file=sys.stderr)
     with playing(old_tree, names, directory / "old", directory) as old, playing(new_tree, names, directory / "new", directory) as new:
         for number, name in enumerate(names, start=1):
-            result = comparison.add(name, old.recording(name), new.recording(name))
+            recordings = [old.recording(name), new.recording(name)]
+            result = comparison.add(name, *(map(without_words, recordings) if REWORDED in trees else recordings))
             print(f"{number:2}/{len(names)} {time.monotonic() - started:4.0f} s  {name:20} {result}", file=sys.stderr)
     return comparison
 

@@ -11,6 +11,12 @@ _SETUPS, _AUDIT = "tests.agent.cluster.san.setups", "tests.agent.features.audit"
 LOCATIONS = {
     "root": ["agent.cli.root"],
     "serve_simulated_host": ["apply.simulated.server"],
+    "CODE_TABLE": ["store.codes.table"],
+    "finding": ["store.codes.finding"],
+    "Subject": ["store.codes.finding"],
+    "Contribution": ["agent.cluster.problems.sources"],
+    "ApplyState": ["apply.cells.apply_outcome"],
+    "merge_error_history": ["apply.cells.apply_outcome"],
     "configure": ["scripts.cluster.san_sample"],
     "Scribe": ["tests.support.edits", "tests.conftest"],
     "make_settings": ["tests.support.nodes", "tests.agent.conftest"],

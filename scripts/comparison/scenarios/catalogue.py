@@ -1,5 +1,5 @@
 """All scenarios, by name."""
 
-from scripts.comparison.scenarios import clusters, hosts, sequences
+from scripts.comparison.scenarios import clusters, codes, hosts, sequences
 
-SCENARIOS = {scenario.name: scenario for module in (hosts, clusters, sequences) for scenario in module.SCENARIOS}
+SCENARIOS = {scenario.name: scenario for module in (hosts, clusters, sequences, codes) for scenario in module.SCENARIOS}
