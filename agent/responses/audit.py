@@ -231,11 +231,19 @@ class AuditOutageJson(TypedDict):
     unknown: AuditPlaceJson | None
 
 
+class PhraseJson(TypedDict):
+    """The English `text` of a sentence or a clause, with the `key` and the `parameters` by which it can be translated."""
+
+    key: str
+    text: str
+    parameters: dict[str, str | int | list[str]]
+
+
 class AuditAnswerJson(TypedDict):
     """The worst answer to one question, and the nodes that have it. `by_node` omits the nodes on which there is nothing to examine.
 
     On the nodes in `accepted`, a no is intended, or a yes depends on an acceptance. `doubts` has one reason for each node that
-    cannot tell. Only failover has the other fields.
+    cannot tell. In words, `summary` has a clause for each answer, and `details` has sentences. Only failover has the other fields.
     `not_checked` has the codes of checks beyond the host that a yes does not wait for. `reasons` has the first causes of a "cannot tell".
     """
 
@@ -244,6 +252,8 @@ class AuditAnswerJson(TypedDict):
     by_node: dict[str, AuditAnswer]
     accepted: list[str]
     doubts: dict[str, str]
+    summary: NotRequired[list[PhraseJson]]
+    details: NotRequired[list[PhraseJson]]
     paths_down: NotRequired[list[str]]
     not_checked: NotRequired[list[str]]
     reasons: NotRequired[list[str]]

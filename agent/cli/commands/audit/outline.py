@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.features.audit.report.answer_phrases import with_phrases
 from agent.responses.audit import (
     AuditCheckJson,
     AuditFoldJson,
@@ -24,7 +25,7 @@ _MAX_NAMED_LUNS, _MAX_LISTED_NODES, _MAX_PLACE_CHARS = 3, 6, 60
 _NOUNS = {"nodes": "node", "arrays": "array", "luns": "LUN", "maps": "map", "paths": "path", "sessions": "iSCSI session", "guests": "guest"}
 
 
-class Fault(NamedTuple):
+class FindingSection(NamedTuple):
     """A `problem` of the status with the warnings that repeat it, or else the warnings of one check that have the same title.
 
     `label` is the severity, or `accepted`.
@@ -42,7 +43,7 @@ class Fault(NamedTuple):
         return 1 if self.problem else sum(not warning.get("is_repeat") for warning in self.warnings)
 
 
-class Gap(NamedTuple):
+class UncheckedSection(NamedTuple):
     """One reason why something was not checked, with all checks that it affects. `ids` are the node and the ID of each layer to accept."""
 
     text: str
@@ -51,6 +52,14 @@ class Gap(NamedTuple):
     ids: list[tuple[str, str]]
     accept_command: str = ""
     """The one command for a folded gap, which has no `ids`."""
+
+
+def answer_lines(report: AuditReportJson, *, brief: bool = False) -> Iterator[tuple[str, str, str, str]]:
+    """Yield each question with its worst answer, its summary and its details."""
+    answers = with_phrases(report["answers"], len(report["nodes"]), brief_place if brief else lambda place: place["where"])
+    for question, answer in (("Failover", answers["failover"]), ("Reboot", answers["reboot"])):
+        summary = "; ".join(phrase["text"] for phrase in answer["summary"])
+        yield question, answer["answer"], f"{summary}.", " ".join(phrase["text"] for phrase in answer["details"])
 
 
 def subject(report: AuditReportJson) -> str:
@@ -108,7 +117,7 @@ def examined(report: AuditReportJson) -> str:
     return ", ".join(parts)
 
 
-def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
+def faults(report: AuditReportJson, *, accepted: bool) -> list[FindingSection]:
     """Return the open or the accepted warnings: first the errors, then what is broken now, then the weaknesses."""
     warnings = [(check, warning) for check in report["checks"] for warning in check["warnings"] if bool(warning["accepted"]) == accepted]
     warnings.sort(key=lambda item: (item[1]["severity"] != "error", not item[1]["broken"]))
@@ -119,22 +128,24 @@ def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
         label = "accepted" if accepted else warning["severity"]
         grouped.setdefault((label, warning["title"], check["code"]), []).append(warning)
     of_status = [] if accepted else [fault for fault in _problems(report) if fault.warnings]
-    return sorted([*of_status, *(Fault(*key, members) for key, members in grouped.items())], key=lambda fault: fault.label != "error")
+    return sorted(
+        [*of_status, *(FindingSection(*key, members) for key, members in grouped.items())], key=lambda fault: fault.label != "error"
+    )
 
 
-def other_problems(report: AuditReportJson) -> list[Fault]:
+def other_problems(report: AuditReportJson) -> list[FindingSection]:
     """Return the problems of the status that no open warning repeats, such as an unreachable node or a planned maintenance."""
     return [fault for fault in _problems(report) if not fault.warnings]
 
 
-def _problems(report: AuditReportJson) -> Iterator[Fault]:
+def _problems(report: AuditReportJson) -> Iterator[FindingSection]:
     repeating: dict[str, list[AuditWarningJson]] = {}
     for warning in (warning for check in report["checks"] for warning in check["warnings"] if not warning["accepted"]):
         for name in warning["problems"]:
             repeating.setdefault(name, []).append(warning)
     for problem in report.get("problems", ()):
         codes = ", ".join(problem["codes"]) or problem["code"]
-        yield Fault(problem["severity"], problem["message"], codes, repeating.get(problem["id"], []), problem)
+        yield FindingSection(problem["severity"], problem["message"], codes, repeating.get(problem["id"], []), problem)
 
 
 def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[tuple[str, str]]:
@@ -162,7 +173,7 @@ def warning_texts(warning: AuditWarningJson, fold: AuditFoldJson | None) -> list
     return texts
 
 
-def gaps(report: AuditReportJson, *, with_explained: bool = True, folded: bool = True) -> list[Gap]:
+def gaps(report: AuditReportJson, *, with_explained: bool = True, folded: bool = True) -> list[UncheckedSection]:
     """Return each reason once, except the audit's limits. Without `with_explained`, omit the gaps that one of the findings explains."""
     listed = set() if with_explained else {fault.problem["id"] for fault in faults(report, accepted=False) if fault.problem}
 
@@ -186,19 +197,19 @@ def cannot_see(report: AuditReportJson, *, with_codes: bool) -> Iterator[str]:
     yield from (spot["text"] for spot in report["cannot_see"])
 
 
-def _by_reason(report: AuditReportJson, is_shown: Callable[[AuditGapJson], bool], *, folded: bool) -> list[Gap]:
+def _by_reason(report: AuditReportJson, is_shown: Callable[[AuditGapJson], bool], *, folded: bool) -> list[UncheckedSection]:
     if verdict_of(report) == "nothing-to-check":  # only the verdict matters
         return []
-    by_text: dict[str, Gap] = {}
+    by_text: dict[str, UncheckedSection] = {}
     for check in report["checks"]:
         for gap in filter(is_shown, check["not_checked"]):
             if folded and "fold" in gap:
                 fold = gap["fold"]
-                entry = Gap(located(fold["text"], fold), fold["steps"], [], [], fold["accept_command"])
+                entry = UncheckedSection(located(fold["text"], fold), fold["steps"], [], [], fold["accept_command"])
                 by_text.setdefault(entry.text, entry).checks.append(check)
                 continue
             text = located(gap["reason"], gap)
-            entry = by_text.setdefault(text, Gap(text, [gap["cure"]] if gap.get("cure") else [], [], []))
+            entry = by_text.setdefault(text, UncheckedSection(text, [gap["cure"]] if gap.get("cure") else [], [], []))
             entry.checks.append(check)
             entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
     return list(by_text.values())
@@ -211,7 +222,7 @@ def cluster_checks(report: AuditReportJson) -> list[AuditCheckJson]:
     return [check for check in report["checks"] if any(gap.get("needs_cluster") for gap in check["not_checked"])]
 
 
-def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
+def gap_texts(gap: UncheckedSection, report: AuditReportJson) -> list[tuple[str, str]]:
     """Return the labelled texts of a gap. Only a cluster stores acceptances."""
     texts = [(STEP, step) for step in gap.steps]
     if gap.accept_command:

@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from html import escape
 
 from agent.cli.commands.audit import layers, outline
-from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.commands.audit.diagram import san_svg
 from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditInventoryJson, AuditPlaceJson, AuditReportJson
@@ -94,8 +93,8 @@ def _chapter(title: str, content: Iterable[str]) -> list[str]:
 
 
 def _verdict(report: AuditReportJson) -> Iterator[str]:
-    for line in answer_lines(report):
-        yield f'<p class="answer {escape(line.answer)}"><b>{line.question}: {_plain(line.hosts)}</b> {_plain(line.details)}</p>'
+    for question, answer, summary, details in outline.answer_lines(report):
+        yield f'<p class="answer {escape(answer)}"><b>{question}: {_plain(summary)}</b> {_plain(details)}</p>'
     verdict = f"<b>{_markup(outline.verdict(report))}</b> Examined: {_markup(outline.examined(report))}."
     yield f'<p class="verdict {escape(outline.verdict_of(report))}">{verdict}</p>'
     if blocking := outline.blocking_checks(report):
@@ -122,7 +121,7 @@ def _layers(report: AuditReportJson) -> Iterator[str]:
         yield "</table></section>"
 
 
-def _faults(report: AuditReportJson, faults: Iterable[outline.Fault], names: Mapping[str, str]) -> Iterator[str]:
+def _faults(report: AuditReportJson, faults: Iterable[outline.FindingSection], names: Mapping[str, str]) -> Iterator[str]:
     for fault in faults:
         yield f'<section class="{escape(fault.label)}">'
         yield f"<h3><b>{_markup(fault.label)}</b><span>{_markup(fault.title)}</span></h3>"

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from itertools import chain
 
 from agent.cli.commands.audit import layers, outline
-from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditPlaceJson, AuditReportJson
@@ -22,9 +21,9 @@ _MAX_LISTED_STEPS = 8
 
 def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     """Yield the report: the two answers, the verdict, what is wrong with the worst first, and then the rest."""
-    for line in answer_lines(report, brief=not console.verbose):
-        hosts = console.paint(printable_line(line.hosts), _COLOURS.get(line.answer, "unknown"))
-        yield f"{line.question}: {hosts} {printable_line(line.details)}".rstrip()
+    for question, answer, summary, details in outline.answer_lines(report, brief=not console.verbose):
+        hosts = console.paint(printable_line(summary), _COLOURS.get(answer, "unknown"))
+        yield f"{question}: {hosts} {printable_line(details)}".rstrip()
     yield ""
     colour = _COLOURS.get(outline.verdict_of(report), "unknown")
     yield f"Audit of {printable_line(outline.subject(report))}: {console.paint(outline.verdict(report), colour)}"
@@ -52,7 +51,7 @@ def _labelled(console: Console, label: str, text: str) -> str:
     return f"{console.paint(label.replace('-', ' ').ljust(_LABEL_WIDTH), _COLOURS.get(label, 'dim'))}  {printable_line(text)}"
 
 
-def _fault_lines(fault: outline.Fault, report: AuditReportJson, console: Console) -> Iterator[str]:
+def _fault_lines(fault: outline.FindingSection, report: AuditReportJson, console: Console) -> Iterator[str]:
     yield _labelled(console, fault.label, f"{fault.title} ({fault.code})")
     if fault.problem is not None:
         yield from _entry_lines(outline.problem_texts(fault.problem, report))

@@ -13,6 +13,7 @@ from agent.features.audit.acceptances.covers import Place
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER, FoldedWarning, Outcome
 from agent.features.audit.model.check import Check
 from agent.features.audit.model.evidence import AuditEvidence
+from agent.features.audit.report.answer_phrases import with_phrases
 from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
 from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
@@ -58,7 +59,7 @@ def report_json(
     counts, examined = Counter(map(status_of, outcomes)), examined_json(evidence, san)
     report: AuditReportJson = {
         "cluster": cluster,
-        "answers": {"failover": failover, "reboot": reboot},
+        "answers": with_phrases({"failover": failover, "reboot": reboot}, len({*evidence.nodes, *evidence.skipped})),
         "verdict": _verdict(counts, evidence, is_empty=is_empty),
         "examined": examined,
         "nodes": sorted({*evidence.nodes, *evidence.skipped}),

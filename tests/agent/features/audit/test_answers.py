@@ -257,3 +257,23 @@ def test_a_cluster_answers_through_a_maintenance_and_an_outage():
         site.fail("CT0")
         assert site.json("audit")["answers"]["failover"]["paths_down"] == ["n1", "n2", "n3"]
         assert not site.text("audit").startswith("Failover: yes")
+
+
+def test_the_report_has_the_words_of_the_screen_with_their_keys_and_parameters() -> None:
+    report = report_of(giving("slow-failover", GAP), n1=SOUND, n2=SOUND)
+    failover = report["answers"]["failover"]
+    assert failover["summary"] == [
+        {"key": "cannot-tell", "text": "cannot tell on n1", "parameters": {"nodes": ["n1"]}},
+        {"key": "yes", "text": "yes on n2", "parameters": {"nodes": ["n2"]}},
+    ]
+    assert failover["details"][0] == {"key": "doubt", "text": "Reason for the doubt: x.", "parameters": {"reason": "x"}}
+    details = " ".join(phrase["text"] for phrase in failover["details"])
+    assert screen(report).splitlines()[0] == f"Failover: cannot tell on n1; yes on n2. {details}"
+
+
+def test_a_report_of_the_previous_release_has_the_same_screen() -> None:
+    report = report_of(giving("slow-failover", GAP), n1=SOUND, n2=SOUND)
+    expected = screen(report)
+    for answer in report["answers"].values():
+        del answer["summary"], answer["details"]
+    assert screen(report) == expected
