@@ -15,6 +15,7 @@ from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import NAMES_DIFFER, QUEUEING_DIFFERS, RECOVERING
+from store.codes.table import CODE_TABLE
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import CellState, Row
@@ -105,5 +106,6 @@ def changing_nodes(view: ClusterView) -> set[str]:
 def _drift_finding(code: Code, wwid: str, nodes_by_value: Mapping[str, list[str]]) -> Finding:
     parts = [f"{value} on {abbreviate_list(nodes, _MAX_LISTED)}" for value, nodes in nodes_by_value.items()]
     more = f"; and {len(parts) - _MAX_LISTED} more" if len(parts) > _MAX_LISTED else ""
-    result = finding(code, about=Subject.LUN, ids=(wwid,), nodes=sorted(node for nodes in nodes_by_value.values() for node in nodes))
-    return result._replace(message=f"{result.message}: {'; '.join(parts[:_MAX_LISTED])}{more}")
+    message = CODE_TABLE[code].description + ": {values}"
+    affected = sorted(node for nodes in nodes_by_value.values() for node in nodes)
+    return finding(code, message, about=Subject.LUN, ids=(wwid,), nodes=affected, values="; ".join(parts[:_MAX_LISTED]) + more)

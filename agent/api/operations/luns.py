@@ -201,8 +201,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
 def _conflicts_of(conflicts: Collection[str], wwid: str) -> list[Finding]:
     """Return a finding if the LUN's options are in doubt, because its own section or the defaults have conflicting changes."""
     keys = [key for key in (WWID_PREFIX + wwid, DEFAULTS) if key in conflicts]
-    message = f"{' and '.join(keys)} {'has' if len(keys) == 1 else 'have'} conflicting changes, and the nodes use one of the versions"
-    return [finding(CONFLICTS, message, about=Subject.LUN, ids=[wwid])] if keys else []
+    message = "{keys} " + ("has" if len(keys) == 1 else "have") + " conflicting changes, and the nodes use one of the versions"
+    return [finding(CONFLICTS, message, about=Subject.LUN, ids=[wwid], keys=" and ".join(keys))] if keys else []
 
 
 async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:

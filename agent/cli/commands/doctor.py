@@ -73,17 +73,17 @@ def _hang_findings(config: Path | None, error: AgentSilent) -> "list[Finding]":
     from store.codes.node_lifecycle import ALREADY_RUNNING
     from store.threads import start_daemon
 
-    message = f"the agent is running, but hangs: {error.message}"
+    message = "the agent is running, but hangs: {error}"
     try:
         problems = start_daemon("file-checks", check_offline, config).result(FILE_CHECK_SECONDS)
     except TimeoutError:
         unread = f"this node's files could not be read within {FILE_CHECK_SECONDS:g} s"
         return [
-            finding(AGENT_UNREACHABLE, message, "Do not restart the agent. It could not start again without its disk"),
+            finding(AGENT_UNREACHABLE, message, "Do not restart the agent. It could not start again without its disk", error=error.message),
             finding(DISK_HANGS, unread, "Restore the disks of this host"),
         ]
     others = [problem for problem in problems if problem.code != ALREADY_RUNNING]  # the agent itself holds the lock
-    return [finding(AGENT_UNREACHABLE, message, _RESTART_HINT), *others]
+    return [finding(AGENT_UNREACHABLE, message, _RESTART_HINT, error=error.message), *others]
 
 
 def _offline_findings(config: Path | None, error: AgentUnreachable) -> "list[Finding]":
@@ -95,5 +95,4 @@ def _offline_findings(config: Path | None, error: AgentUnreachable) -> "list[Fin
     problems = check_offline(config)
     is_unwritable = any(problem.code in (DISK_FULL, DATABASE_READ_ONLY) for problem in problems)
     hint = "Make the state directory's disk writable first, then run `systemctl start pathmesh`" if is_unwritable else error.hint
-    unreachable = finding(AGENT_UNREACHABLE, f"{error.message}, so only this node's files were checked", hint)
-    return [unreachable, *problems]
+    return [finding(AGENT_UNREACHABLE, "{error}, so only this node's files were checked", hint, error=error.message), *problems]

@@ -32,15 +32,16 @@ from store.health.matrix import CellState, EffectiveCell, Row, read_state
 
 SCOPE = "Not checked: local disks, other storage, networks, memory, and disks attached in the last minute."
 YES, NO, UNKNOWN = "yes", "no", "unknown"
-_UNCONFIGURED = "not configured for this node, so its map may be removed"
 
 
-class _Obstacle(NamedTuple):
-    """A reason against a yes. The names of the `luns` are put before the text."""
+class _Veto(NamedTuple):
+    """A reason against a yes, with the answer that it forces. The names of the `luns` are put before the text."""
 
     answer: str
     text: str
     luns: Set[str] = frozenset()
+    only_if_unused: bool = False
+    """Whether it does not apply to a node that already uses the LUNs."""
 
 
 class MigrationCheck:
@@ -51,7 +52,7 @@ class MigrationCheck:
         self._san = san
         self._hosts = hosts
         self._present: dict[str, set[str]] = defaultdict(set)
-        self._unfit: dict[str, dict[_Obstacle, set[str]]] = defaultdict(lambda: defaultdict(set))
+        self._unfit: dict[str, dict[_Veto, set[str]]] = defaultdict(lambda: defaultdict(set))
         for row in evidence.luns.by_wwid.values():
             for node, obstacle in _check_row(row, hosts):
                 self._record(node, row.id, obstacle)
@@ -61,7 +62,7 @@ class MigrationCheck:
                 self._differing_names[row.id] = names
         for error in evidence.san_errors:
             namespaces = (wwid for wwid, nqn in san.nodes[error.node].subsystems.items() if nqn in error.ids)
-            self._unfit[error.node][_Obstacle(NO, error.template.message)].update(error.ids, namespaces)
+            self._unfit[error.node][_Veto(NO, error.template.message)].update(error.ids, namespaces)
 
     def healthy_on(self, guest: RunningGuest) -> list[str]:
         """Return the other nodes for which the answer is yes."""
@@ -80,17 +81,17 @@ class MigrationCheck:
 
     def are_healthy(self, luns: Set[str], node: str) -> bool:
         """Return whether all of these LUNs are known to be healthy on the node that uses them. A map in use is never removed."""
-        return all(obstacle.text == _UNCONFIGURED for obstacle in self._unhealthy(luns, node))
+        return all(obstacle.only_if_unused for obstacle in self._unhealthy(luns, node))
 
-    def _unhealthy(self, luns: Set[str], node: str) -> Iterator[_Obstacle]:
+    def _unhealthy(self, luns: Set[str], node: str) -> Iterator[_Veto]:
         """Yield the problems that these LUNs have on a node."""
         if missing := luns - self._present[node]:
-            yield _Obstacle(NO, "missing", missing)
+            yield _Veto(NO, "missing", missing)
         for obstacle, unfit in self._unfit[node].items():
             if affected := luns & unfit:
                 yield obstacle._replace(luns=affected)
 
-    def _record(self, node: str, wwid: str, obstacle: _Obstacle | None) -> None:
+    def _record(self, node: str, wwid: str, obstacle: _Veto | None) -> None:
         self._present[node].add(wwid)
         if obstacle is not None:
             self._unfit[node][obstacle].add(wwid)
@@ -98,12 +99,12 @@ class MigrationCheck:
     def _other_nodes(self, guest: RunningGuest) -> list[str]:
         return [name for name, node in self._san.nodes.items() if name != guest.node and not node.left]
 
-    def _obstacles(self, guest: RunningGuest, node: str) -> Iterator[_Obstacle]:
+    def _obstacles(self, guest: RunningGuest, node: str) -> Iterator[_Veto]:
         source, target, luns = self._hosts[guest.node], self._hosts[node], guest.luns - guest.images
         if self._san.nodes[node].maintenance:
-            yield _Obstacle(NO, f"{node} is in maintenance")
+            yield _Veto(NO, f"{node} is in maintenance")
         for doubt in (*target.doubts, *source.doubts):
-            yield _Obstacle(UNKNOWN, doubt)
+            yield _Veto(UNKNOWN, doubt)
         if not self._san.nodes[node].fresh:
             return
         yield from self._unhealthy(luns, node)
@@ -111,33 +112,33 @@ class MigrationCheck:
         for obstacle in self._unhealthy(members - luns, node):
             yield obstacle._replace(text=f"{obstacle.text} (in the same volume group)")
         for obstacle in self._unhealthy(source.unlisted - members - luns, node):
-            yield _Obstacle(UNKNOWN, f"{obstacle.text} (possibly used by the guest)", obstacle.luns)
+            yield _Veto(UNKNOWN, f"{obstacle.text} (possibly used by the guest)", obstacle.luns)
         if guest.images:
-            yield _Obstacle(UNKNOWN, f"the guest has an image file on it, and the file systems of {node} are not checked", guest.images)
+            yield _Veto(UNKNOWN, f"the guest has an image file on it, and the file systems of {node} are not checked", guest.images)
         if truncated := luns & source.truncated_uses:
-            yield _Obstacle(UNKNOWN, "too many users to identify the volume group", truncated)
+            yield _Veto(UNKNOWN, "too many users to identify the volume group", truncated)
         for disk in guest.direct:
-            yield _Obstacle(UNKNOWN, f"the guest uses {disk.dev} without multipath, and that name may be another disk on {node}")
+            yield _Veto(UNKNOWN, f"the guest uses {disk.dev} without multipath, and that name may be another disk on {node}")
         yield from self._name_obstacles(guest, node)
         yield from self._storage_obstacles(luns, guest.node, node)
 
-    def _name_obstacles(self, guest: RunningGuest, target: str) -> Iterator[_Obstacle]:
+    def _name_obstacles(self, guest: RunningGuest, target: str) -> Iterator[_Veto]:
         """Yield the maps that the guest may open by a name that is missing on the target, or is another LUN there."""
         for wwid in sorted(guest.maps.difference(guest.images, self._hosts[guest.node].groups_by_lun)):
             names = self._differing_names.get(wwid, {})
             here, there = names.get(guest.node), names.get(target)
             if here and there and here != there:
-                yield _Obstacle(UNKNOWN, f"named {there} there, so the guest must not refer to /dev/mapper/{here}", {wwid})
+                yield _Veto(UNKNOWN, f"named {there} there, so the guest must not refer to /dev/mapper/{here}", {wwid})
 
-    def _storage_obstacles(self, luns: Collection[str], source: str, target: str) -> Iterator[_Obstacle]:
+    def _storage_obstacles(self, luns: Collection[str], source: str, target: str) -> Iterator[_Veto]:
         """Yield the storages on the LUNs that the target cannot use. It is unknown which of a LUN's storages the guest needs."""
         needed, enabled = (self._evidence.storages_on.of_luns(luns, node) for node in (source, target))
         for name in sorted(needed):
             row = self._evidence.rows[STORAGE].get(name)
             if name not in enabled:
-                yield _Obstacle(UNKNOWN, f"storage {name} is not enabled on {target}")
+                yield _Veto(UNKNOWN, f"storage {name} is not enabled on {target}")
             elif row is not None and target in row.nodes and row.nodes[target].state is not CellState.HEALTHY:
-                yield _Obstacle(UNKNOWN, f"storage {name} is {row.nodes[target].state}")
+                yield _Veto(UNKNOWN, f"storage {name} is {row.nodes[target].state}")
 
 
 def map_state(effective: EffectiveCell) -> CellState:
@@ -147,7 +148,7 @@ def map_state(effective: EffectiveCell) -> CellState:
     return effective.state
 
 
-def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, _Obstacle | None]]:
+def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, _Veto | None]]:
     """Yield each node of a row, with the reason why a guest should not use the LUN there, if any."""
     # The diagnosis does not compare with a node in maintenance, but that is the node that guests usually leave.
     cells = {node: split_cell(item.cell) for node, item in row.nodes.items() if item.cell and item.state is not CellState.UNKNOWN}
@@ -160,21 +161,21 @@ def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, 
     for node, effective in row.nodes.items():
         state, obstacle = map_state(effective), None
         if state in (CellState.UNKNOWN, CellState.PENDING) or TRUNCATED in effective.reasons:
-            obstacle = _Obstacle(UNKNOWN, "state unknown")
+            obstacle = _Veto(UNKNOWN, "state unknown")
         elif is_at_risk:
-            obstacle = _Obstacle(NO, "data at risk")
+            obstacle = _Veto(NO, "data at risk")
         elif state is not CellState.HEALTHY:
-            obstacle = _Obstacle(NO, state.value)
+            obstacle = _Veto(NO, state.value)
         elif node in problems:
-            obstacle = _Obstacle(NO, problems[node])
+            obstacle = _Veto(NO, problems[node])
         elif cells[node].situation.detail.has_new_block:
-            obstacle = _Obstacle(UNKNOWN, "a path is blocked")
+            obstacle = _Veto(UNKNOWN, "a path is blocked")
         elif (cells[node].inventory.size_bytes or 0) < largest:
-            obstacle = _Obstacle(NO, "smaller than on another node")
+            obstacle = _Veto(NO, "smaller than on another node")
         elif is_writable and cells[node].situation.detail.read_only:
-            obstacle = _Obstacle(NO, "read-only")
+            obstacle = _Veto(NO, "read-only")
         elif effective.state is CellState.UNEXPECTED and not hosts[node].monitor_only:
-            obstacle = _Obstacle(UNKNOWN, _UNCONFIGURED)
+            obstacle = _Veto(UNKNOWN, "not configured for this node, so its map may be removed", only_if_unused=True)
         elif is_generic:
-            obstacle = _Obstacle(UNKNOWN, "the WWID is not unique, so the node may see a different disk")
+            obstacle = _Veto(UNKNOWN, "the WWID is not unique, so the node may see a different disk")
         yield node, obstacle

@@ -22,12 +22,13 @@ def check_address(node: Node) -> Iterator[Finding]:
         return
     address = node.own_address.endpoint
     if member.endpoint != address:
-        message = f"this node is registered at {member.endpoint} but now advertises {address}, so other nodes may be unable to reach it"
-        yield finding(ENDPOINT_DIFFERS, message, advice_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
+        message = "this node is registered at {registered} but now advertises {address}, so other nodes may be unable to reach it"
+        hint = advice_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address)
+        yield finding(ENDPOINT_DIFFERS, message, hint, registered=member.endpoint, address=address)
     remote = _remote_nodes(node)
     if remote and is_loopback(member.endpoint):
-        message = f"this node is registered at the loopback address {member.endpoint}, which {list_names(remote)} cannot reach"
-        yield finding(ADVERTISES_LOOPBACK, message)
+        message = "this node is registered at the loopback address {address}, which {peers} cannot reach"
+        yield finding(ADVERTISES_LOOPBACK, message, address=member.endpoint, peers=list_names(remote))
     # Behind a relay, a foreign address and a listener on loopback are correct. A message from another host proves that they work.
     is_unreached = bool(remote) and not any(_is_heard(node, name) for name in remote)
     yield from _check_host_has_address(node, is_unreached=is_unreached)
@@ -56,17 +57,17 @@ def _check_host_has_address(node: Node, *, is_unreached: bool) -> Iterator[Findi
     own = node.own_address
     if ip_of(own.endpoint) is None or is_local(own.endpoint):
         return
-    message = f"this node advertises {own.endpoint}, but no active interface of this host has that address"
+    message = "this node advertises {address}, but no active interface of this host has that address"
     if own.is_automatic:
         hint = (
             "Check the host's network. The agent uses a new address without a restart, if it is the only one or has the default route. "
             f"To choose among several, set `gossip.advertise`, {_RESTART}"
         )
-        yield finding(ADDRESS_MISSING, message, hint)
+        yield finding(ADDRESS_MISSING, message, hint, address=own.endpoint)
     elif own.was_local:
-        yield finding(ADDRESS_MISSING, message)
+        yield finding(ADDRESS_MISSING, message, address=own.endpoint)
     elif is_unreached:
-        yield finding(ADDRESS_MISSING, f"{message}, which works only with a relay or NAT")
+        yield finding(ADDRESS_MISSING, message + ", which works only with a relay or NAT", address=own.endpoint)
 
 
 def _check_listener(node: Node, setting: str, value: str, effect: str, severity: Severity | None = None) -> Iterator[Finding]:
@@ -76,10 +77,11 @@ def _check_listener(node: Node, setting: str, value: str, effect: str, severity:
     ip = ip_of(node.own_address.endpoint)
     needs_ipv6 = ip is not None and ip.version == 6
     if is_loopback(bound):
-        fault = f"is bound to the loopback address {host_of(bound)}"
+        message = "{setting} ({value}) is bound to the loopback address {address}, so {effect}"
     elif needs_ipv6 and ":" not in host_of(bound):
-        fault = f"accepts only IPv4, but this node's address is {ip}"
+        message = "{setting} ({value}) accepts only IPv4, but this node's address is {address}, so {effect}"
     else:
         return
     hint = f"Set `{setting}` to an external address of this host or to {on_all_addresses(value, ipv6=needs_ipv6)}, {_RESTART}"
-    yield finding(LISTENER_UNREACHABLE, f"{setting} ({value}) {fault}, so {effect}", hint, severity)
+    address = host_of(bound) if is_loopback(bound) else str(ip)
+    yield finding(LISTENER_UNREACHABLE, message, hint, severity, setting=setting, value=value, address=address, effect=effect)

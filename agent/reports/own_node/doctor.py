@@ -128,16 +128,18 @@ def _retired_paths(node: Node) -> list[Finding]:
 def _check_disk_speed(node: Node) -> Iterator[Finding]:
     seconds = node.disk_calls.slowest_recent_write()
     if seconds is not None:
-        slowest = f"the slowest write of the last {RECENT_SECONDS / 60:g} minutes took {seconds:.1f} s"
-        yield finding(DISK_SLOW, f"the disk of {node.settings.node.state_dir} is slow: {slowest}")
+        message = "the disk of {directory} is slow: the slowest write of the last {minutes} minutes took {seconds} s"
+        directory = str(node.settings.node.state_dir)
+        yield finding(DISK_SLOW, message, directory=directory, minutes=round(RECENT_SECONDS / 60), seconds=f"{seconds:.1f}")
 
 
 def _offline_sessions(node: Node) -> Iterator[Finding]:
     facts = node.view.node_facts(node.identity.name)
     for session in facts.offline_sessions or ():
-        yield finding(SESSION_OFFLINE, f"the iSCSI session to {session.target} at {session.portal} is not logged in and has no disk")
+        message = "the iSCSI session to {target} at {portal} is not logged in and has no disk"
+        yield finding(SESSION_OFFLINE, message, target=session.target, portal=session.portal)
     if facts.omitted_sessions:
-        yield finding(SESSION_OFFLINE, f"further iSCSI sessions are not logged in and have no disk: {facts.omitted_sessions}")
+        yield finding(SESSION_OFFLINE, "further iSCSI sessions are not logged in and have no disk: {count}", count=facts.omitted_sessions)
 
 
 def _check_alert_senders(node: Node) -> Iterator[Finding]:
@@ -148,7 +150,7 @@ def _check_alert_senders(node: Node) -> Iterator[Finding]:
     if not senders:
         yield finding(FEW_ALERT_SENDERS, "no node has an alert destination")
     elif len(senders) == 1 < len(members):
-        yield finding(FEW_ALERT_SENDERS, f"only {senders[0]} has an alert destination, so no alert is sent while it is down")
+        yield finding(FEW_ALERT_SENDERS, "only {sender} has an alert destination, so no alert is sent while it is down", sender=senders[0])
 
 
 def _check_portal_approvals(node: Node) -> Iterator[Finding]:
@@ -158,9 +160,9 @@ def _check_portal_approvals(node: Node) -> Iterator[Finding]:
         return
     configured = {portal for portal in login_portals(node.view.config.model.storages.values()) if portal in policy}
     if portals := configured.intersection(policy.noted).difference(policy.decided):
-        message = f"no approval is stored for {list_names(portals)}, so a node that joins later may not log in there"
+        message = "no approval is stored for {portals}, so a node that joins later may not log in there"
         hint = f"{allow_portals_hint(portals)}. Add `--revoke` for a portal that you do not know"
-        yield finding(APPROVAL_NOT_STORED, message, hint)
+        yield finding(APPROVAL_NOT_STORED, message, hint, portals=list_names(portals))
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:
@@ -178,11 +180,8 @@ def _check_connections(node: Node) -> Iterator[Finding]:
         yield _not_connected(node, peer, failure, Severity.INFO if peer.name in in_maintenance else None, now)
     flapping = [peer.name for peer in engine.peers.values() if engine.failure_detector.flapping(peer.name, now)]
     if flapping:
-        yield finding(
-            FLAPPING,
-            f"the connection to these nodes is flapping: {list_names(flapping)}",
-            "Check the network, the load and the agent's log on these nodes",
-        )
+        hint = "Check the network, the load and the agent's log on these nodes"
+        yield finding(FLAPPING, "the connection to these nodes is flapping: {peers}", hint, peers=list_names(flapping))
     reports = {name: read_connectivity(node.view.cell(name, GOSSIP_REACH, "reach")) for name in node.view.fresh_nodes()}
     for line in describe_broken_links({**reports, node.identity.name: node.host.connectivity}):
         yield finding(REACH, line)
@@ -226,7 +225,7 @@ def _not_connected(node: Node, peer: Peer, failure: ExplainedFailure | None, sev
     else:
         problem = f"messages from {peer.name} arrive, but this node cannot connect to it"
         hint = f"Check that this node can reach {peer.endpoint}. Check the route, and the firewall and `gossip.advertise` on {peer.name}"
-    return finding(NOT_CONNECTED, f"{peer.name} ({status.value}): {problem}", hint, severity)
+    return finding(NOT_CONNECTED, "{peer} ({status}): {reason}", hint, severity, peer=peer.name, status=status.value, reason=problem)
 
 
 def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
@@ -261,4 +260,5 @@ def _check_clocks(node: Node) -> Iterator[Finding]:
     for name, seconds in sorted(node.clock_skew.offsets().items()):
         if name in node.view.node_names() and abs(seconds) > MAX_TOLERATED_SKEW_SECONDS:
             direction = "ahead of" if seconds > 0 else "behind"
-            yield finding(CLOCK_SKEW, f"the wall clock of {name} is {approximate_duration(abs(seconds))} {direction} this node's clock")
+            message = "the wall clock of {peer} is {offset} {direction} this node's clock"
+            yield finding(CLOCK_SKEW, message, peer=name, offset=approximate_duration(abs(seconds)), direction=direction)

@@ -60,18 +60,19 @@ def _check_settings_file(node: Node) -> Iterator[Finding]:
     try:
         written = load_settings(node.settings.source)
     except PathmeshError as error:
-        yield finding(SETTINGS_CHANGED, f"the agent would not start with the current settings file: {error.message}")
+        yield finding(SETTINGS_CHANGED, "the agent would not start with the current settings file: {error}", error=error.message)
         return
     is_unchanged = written.with_mode(written.multipath.mode or node.settings.multipath.mode) == node.settings
     file = node.settings.source or DEFAULT_PATH
     if not is_unchanged and file.exists():
-        yield finding(SETTINGS_CHANGED, f"{file} has changed since the agent started")
+        yield finding(SETTINGS_CHANGED, "{file} has changed since the agent started", file=str(file))
 
 
 def _multipath_recommendations(node: Node, model: Model, backports: Collection[str]) -> list[Finding]:
     if node.host.monitor_only:  # advice about the configuration would have no effect on this host
         files = ", ".join(map(str, node.host.written_files()))
-        return [finding(EARLIER_FILES, f"this node is in monitor mode, but Pathmesh wrote these files earlier: {files}")] if files else []
+        message = "this node is in monitor mode, but Pathmesh wrote these files earlier: {files}"
+        return [finding(EARLIER_FILES, message, files=files)] if files else []
     snapshot = node.view.multipathd
     if snapshot is not None and recheck_wwid.is_recommended(model, snapshot.config, node.host.host_files()):
         if recheck_wwid.KEYWORD in backports:
@@ -99,4 +100,4 @@ def _check_free_space(node: Node) -> Iterator[Finding]:
     directory = node.settings.node.state_dir
     free = shutil.disk_usage(directory).free
     if free < MIN_FREE_DISK_BYTES:
-        yield finding(DISK_LOW, f"{directory} has only {free / 2**20:.0f} MiB of free space")
+        yield finding(DISK_LOW, "{directory} has only {free_mib} MiB of free space", directory=str(directory), free_mib=round(free / 2**20))

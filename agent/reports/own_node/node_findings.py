@@ -86,7 +86,7 @@ def _check_membership(node: Node) -> Iterator[Finding]:
         yield finding(Code(error.code), error.message, advice_from_text(error.code, error.hint))
     elif engine.name_taken:
         hint = f"To join again, {rejoin_steps(node.settings.node, name, rename=True)}"
-        yield finding(NAME_TAKEN, f"another node already has the name {name!r}, so this node is read-only", hint)
+        yield finding(NAME_TAKEN, "another node already has the name {name!r}, so this node is read-only", hint, name=name)
     elif member is None:
         yield finding(JOINING)
     elif member.state is MemberState.LEFT:
@@ -106,18 +106,15 @@ def _check_membership(node: Node) -> Iterator[Finding]:
 def _check_trust(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.damaged:
-        yield finding(
-            EDITS_DAMAGED, f"{CODE_TABLE[EDITS_DAMAGED].description}: {list_names([short_edit_id(dot) for dot in engine.damaged])}"
-        )
+        edits = list_names([short_edit_id(dot) for dot in engine.damaged])
+        yield finding(EDITS_DAMAGED, CODE_TABLE[EDITS_DAMAGED].description + ": {edits}", edits=edits)
     if (member := engine.member) is None or not member.active:
         return
     if unconfirmed := engine.replica.unconfirmed_keys:
-        yield finding(EDITS_FELL, f"{CODE_TABLE[EDITS_FELL].description}: {list_names(unconfirmed)}")
+        yield finding(EDITS_FELL, CODE_TABLE[EDITS_FELL].description + ": {keys}", keys=list_names(unconfirmed))
     if engine.split_sides:
-        yield finding(
-            SPLIT,
-            f"this node and {list_names(engine.split_sides)} have retired each other, so two clusters now use the same storage",
-        )
+        message = "this node and {peers} have retired each other, so two clusters now use the same storage"
+        yield finding(SPLIT, message, peers=list_names(engine.split_sides))
     if not admin_names(engine):
         yield finding(NO_ADMIN, hint=advice_for(NO_ADMIN, NODE=member.name))
     yield from _check_name_collisions(other.name for other in engine.replica.registry.active)
@@ -132,7 +129,7 @@ def _check_name_collisions(names: Iterable[str]) -> Iterator[Finding]:
     for variants in spellings.values():
         if len(variants) > 1:
             choice = entry.advice.rewritten(partial(fill_alternatives, placeholder=NODE, values=variants[:_MAX_LISTED]))
-            yield finding(NAMES_ALIKE, f"{entry.description}: {list_names(variants)}", choice)
+            yield finding(NAMES_ALIKE, entry.description + ": {names}", choice, names=list_names(variants))
 
 
 def _check_identity(node: Node) -> Iterator[Finding]:
@@ -141,16 +138,18 @@ def _check_identity(node: Node) -> Iterator[Finding]:
         hint = f"Stop one of the two copies. To keep this copy, {rejoin_steps(node.settings.node, node.identity.name, rename=True)}"
         yield finding(CLONED, hint=hint)
     elif reporters := node.runner.engine.mesh.clone_reporters:
-        yield finding(CLONE, f"two agents are running as node {node.identity.name}, and this one is ignored by {list_names(reporters)}")
+        message = "two agents are running as node {name}, and this one is ignored by {peers}"
+        yield finding(CLONE, message, name=node.identity.name, peers=list_names(reporters))
     elif continuity is Continuity.RESTORED and not _has_left(node) and not _has_startup_alarm(node):
         yield finding(RESTORED)
     forgotten = _forgotten_members(node)
     if forgotten and not node.settings.multipath.monitor_only:  # a node in monitor mode keeps all settings anyway
         message = (
-            f"this node knew {list_names(forgotten)} before it was restored, but no other node knows them, "
+            "this node knew {members} before it was restored, but no other node knows them, "
             "so this host keeps the settings that they may have made"
         )
-        yield finding(MEMBER_FORGOTTEN, message, Advice.of(advice_for(MEMBER_FORGOTTEN), "This problem is shown until the agent restarts"))
+        advice = Advice.of(advice_for(MEMBER_FORGOTTEN), "This problem is shown until the agent restarts")
+        yield finding(MEMBER_FORGOTTEN, message, advice, members=list_names(forgotten))
 
 
 def _forgotten_members(node: Node) -> list[str]:
@@ -178,24 +177,20 @@ def _check_configuration(node: Node) -> Iterator[Finding]:
     level = engine.replica.registers.level
     if level > feature_level.MAX_LEVEL:
         message = (
-            f"the cluster is at feature level {level}, but this version supports only up to level {feature_level.MAX_LEVEL} "
+            "the cluster is at feature level {level}, but this version supports only up to level {supported_level} "
             "and may not understand the whole configuration"
         )
-        yield finding(LEVEL_ABOVE, message)
+        yield finding(LEVEL_ABOVE, message, level=level, supported_level=feature_level.MAX_LEVEL)
     if engine.frozen:
-        message = (
-            "no changes are applied on this host, because these sections differ from another node's and cannot be repaired: "
-            f"{list_names(engine.frozen)}"
-        )
-        yield finding(FROZEN, message)
+        message = "no changes are applied on this host, because these sections differ from another node's and cannot be repaired: {keys}"
+        yield finding(FROZEN, message, keys=list_names(engine.frozen))
     elif engine.diverged:
-        yield finding(DIVERGED, f"the same changes produced a different configuration on {list_names(engine.diverged)}")
+        yield finding(DIVERGED, "the same changes produced a different configuration on {peers}", peers=list_names(engine.diverged))
     if engine.snapshot_source is not None:
         received, total = engine.snapshot_progress
-        progress = f": {received:,} of {total:,} bytes" if total else ""
-        yield finding(
-            CATCHING_UP, f"this node is far behind and is downloading the full cluster state from {engine.snapshot_source}{progress}"
-        )
+        message = "this node is far behind and is downloading the full cluster state from {peer}"
+        message += ": {received_bytes:,} of {total_bytes:,} bytes" if total else ""
+        yield finding(CATCHING_UP, message, peer=engine.snapshot_source, received_bytes=received, total_bytes=total)
 
 
 def _check_compaction(node: Node) -> Iterator[Finding]:
@@ -205,10 +200,11 @@ def _check_compaction(node: Node) -> Iterator[Finding]:
     blocked = engine.stability().blocked_by if fill >= LOG_FILL_THRESHOLD else ()
     if blocked:
         names = ", ".join(_name_with_age(node, name) for name in blocked[:_MAX_LISTED])
-        others = "and others " if len(blocked) > _MAX_LISTED else ""
+        names += " and others" if len(blocked) > _MAX_LISTED else ""
         verb = "has" if len(blocked) == 1 else "have"
-        message = f"the change log is {fill:.0%} full, because {names} {others}{verb} not received all changes"
-        yield finding(FLOOR_BLOCKED, message, advice_for(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
+        message = "the change log is {percent}% full, because {peers} " + verb + " not received all changes"
+        severity = Severity.ERROR if fill >= 0.8 else None
+        yield finding(FLOOR_BLOCKED, message, advice_for(FLOOR_BLOCKED, NODE=blocked[0]), severity, percent=round(100 * fill), peers=names)
 
 
 def _name_with_age(node: Node, name: str) -> str:

@@ -40,6 +40,8 @@ from store.replica.checkpoint import decode_checkpoint
 from store.replica.clocks import Vector, join_clocks
 from store.shell import shell_command
 
+_AS_ROOT = "Run the command as root or as the agent's user"
+
 
 def check_offline(config: Path | None) -> list[Finding]:
     """Check the files of the node that uses this settings file (None for the default file), and return the findings."""
@@ -48,10 +50,13 @@ def check_offline(config: Path | None) -> list[Finding]:
     except PathmeshError as error:
         return [_error_finding(error)]
     file = config or DEFAULT_PATH
-    locations = [f"{file}: {error.key}" if error.key else f"{file}" for error in errors]
-    invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
+    invalid = []
+    for issue in errors:
+        message = "{file}: {setting}: {error}" if issue.key else "{file}: {error}"
+        invalid.append(finding(SETTINGS_INVALID, message, issue.hint, file=str(file), setting=issue.key, error=issue.message))
     of_alerts = notify_findings(settings)
-    of_alerts += [finding(ALERT_PROGRAM_UNSAFE, f"{issue.key} {issue.message}", issue.hint) for issue in program_issues(settings)]
+    for issue in program_issues(settings):
+        of_alerts.append(finding(ALERT_PROGRAM_UNSAFE, "{setting} {error}", issue.hint, setting=issue.key, error=issue.message))
     of_files = [*_check_keys(settings), *_check_state_dir(settings), *unit_findings(settings)]
     return [*(invalid or settings_findings(settings)), *of_alerts, *of_files]
 
@@ -73,22 +78,23 @@ def _check_state_dir(settings: Settings) -> Iterator[Finding]:
         mode = stat.S_IMODE(directory.stat().st_mode)
         watermark = read_watermark(directory)
     except FileNotFoundError:
-        yield finding(NOT_A_MEMBER, f"the state directory {directory} does not exist")
+        yield finding(NOT_A_MEMBER, "the state directory {directory} does not exist", directory=str(directory))
         return
     except OSError as error:
-        yield finding(STATE_DIR, f"{directory}: {error.strerror}", "Run the command as root or as the agent's user")
+        yield finding(STATE_DIR, "{directory}: {error}", _AS_ROOT, directory=str(directory), error=str(error.strerror))
         return
     except PathmeshError as error:
         yield _error_finding(error)
         return
     except WatermarkDamaged as error:
-        yield finding(GUARD_DAMAGED, f"the guard file {directory / WATERMARK_FILE} is damaged: {error}")
+        yield finding(GUARD_DAMAGED, "the guard file {file} is damaged: {error}", file=str(directory / WATERMARK_FILE), error=str(error))
         watermark = None
     if mode & 0o077:
-        command = shell_command("chmod", "700", directory)
-        yield finding(STATE_MODE, f"{directory} is accessible to other users (mode {mode:04o})", f"Run `{command}`")
+        message = "{directory} is accessible to other users (mode {mode})"
+        hint = f"Run `{shell_command('chmod', '700', directory)}`"
+        yield finding(STATE_MODE, message, hint, directory=str(directory), mode=f"{mode:04o}")
     if _is_locked(directory / "lock"):
-        yield finding(ALREADY_RUNNING, f"{directory} is locked by a running process")
+        yield finding(ALREADY_RUNNING, "{directory} is locked by a running process", directory=str(directory))
         return
     if disk_error := unwritable_disk_error(directory / DATABASE_FILE_NAME):
         yield finding(Code(disk_error.code), disk_error.message)
@@ -111,28 +117,23 @@ def _check_database(settings: Settings, watermark: Watermark | None) -> Iterator
     path = settings.node.state_dir / DATABASE_FILE_NAME
     if not path.exists():
         if watermark is None:
-            yield finding(NOT_A_MEMBER, f"the database {path} does not exist")
+            yield finding(NOT_A_MEMBER, "the database {file} does not exist", file=str(path))
         elif watermark.others:
-            yield finding(DATABASE_LOST, f"the database {path} is missing")
+            yield finding(DATABASE_LOST, "the database {file} is missing", file=str(path))
         else:
-            yield finding(
-                DATABASE_LOST,
-                f"the database {path} is missing, and no other node has a copy",
-                "Restore the database from a backup",
-                Severity.ERROR,
-            )
+            message = "the database {file} is missing, and no other node has a copy"
+            yield finding(DATABASE_LOST, message, "Restore the database from a backup", Severity.ERROR, file=str(path))
         return
     try:
         actor, epoch, clock = _confirmed_position(path, settings)
     except sqlite3.OperationalError as error:
-        yield finding(
-            DATABASE_FAILED, f"{path}: {error}", "Run the command as root or as the agent's user. If that does not help, check the disk"
-        )
+        hint = f"{_AS_ROOT}. If that does not help, check the disk"
+        yield finding(DATABASE_FAILED, "{file}: {error}", hint, file=str(path), error=str(error))
     except (sqlite3.DatabaseError, ValueError) as error:
         hint = "Start the agent. It moves the damaged file aside and rebuilds the database from the other nodes"
         if watermark is None or not watermark.others:
             hint = "Keep a copy of the damaged file, then restore the database from a backup"
-        yield finding(DATABASE_CORRUPT, f"{path}: {error}", hint)
+        yield finding(DATABASE_CORRUPT, "{file}: {error}", hint, file=str(path), error=str(error))
     except PathmeshError as error:
         yield _error_finding(error)
     else:
@@ -174,10 +175,13 @@ def _has_checkpoint_table(database: sqlite3.Connection) -> bool:
 
 
 def _check_watermark(path: Path, watermark: Watermark | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
+    guard = path.with_name(WATERMARK_FILE)
     if watermark is None:
-        if not path.with_name(WATERMARK_FILE).exists():  # a damaged file has already been reported
-            yield finding(GUARD_MISSING, f"the guard file {path.with_name(WATERMARK_FILE)} is missing")
+        if not guard.exists():  # a damaged file has already been reported
+            yield finding(GUARD_MISSING, "the guard file {file} is missing", file=str(guard))
     elif watermark.birth.actor != actor:
-        yield finding(GUARD_MISMATCH, f"the guard file {path.with_name(WATERMARK_FILE)} belongs to another node ({watermark.birth.name})")
+        yield finding(
+            GUARD_MISMATCH, "the guard file {file} belongs to another node ({owner})", file=str(guard), owner=watermark.birth.name
+        )
     elif not watermark.is_consistent_with(epoch, clock):
-        yield finding(DATABASE_RESTORED, f"the database {path} is out of date")
+        yield finding(DATABASE_RESTORED, "the database {file} is out of date", file=str(path))

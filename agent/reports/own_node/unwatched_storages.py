@@ -57,9 +57,10 @@ def unwatched_storages(view: ClusterView) -> Iterator[Finding]:
         options = {**proposal.options, "nodes": ",".join(proposal.nodes)}
         words = [f"{name}={value}" for name, value in options.items()]
         command = shell_command("pathmesh", "storage", "add", proposal.type.value, storage_id, *words)
-        message = f"no storage monitors {proposal.title} on {abbreviate_list(proposal.nodes, 6)}, so a node that lacks it looks healthy"
+        message = "no storage monitors {subject} on {hosts}, so a node that lacks it looks healthy"
+        hosts = abbreviate_list(proposal.nodes, 6)
         condition = "If these are your array's portals, run" if "portals" in options else "Run"
-        yield finding(STORAGE_NOT_MONITORED, message, f"{condition} `{command}`")
+        yield finding(STORAGE_NOT_MONITORED, message, f"{condition} `{command}`", subject=proposal.title, hosts=hosts)
 
 
 def _is_valid(proposal: _Proposal) -> bool:
