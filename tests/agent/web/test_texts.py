@@ -12,6 +12,7 @@ from agent.cluster.diagnosis import cause_hints
 from agent.cluster.diagnosis.reasons.wording import OTHER_PATHS, STEPS, WITH_AGENT
 from agent.cluster.events.kinds import EVENT_KINDS
 from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.report.answer_phrases import BEYOND_THE_HOST, TEMPLATES
 from agent.features.audit.report.blind_spots import BLIND_SPOTS
 from agent.features.audit.report.document import DOUBT_TITLE
 from agent.web.page import AGENT_TEXTS, CODES, GERMAN, agent_texts, page_files
@@ -50,10 +51,12 @@ def own_texts() -> dict[str, Text]:
 
 
 def audit_texts() -> dict[str, Text]:
-    """Return the English texts of the fields that the audit's report also has in German."""
+    """Return the English texts that the audit's report sends."""
     texts: dict[str, Text] = {"check-warning.doubt": DOUBT_TITLE}
     texts |= {f"check.{check.code}": check.title for check in CHECKS}
     texts |= {f"check-warning.{check.code}": check.fault for check in CHECKS if check.fault}
+    texts |= {f"audit.phrase.{key}": template for key, template in TEMPLATES.items()}
+    texts |= {f"audit.beyond.{code}": words for code, words in BEYOND_THE_HOST.items()}
     return texts | {f"blind-spot.{spot.topic}": spot.text for spot in BLIND_SPOTS}
 
 

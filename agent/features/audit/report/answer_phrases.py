@@ -15,7 +15,7 @@ from store.wording import without_full_stop
 _MAX_LISTED_NODES = 6
 _MAX_LISTED_REASONS = 3
 _WORST_FIRST = ("no", "cannot-tell", "yes")
-_BEYOND_THE_HOST = {"single-point-of-failure": "controllers and fabrics", "large-frames-lost": "large frames"}
+BEYOND_THE_HOST = {"single-point-of-failure": "controllers and fabrics", "large-frames-lost": "large frames"}
 TEMPLATES = {
     "yes": "yes on {nodes}",
     "no": "no on {nodes}",
@@ -76,7 +76,7 @@ def _caveats(failover: AuditAnswerJson) -> Iterator[PhraseJson]:
         yield _phrase("paths-down", abbreviate_list(nodes, _MAX_LISTED_NODES), nodes=nodes)
     yield from _doubts(failover)
     if failover["answer"] == "yes" and (codes := failover.get("not_checked")):
-        yield _phrase("not-checked", ", ".join(_BEYOND_THE_HOST.get(code, code) for code in codes), checks=codes)
+        yield _phrase("not-checked", ", ".join(BEYOND_THE_HOST.get(code, code) for code in codes), checks=codes)
 
 
 def _doubts(answer: AuditAnswerJson) -> Iterator[PhraseJson]:
