@@ -3,6 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import GuestsJson
+from store.codes.finding_json import StepJson
 
 
 class LossJson(TypedDict):
@@ -43,15 +44,31 @@ class RestartJson(TypedDict):
     maintenance: str
 
 
+class StopCauseJson(TypedDict):
+    """One of the `reasons` as data. `message` is rendered from the `parameters`. A step that adds an option has the whole command.
+
+    `while_waiting` is the reason for a caller that already waits.
+    """
+
+    code: str
+    message: str
+    parameters: dict[str, str | int]
+    nodes: list[str]
+    steps: list[StepJson]
+    while_waiting: str
+
+
 class OkToStopJson(TypedDict):
     """Whether parts can be stopped: `yes`, `no` or `unknown`. Only the command line adds `check` and `timed_out`.
 
-    `steps` say how to connect the paths that a node has given up. Waiting does not restore those.
+    `steps` say how to connect the paths that a node has given up. Waiting does not restore those. `causes` has the agent's
+    reasons. Any that the command line adds come before them in `reasons`.
     """
 
     answer: str
     message: str
     reasons: list[str]
+    causes: NotRequired[list[StopCauseJson]]
     warnings: list[str]
     would_lose: list[LossJson]
     parts: list[str]

@@ -2,8 +2,10 @@
 
 from enum import StrEnum
 
+from agent.cluster.san.caveats import WAIT, Retry
 
-class Gap(StrEnum):
+
+class ReportGap(StrEnum):
     """One reason, as a clause that follows the node's name."""
 
     NO_REPORT = "has not reported its paths"
@@ -17,14 +19,14 @@ class Gap(StrEnum):
     UNVERIFIED_PATHS = "has paths that may lead to another disk"
 
 
-REMEDIES = {
-    Gap.NO_REPORT: "Add `--wait`, or run `pathmesh doctor` on that node",
-    Gap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
-    Gap.OMITTED_MAPS: "Remove the maps that it does not need",
-    Gap.OMITTED_NAMESPACES: "Disconnect the namespaces that the node does not need",
-    Gap.OMITTED_LOSSES: "Follow `pathmesh explain namespace-lost`",
-    Gap.UNKNOWN_USERS: "Check that its agent runs as root and that `multipath.storage_tools` is not off, and add `--wait`",
-    Gap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",
-    Gap.WRONG_DISK: "Follow `pathmesh explain wrong-disk`",
-    Gap.UNVERIFIED_PATHS: "Add `--wait`, or follow `pathmesh explain paths-unverified`",
+REMEDIES: dict[ReportGap, str | Retry] = {
+    ReportGap.NO_REPORT: WAIT._replace(after=", or run `pathmesh doctor` on that node"),
+    ReportGap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
+    ReportGap.OMITTED_MAPS: "Remove the maps that it does not need",
+    ReportGap.OMITTED_NAMESPACES: "Disconnect the namespaces that the node does not need",
+    ReportGap.OMITTED_LOSSES: "Follow `pathmesh explain namespace-lost`",
+    ReportGap.UNKNOWN_USERS: WAIT._replace(before="Check that its agent runs as root and that `multipath.storage_tools` is not off, and "),
+    ReportGap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",
+    ReportGap.WRONG_DISK: "Follow `pathmesh explain wrong-disk`",
+    ReportGap.UNVERIFIED_PATHS: WAIT._replace(after=", or follow `pathmesh explain paths-unverified`"),
 }

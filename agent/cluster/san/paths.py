@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from apply.cells.ports import PortFacts
 from store.health.matrix import Freshness
 
@@ -137,7 +137,7 @@ class SanNode(Struct, frozen=True):
     maintenance: bool = False
     left: bool = False
     """Whether the node has left the cluster."""
-    gaps: tuple[Gap, ...] = ()
+    gaps: tuple[ReportGap, ...] = ()
     """Why the node may have LUNs that are in no group. Each is a clause that follows the node's name."""
     ports: PortFacts = PortFacts()
     subsystems: Mapping[str, str] = {}

@@ -23,16 +23,17 @@ class MaintenanceRefused(UsageError):
         self.check = check
 
 
-async def check_start(node: Node, name: str, *, even_if_unsafe: bool, dry_run: bool) -> OkToStopJson | None:
+async def check_start(node: Node, name: str, given_name: str, *, even_if_unsafe: bool, dry_run: bool) -> OkToStopJson | None:
     """Return the answer of `ok-to-stop` for the maintenance with this ID, or None if an active maintenance has outlived its part.
 
     Raises `MaintenanceRefused` unless the answer is yes, the part is already down or in maintenance, or the admin accepts the risk.
+    The steps call the part by the admin's `given_name`.
     """
     is_extension = name in node.view.san_maintenance()
     if is_extension and not node.view.san().find_all(name):
         return None
     is_only_preview = dry_run and even_if_unsafe  # no poll can change its outcome
-    check = await ok_to_stop_json(node, StopRequest([name], confirm=not is_only_preview))
+    check = await ok_to_stop_json(node, StopRequest([name], confirm=not is_only_preview, names=[given_name]))
     if check["answer"] == Answer.YES or even_if_unsafe or is_extension or _is_down(node.view.san(), check):
         return check
     raise MaintenanceRefused(name, check)

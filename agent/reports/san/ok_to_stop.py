@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
 from agent.cluster.diagnosis.reasons.steps import reconnection_steps
-from agent.cluster.san.checks.dependence import WAIT, Doubt, needs_end_of_maintenance
+from agent.cluster.san.caveats import WAIT, Caveat, caveat
+from agent.cluster.san.checks.dependence import needs_end_of_maintenance
 from agent.cluster.san.checks.ok_to_stop import check_stop
 from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.cluster.san.checks.restart import RestartClaim, restart_doubt, restart_progress
@@ -28,12 +29,13 @@ from agent.host.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
 from agent.reports.san.stop_evidence import UPGRADE_HERE, gone_lun_doubts, report_doubts, reported_no_guests, unused_luns
 from agent.responses.cells import GuestsJson
-from agent.responses.ok_to_stop import LossJson, OkToStopJson
+from agent.responses.ok_to_stop import LossJson, OkToStopJson, StopCauseJson
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.connections import ConnectionFacts
 from apply.cells.link_ages import Purpose
+from store.codes.advice import Advice, steps_json
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
@@ -58,6 +60,18 @@ class StopRequest(NamedTuple):
     confirm: bool = False
     ignore_luns: Sequence[str] = ()
     ignore_nodes: Sequence[str] = ()
+    names: Sequence[str] = ()
+    """The user's names of the parts, if `parts` has their IDs."""
+
+    def command(self) -> list[str]:
+        """Return the command that asks this question."""
+        words = ["pathmesh", "san", "ok-to-stop", *(self.names or self.parts)]
+        if self.min_paths != 1:
+            words += ["--min-paths", str(self.min_paths)]
+        if self.settle != DEFAULT_SETTLE_SECONDS:
+            words += ["--settle", str(self.settle)]
+        repeated = (("--after", filter(None, [self.after])), ("--ignore-lun", self.ignore_luns), ("--ignore-node", self.ignore_nodes))
+        return words + [word for option, values in repeated for value in values for word in (option, value)]
 
 
 async def ok_to_stop_json(node: Node, request: StopRequest) -> OkToStopJson:
@@ -87,6 +101,7 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "message": verdict.message,
         "parts": [part.id for part in question.parts],
         "reasons": list(verdict.reasons),
+        "causes": [_cause_json(cause, request.command()) for cause in verdict.causes],
         "warnings": list(verdict.warnings),
         "left_out": list(verdict.left_out),
         "confirmed": confirmed_by is not None and all(name in confirmed_by or name in verdict.left_out for name in san.nodes),
@@ -119,6 +134,17 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
     return body, verdict.lost
 
 
+def _cause_json(cause: Caveat, command: Sequence[str]) -> StopCauseJson:
+    return {
+        "code": cause.code,
+        "message": cause.why,
+        "parameters": dict(cause.parameters),
+        "nodes": list(cause.nodes),
+        "steps": steps_json(Advice.of(*cause.step_texts(command))),
+        "while_waiting": cause.text(is_waiting=True),
+    }
+
+
 def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> Question:
     agentless = agentless_nodes(view, view.config.members, view.fresh_nodes())
     names = {*san.nodes, *(node.name for node in agentless.nodes)}
@@ -128,9 +154,10 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
     doubts = {name: [*report_doubts(view, name), *gone_lun_doubts(view, name, ignored_luns)] for name in san.nodes}
     for name in san.nodes:
         if name in agentless.unread and not doubts[name]:
-            doubts[name].append(Doubt(f"does not know the nodes of Proxmox VE: {agentless.unread[name]}", "Check /etc/pve on that node"))
+            why = "does not know the nodes of Proxmox VE: {error}"
+            doubts[name].append(caveat("report-incomplete", why, "Check /etc/pve on that node", error=agentless.unread[name]))
         if confirmed_by is not None and name not in confirmed_by and not doubts[name]:
-            doubts[name].append(Doubt(f"did not poll its paths again within {CONFIRM_SECONDS:g} s", WAIT))
+            doubts[name].append(caveat("report-outdated", f"did not poll its paths again within {CONFIRM_SECONDS:g} s", WAIT))
     return Question(
         parts=list(dict.fromkeys(part for text in request.parts for part in san.resolve_all(text))),
         ages={name: ages for name in san.nodes if (ages := node_ages(view, name)) is not None},
@@ -158,17 +185,18 @@ def _connections(view: ClusterView) -> Iterator[tuple[str, ConnectionFacts]]:
             yield name, facts
 
 
-def _general_doubts(view: ClusterView, san: San) -> Iterator[Doubt]:
+def _general_doubts(view: ClusterView, san: San) -> Iterator[Caveat]:
     if view.config.level > MAX_LEVEL:
-        yield Doubt(f"the cluster is at feature level {view.config.level}, and this version supports only {MAX_LEVEL}", UPGRADE_HERE)
+        why = "the cluster is at feature level {level}, and this version supports only {supported}"
+        yield caveat("version", why, UPGRADE_HERE, level=view.config.level, supported=MAX_LEVEL)
     for key in sorted(view.config.conflicts):
         if key.startswith(SAN_PREFIX):
-            yield Doubt(f"{key} has conflicting changes", "Run `pathmesh conflicts`, and resolve them")
+            yield caveat("conflict", "{key} has conflicting changes", "Run `pathmesh conflicts`, and resolve them", key=key)
     for part_id in sorted(view.san_maintenance()):
         # A port that no longer exists has no paths, but those of a wider part may remain under another name.
         if part_id.startswith(("controller", "fabric", "adapter", "array")) and not san.find_all(part_id):
-            why = f"{part_id} is in maintenance, but no such part exists any more, so its paths are unknown"
-            yield needs_end_of_maintenance(why, part_id)
+            why = "{part} is in maintenance, but no such part exists any more, so its paths are unknown"
+            yield needs_end_of_maintenance(caveat("maintenance", why, part=part_id), part_id)
 
 
 def _ignored_luns(view: ClusterView, san: San, names: Sequence[str]) -> frozenset[str]:

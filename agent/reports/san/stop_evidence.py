@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Set
 
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
-from agent.cluster.san.checks.dependence import WAIT, Doubt
+from agent.cluster.san.caveats import WAIT, Caveat, Retry, caveat
 from agent.cluster.san.paths import InUse, LunAccess, SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
@@ -15,36 +15,39 @@ from apply.cells.situations import split_cell
 from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
-from store.shell import shell_command
 
 UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
 
 
-def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:
+def report_doubts(view: ClusterView, name: str) -> Iterator[Caveat]:
     """Yield the reasons to distrust a node's report, as clauses that follow its name."""
     if view.cell(name, NODE_FACTS, "node") is None:
         return  # the snapshot has this gap
     if is_too_old(view, name):
-        yield Doubt("runs a version of Pathmesh that is too old, so its report does not count", "Upgrade it")
+        yield caveat("version", "runs a version of Pathmesh that is too old, so its report does not count", "Upgrade it")
     elif view.node_facts(name).daemon == "busy":
-        yield Doubt("has only earlier path states, because its multipathd is busy", WAIT)
+        yield caveat("report-outdated", "has only earlier path states, because its multipathd is busy", WAIT)
     if unknown := {kind for kind, cell_id in view.entries(name) if kind not in KNOWN_KINDS and view.cell(name, kind, cell_id)}:
-        yield Doubt(f"sends reports that this version cannot read ({abbreviate_list(sorted(unknown), 3)})", UPGRADE_HERE)
+        kinds = abbreviate_list(sorted(unknown), 3)
+        yield caveat("version", "sends reports that this version cannot read ({kinds})", UPGRADE_HERE, kinds=kinds)
     lists = (entry.cell for (kind, _), entry in view.entries(name).items() if kind in (NODE_FACTS, DIRECT_DISKS, SAN_PORTS))
     if any(TRUNCATED in cell.reasons for cell in lists):
-        yield Doubt("has more ports or disks than fit into its report", "Remove the ports and disks that it does not need")
+        yield caveat(
+            "report-incomplete", "has more ports or disks than fit into its report", "Remove the ports and disks that it does not need"
+        )
     if unread := view.direct_disks(name).unread:
-        yield Doubt(f"cannot read {abbreviate_list(unread, 3)}", "Run its agent as root under the packaged systemd unit")
+        step = "Run its agent as root under the packaged systemd unit"
+        yield caveat("report-incomplete", "cannot read {files}", step, files=abbreviate_list(unread, 3))
 
 
-def gone_lun_doubts(view: ClusterView, name: str, ignored: Set[str]) -> Iterator[Doubt]:
+def gone_lun_doubts(view: ClusterView, name: str, ignored: Set[str]) -> Iterator[Caveat]:
     """Yield a doubt for each LUN whose paths pass their checks, although they no longer lead to it."""
     facts = read_facts(view.cell(name, AUDIT_FACTS, UsableFacts.SUBJECT), UsableFacts).facts
     causes = (facts.io_causes if facts is not None else None) or {}
     for wwid in sorted({*causes.get(UNMAPPED, ()), *causes.get(OTHER_DISK, ())} - ignored):
-        option = shell_command("--ignore-lun", wwid)
-        why = f"has failing I/O on {display_names(view).short(wwid)}, whose paths no longer lead to it"
-        yield Doubt(why, f"See `pathmesh status`. To leave that LUN out, add `{option}`")
+        ignore = Retry(("--ignore-lun", wwid), "To leave that LUN out, ")
+        why = "has failing I/O on {lun}, whose paths no longer lead to it"
+        yield caveat("lun-gone", why, "See `pathmesh status`", ignore, lun=display_names(view).short(wwid))
 
 
 def reported_no_guests(view: ClusterView, node: SanNode) -> bool:

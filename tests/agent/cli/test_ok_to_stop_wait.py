@@ -6,9 +6,8 @@ from typing import Any
 import pytest
 
 from agent.cli.commands.san.array_check import run_check
-from agent.cli.commands.san.stop_wait import StopInquiry
+from agent.cli.commands.san.stop_wait import StopInquiry, waiting_reasons
 from agent.cli.errors import AgentUnreachable
-from agent.cluster.san.checks.dependence import WAIT
 from scripts.cluster.nodes import wait_for
 
 
@@ -49,10 +48,15 @@ def test_a_yes_that_a_new_poll_refutes_does_not_end_the_wait() -> None:
     assert (result["answer"], result["timed_out"], taken) == ("no", True, 9)
 
 
-@pytest.mark.parametrize(("advice", "shown"), [("", ""), (". If it stays, look", ". If it stays, look"), (", or look", ". Wait, or look")])
-def test_a_waiting_command_does_not_advise_its_own_option(advice: str, shown: str) -> None:
-    _, _, progress = wait(reply("unknown") | {"reasons": [f"a path is new. {WAIT}{advice}"]}, reply())
-    assert progress == [f"a path is new{shown}"]
+def test_a_waiting_command_shows_the_reason_that_is_worded_for_it() -> None:
+    unknown = reply("unknown") | {"reasons": ["a path is new. Add `--wait`"]}
+    assert wait(unknown | {"causes": [{"while_waiting": "a path is new"}]}, reply())[2] == ["a path is new"]
+    assert wait(unknown, reply())[2] == unknown["reasons"]  # the previous release
+
+
+def test_the_reason_of_the_gate_precedes_those_of_the_agent() -> None:
+    refused = reply("no", up="ab") | {"causes": [{"while_waiting": "a last path"}]}
+    assert waiting_reasons(wait(refused)[0]) == ["C0 has not gone down yet", "a last path"]
 
 
 def test_an_error_at_the_start_is_raised() -> None:

@@ -57,6 +57,7 @@ def test_short_forms(node: VirtualNode) -> None:
     assert node.run("guest", "101").stdout == node.run("guest", "show", "101").stdout
     assert node.run("matrix", "n2").stdout == node.run("matrix", "--node", "n2").stdout
     assert "write --wait=2m" in node.run("san", "ok-to-stop", "CT0", "--wait", "2m", check=False).stderr
+    assert "time limit" not in node.run("san", "ok-to-stop", "nothing", "--wait", check=False).stderr
 
 
 def test_storages_and_tasks_are_selected(node: VirtualNode) -> None:

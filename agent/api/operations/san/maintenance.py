@@ -36,7 +36,7 @@ async def put_part_maintenance(node: Node, request: Request) -> JsonResponse[Par
     check = None
     if body.on:
         part, _ = await write(dry_run=True)  # an invalid request fails before all nodes poll
-        check = await check_start(node, part, even_if_unsafe=body.even_if_unsafe, dry_run=dry_run)
+        check = await check_start(node, part, body.part, even_if_unsafe=body.even_if_unsafe, dry_run=dry_run)
     part, dot = await write(dry_run=dry_run)
     window = node.view.san_maintenance().get(part)
     answer: PartMaintenanceJson = {

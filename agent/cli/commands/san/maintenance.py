@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.commands.san.advised_options import with_whole_commands
 from agent.cli.errors import ApiError
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable, printable_line
@@ -58,14 +57,14 @@ def part_maintenance(console: Console, part: str, state: str, expires: float | N
     except ApiError as error:
         if error.check is None:
             raise
-        _show_check(console, error.check, part)
+        _show_check(console, error.check)
         if write.dry_run or not is_interactive():
             raise
         click.confirm("Start the maintenance anyway?", abort=True, err=True)
         answer = send(accepts_risk=True)
     else:
         if "check" in answer and not console.quiet:
-            _show_check(console, answer["check"], part)
+            _show_check(console, answer["check"])
     for warning in answer["warnings"]:
         console.warn(warning)
     if console.output == "json":
@@ -84,11 +83,13 @@ def _outcome(answer: "PartMaintenanceJson", state: str) -> str:
     return f"maintenance of {name} is {state}{f' until {until}' if until else ''}"
 
 
-def _show_check(console: Console, check: "OkToStopJson", part: str) -> None:
+def _show_check(console: Console, check: "OkToStopJson") -> None:
     """Print the answer on standard error, so that scripts find the same standard output with and without it."""
     losses = check["would_lose"]
-    message = with_whole_commands(check["message"], part)
-    details = [with_whole_commands(reason, part) for reason in check["reasons"] if reason != check["message"]]
+    message = check["message"]
+    # The reasons advise options of `ok-to-stop`, whereas the steps have whole commands. The previous release sends only the former.
+    reasons = [". ".join([cause["message"], *(step["text"] for step in cause["steps"])]) for cause in check.get("causes", ())]
+    details = reasons or list(check["reasons"])
     for loss in losses[:_MAX_LISTED_LUNS]:
         details.append(f"{loss['name']} on {loss['node']} (guests: {with_mounts(describe_guests(loss['guests']), loss.get('mounts', ()))})")
     if len(losses) > _MAX_LISTED_LUNS:

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
-from agent.cli.commands.san.advised_options import without_wait_option
 from agent.cli.commands.san.array_check import run_check
-from agent.cli.commands.san.stop_wait import StopInquiry
+from agent.cli.commands.san.stop_wait import StopInquiry, waiting_reasons
 from agent.cli.errors import EXIT_FAILED, ApiError
 from agent.cli.param_types import FOREVER, Duration, FlagWithValue
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from agent.cluster.diagnosis.impact.text import describe_guests, with_mounts
+from store.codes.advice import Advice
 from store.durations import parse_seconds
 
 if TYPE_CHECKING:
@@ -111,13 +111,22 @@ def ok_to_stop(
     try:
         body = inquiry.wait(console.info, max_wait) if waits else inquiry.answer()
     except ApiError as error:
-        durations = [part for part in parts if parse_seconds(part) and repr(part) in error.message]
-        if wait == math.inf and durations:
-            error.hint = f"If {durations[0]} is the time limit, write --wait={durations[0]}. {error.hint}".strip()
+        durations = [part for part in parts if wait == math.inf and parse_seconds(part) and _is_unknown(console, part)]
+        if durations:
+            error.advice = Advice.of(f"If {durations[0]} is the time limit, write --wait={durations[0]}", error.advice)
         raise
     _show(console, body)
     if body["answer"] != "yes":
         exit_with(EXIT_FAILED)
+
+
+def _is_unknown(console: Console, part: str) -> bool:
+    """Return whether the agent knows no part of this name. A controller can have a number as its name."""
+    try:
+        console.get(ROUTE, {"parts": part})
+    except ApiError as error:
+        return error.code == "not-found"
+    return False
 
 
 def _show(console: Console, body: "OkToStopJson") -> None:
@@ -130,7 +139,8 @@ def _show(console: Console, body: "OkToStopJson") -> None:
         return
     word, role = _ANSWERS.get(body["answer"], _ANSWERS["unknown"])
     lines = [f"{console.paint(word, role)}: {printable_line(body['message'])}"]
-    lines += [f"  {printable_line(reason)}" for reason in body["reasons"] if reason != body["message"]]
+    reasons = waiting_reasons(body) if body.get("timed_out") else body["reasons"]
+    lines += [f"  {printable_line(reason)}" for reason in reasons if reason != body["message"]]
     if rows:
         for row, loss in zip(rows, body["would_lose"], strict=True):
             row[-1] = with_mounts(row[-1], loss.get("mounts", ()))
@@ -142,4 +152,4 @@ def _show(console: Console, body: "OkToStopJson") -> None:
     if body["answer"] == "yes":
         lines += [f"not checked: {printable_line(omission['message'])}" for omission in body["not_checked"]]
         lines.append("The array's own check passed." if body.get("check") == "passed" else printable_line(body["scope"]))
-    console.lines(wrap_lines(console, map(without_wait_option, lines) if body.get("timed_out") else lines))
+    console.lines(wrap_lines(console, lines))

@@ -5,7 +5,6 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import TYPE_CHECKING
 
-from agent.cli.commands.san.advised_options import without_wait_option
 from agent.cli.commands.san.restart_gate import RestartGate
 from agent.cli.errors import AgentUnreachable, ApiError
 
@@ -55,12 +54,12 @@ class StopInquiry:
         if "after" in body and not self._gate.is_hopeless and (notice := self._gate.notice(body["after"])):
             progress(notice)
         while body["answer"] != "yes" and not self._gate.is_hopeless:
-            elapsed, waiting_for = self._clock() - started, body["reasons"][0]
+            elapsed, waiting_for = self._clock() - started, waiting_reasons(body)[0]
             if max_wait is not None and elapsed >= max_wait:
                 progress(f"stopped waiting after {elapsed:.0f} s")
                 return body | {"timed_out": True}
             if waiting_for != shown or elapsed - shown_at >= PROGRESS_SECONDS:
-                progress(f"waiting ({elapsed:.0f} s): {without_wait_option(waiting_for)}")
+                progress(f"waiting ({elapsed:.0f} s): {waiting_for}")
                 shown, shown_at = waiting_for, elapsed
             steps = _show_new_steps(body, steps, progress)
             sleep(WAIT_POLL_SECONDS if max_wait is None else min(WAIT_POLL_SECONDS, max_wait - elapsed))
@@ -88,6 +87,12 @@ class StopInquiry:
         return body if was_open else self._ask(confirm=confirm)  # the agent did not know yet that the part has returned
 
 
+def waiting_reasons(body: "OkToStopJson") -> list[str]:
+    """Return the reasons for a command that has --wait. Those without a cause, as of the previous release, stay as they are."""
+    reasons, causes = body["reasons"], body.get("causes", [])
+    return reasons[: len(reasons) - len(causes)] + [cause["while_waiting"] for cause in causes]
+
+
 def _show_new_steps(body: "OkToStopJson", before: list[str], progress: Callable[[str], None]) -> list[str]:
     """Show the steps that the previous answer did not have, and return all."""
     steps = body.get("steps", [])
@@ -98,4 +103,5 @@ def _show_new_steps(body: "OkToStopJson", before: list[str], progress: Callable[
 
 
 def _unknown(body: "OkToStopJson", reason: str) -> "OkToStopJson":
-    return {**body, "answer": "unknown", "message": reason, "reasons": [reason], "warnings": [], "would_lose": [], "confirmed": False}
+    body = body | {"reasons": [reason], "causes": [], "warnings": [], "would_lose": []}
+    return body | {"answer": "unknown", "message": reason, "confirmed": False}

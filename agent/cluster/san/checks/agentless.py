@@ -3,14 +3,13 @@
 from collections import Counter
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, Retry, caveat
 from agent.cluster.san.checks.not_checked import Unchecked
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part, PartKind
 from apply.config.agentless_nodes import AgentlessNode, StorageUse, restriction_hint
 from apply.host.identity.transports import medium_of
-from store.shell import shell_command
 
 _TOPIC = "proxmox-nodes"
 
@@ -18,7 +17,7 @@ _TOPIC = "proxmox-nodes"
 class AgentlessVerdict(NamedTuple):
     """What the nodes without an agent add to an answer. `left_out` are those that the question excuses."""
 
-    doubts: list[Doubt]
+    doubts: list[Caveat]
     not_checked: list[Unchecked]
     left_out: list[str]
 
@@ -49,11 +48,12 @@ def check_agentless(san: San, question: Question) -> AgentlessVerdict:
     return verdict
 
 
-def _doubt(node: AgentlessNode) -> Doubt:
-    excuse = f"If it is switched off, or you have checked its paths yourself, add `{shell_command('--ignore-node', node.name)}`"
+def _doubt(node: AgentlessNode) -> Caveat:
+    excuse = Retry(("--ignore-node", node.name), "If it is switched off, or you have checked its paths yourself, ")
+    doubt = caveat("node-without-agent", "{description}", description=node.describe())._replace(nodes=(node.name,))
     if node.possible_agents:
-        return Doubt(node.describe(), f"Upgrade and start all agents. {excuse}")
-    return Doubt(node.describe(), f"Install Pathmesh there. {excuse}. {restriction_hint(node.storages)}")
+        return doubt.then("Upgrade and start all agents", excuse)
+    return doubt.then("Install Pathmesh there", excuse, restriction_hint(node.storages))
 
 
 def _is_exposed(san: San, storage: StorageUse, parts: list[Part], ignored_luns: frozenset[str]) -> bool:

@@ -3,12 +3,11 @@
 from enum import IntEnum
 from typing import NamedTuple
 
+from agent.cluster.san.caveats import Caveat
 from agent.cluster.san.ports import port_name
 from apply.host.identity.transports import transport_of
-from store.replica.feature_level import ARRAYS_LEVEL, FIRST_LEVEL, SAN_LEVEL
+from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL
 from store.shell import shell_command
-
-WAIT = "Add `--wait`"
 
 
 class Dependence(IntEnum):
@@ -20,44 +19,36 @@ class Dependence(IntEnum):
     CERTAIN = 3
 
 
-class Doubt(NamedTuple):
-    """A clause that names missing knowledge, the sentence that says how to supply it, and the feature level which that step needs."""
-
-    why: str
-    remedy: str
-    level: int = FIRST_LEVEL
-
-
 class Exposure(NamedTuple):
     """A link's dependence on a part. Only `POSSIBLE` has a doubt."""
 
     dependence: Dependence
-    doubt: Doubt | None = None
+    doubt: Caveat | None = None
 
 
 INDEPENDENT = Exposure(Dependence.NO)
 
 
-def exposure_from(doubt: Doubt | None) -> Exposure:
+def exposure_from(doubt: Caveat | None) -> Exposure:
     """Return the exposure of a link that is independent unless there is a doubt."""
     return INDEPENDENT if doubt is None else Exposure(Dependence.POSSIBLE, doubt)
 
 
-def needs_label(why: str, field: str, *ports: str) -> Doubt:
-    """Return a doubt that a label on each of these ports removes."""
+def needs_label(doubt: Caveat, field: str, *ports: str, after: str = "") -> Caveat:
+    """Return the doubt with the step that removes it by a label on each of these ports. `after` ends the sentence of that step."""
     commands = " and ".join(f"`{shell_command('pathmesh', 'san', 'label', port, '--' + field, 'NAME')}`" for port in ports)
-    return Doubt(why, f"Run {commands}", ARRAYS_LEVEL if field == "array" else SAN_LEVEL)
+    return doubt.then(f"Run {commands}{after}")._replace(level=ARRAYS_LEVEL if field == "array" else SAN_LEVEL)
 
 
-def needs_statement(why: str, condition: str, first: str, second: str) -> Doubt:
-    """Return a doubt that the admin removes by stating that two parts are independent."""
+def needs_statement(doubt: Caveat, condition: str, first: str, second: str) -> Caveat:
+    """Return the doubt with the step in which the admin states that two parts are independent."""
     command = shell_command("pathmesh", "san", "confirm", "independent", *sorted((first, second)), "--reason", "TEXT")
-    return Doubt(why, f"{condition}, run `{command}`", ARRAYS_LEVEL)
+    return doubt.then(f"{condition}, run `{command}`")._replace(level=ARRAYS_LEVEL)
 
 
-def needs_end_of_maintenance(why: str, part_id: str) -> Doubt:
-    """Return a doubt that ends with the maintenance of a part."""
-    return Doubt(why, f"When that work is finished, run `{shell_command('pathmesh', 'san', 'maintenance', part_id, 'off')}`")
+def needs_end_of_maintenance(doubt: Caveat, part_id: str) -> Caveat:
+    """Return the doubt with the step that ends the maintenance of a part."""
+    return doubt.then(f"When that work is finished, run `{shell_command('pathmesh', 'san', 'maintenance', part_id, 'off')}`")
 
 
 def array_address(port: str) -> str:

@@ -4,11 +4,11 @@ from collections.abc import Collection, Sequence
 from functools import cached_property
 from itertools import combinations
 
+from agent.cluster.san.caveats import WAIT, Caveat, Retry, caveat
 from agent.cluster.san.checks.array_doubts import array_doubt
 from agent.cluster.san.checks.dependence import (
     INDEPENDENT,
     Dependence,
-    Doubt,
     Exposure,
     exposure_from,
     needs_label,
@@ -22,7 +22,9 @@ from apply.cells.ports import AMBIGUOUS, Cabling, HostPort
 from apply.host.identity.transports import Medium
 from store.shell import in_sentence
 
-_RECONNECT = "Reconnect the path, and add `--wait`"
+_RECONNECT = Retry(WAIT.options, "Reconnect the path, and ")
+_NO_ARRAY_PORT = caveat("port-unknown", "the array port is unknown", _RECONNECT)
+_NO_HOST_PORT = caveat("port-unknown", "the host port is unknown", _RECONNECT)
 _ADD_PATH = "Add a path through another physical port"
 _SEPARATE_INTERFACES = f"{_ADD_PATH}. Two interfaces in one subnet need bound sessions, and the sysctls arp_ignore=1 and arp_announce=2"
 
@@ -33,7 +35,7 @@ class Exposures:
     def __init__(self, san: San) -> None:
         self._san = san
         self._host_ports = {(node.name, port.id): port for node in san.nodes.values() for port in node.ports.host_ports}
-        self._by_array_port: dict[tuple[str, str], Doubt | None] = {}
+        self._by_array_port: dict[tuple[str, str], Caveat | None] = {}
         self._media: dict[str, set[Medium | None]] = {}
 
     def of(self, link: Link, parts: Collection[Part]) -> Exposure:
@@ -68,7 +70,7 @@ class Exposures:
         """Return what the link's node reports about the interfaces of its IP host port, if anything."""
         return self._cabling.get((link.node, link.host_port))
 
-    def shared_links(self, links: Sequence[Link]) -> tuple[set[str], Doubt | None]:
+    def shared_links(self, links: Sequence[Link]) -> tuple[set[str], Caveat | None]:
         """Return the physical links of a node each of which may carry all these `links`, or a doubt if that is unknown.
 
         Two host ports that are independent of each other prove that there is none. So does a bond with two working links,
@@ -90,8 +92,8 @@ class Exposures:
         if visible and not set.intersection(*visible):
             return set(), None
         port = next((link.host_port for link in by_port if link not in sole), by_port[0].host_port)
-        unknown = f"the physical link of host port {self._san.port_name(port)} is unknown" if port else "the host port is unknown"
-        return set(), next(filter(None, doubts), Doubt(unknown, ""))
+        unknown = caveat("port-unknown", "the physical link of host port {port} is unknown", port=self._san.port_name(port))
+        return set(), next(filter(None, doubts), unknown if port else _NO_HOST_PORT)
 
     def _sole_links(self, link: Link) -> set[str] | None:
         """Return the physical links each of which may be the only way for a link's traffic, or None if they are unknown."""
@@ -112,7 +114,7 @@ class Exposures:
         if part.node:
             return exposure_from(self._host_doubt(link, part)) if link.node == part.node else INDEPENDENT
         if not link.array_port:
-            return INDEPENDENT if self._differs_in_sas(link, part) else exposure_from(Doubt("the array port is unknown", _RECONNECT))
+            return INDEPENDENT if self._differs_in_sas(link, part) else exposure_from(_NO_ARRAY_PORT)
         if (part.id, link.array_port) not in self._by_array_port:
             self._by_array_port[part.id, link.array_port] = array_doubt(self._san, link.array_port, part)
         return exposure_from(self._by_array_port[part.id, link.array_port])
@@ -123,12 +125,12 @@ class Exposures:
             return not self.may_use(part, Medium.SAS)
         return link.medium is not None and self.media(part) <= {Medium.SAS}
 
-    def _host_doubt(self, link: Link, part: Part) -> Doubt | None:
+    def _host_doubt(self, link: Link, part: Part) -> Caveat | None:
         """Return why the link may depend on a host port or an adapter of its own node."""
         if self._differs_in_sas(link, part):
             return None
         if not link.host_port:
-            return Doubt("the host port is unknown", _RECONNECT)
+            return _NO_HOST_PORT
         if doubt := self._shared_port_doubt(link, part):
             return doubt
         name, own_id = self._san.port_name(link.host_port), host_port_id(link.node, link.host_port)
@@ -138,19 +140,21 @@ class Exposures:
             adapter = self.host_facts(link).adapter
             if adapter and adapter != part.name:
                 return None
-            return needs_statement(f"the adapter of host port {name} is unknown", "If the port works without it", own_id, part.id)
+            doubt = caveat("adapter-unknown", "the adapter of host port {port} is unknown", port=name)
+            return needs_statement(doubt, "If the port works without it", own_id, part.id)
         if not self.may_use(part, link.medium) or (self.physical_ports(link) and self.physical_ports(min(part.links))):
             return None
-        why = f"host port {name} and {part.title} may be virtual ports on one physical port"
-        return needs_statement(why, "If they use different physical ports", own_id, part.id)
+        doubt = caveat("virtual-port", "host port {port} and {part} may be virtual ports on one physical port", port=name, part=part.title)
+        return needs_statement(doubt, "If they use different physical ports", own_id, part.id)
 
-    def _shared_port_doubt(self, link: Link, part: Part) -> Doubt | None:
+    def _shared_port_doubt(self, link: Link, part: Part) -> Caveat | None:
         """Return a doubt if the link leaves its node through a port that one of the part's links is known to use too."""
         own = self._port_names(link)
         if all(own.isdisjoint(self._port_names(other)) for other in part.links if other.node == link.node):
             return None
         shared, remedy = ("a network interface", _SEPARATE_INTERFACES) if link.medium is Medium.IP else ("a physical port", _ADD_PATH)
-        return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", remedy)
+        port = self._san.port_name(link.host_port)
+        return caveat("shared-port", "host port {port} shares {shared} with {part}", remedy, port=port, shared=shared, part=part.title)
 
     def _port_names(self, link: Link) -> set[str]:
         facts = self.host_facts(link)
@@ -168,19 +172,23 @@ class Exposures:
             return INDEPENDENT
         elif fabrics and not any(same_name(fabric.name, part.name) for fabric in fabrics):
             return self._in_other_fabric(link, part, fabrics)
-        port = link.array_port or link.host_port
-        return exposure_from(needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port))
+        return exposure_from(self._unknown_fabric(link.array_port or link.host_port))
 
-    def _group_address_doubt(self, link: Link, part: Part) -> Doubt | None:
+    def _unknown_fabric(self, port: str) -> Caveat:
+        return needs_label(caveat("fabric-unknown", "the fabric of port {port} is unknown", port=self._san.port_name(port)), "fabric", port)
+
+    def _group_address_doubt(self, link: Link, part: Part) -> Caveat | None:
         """Return why a link from the other fabric may depend on this one. Host ports of both fabrics reach its array port."""
         port, labels = link.array_port, self._san.labels
         if not self._san.are_stated_independent([port], part.members):
-            label = needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port)
-            condition = f"{label.remedy}. If the address has working physical ports in both fabrics instead"
-            return needs_statement(label.why, condition, part.id, port)
+            condition = "If the address has working physical ports in both fabrics instead"
+            return needs_statement(self._unknown_fabric(port), condition, part.id, port)
         own_fabric = labels[link.host_port].fabric
         if same_name(own_fabric, part.name):
-            return needs_label(f"fabric {in_sentence(own_fabric)} may be another name of {part.title}", "fabric", link.host_port)
+            doubt = caveat(
+                "fabric-unknown", "fabric {fabric} may be another name of {part}", fabric=in_sentence(own_fabric), part=part.title
+            )
+            return needs_label(doubt, "fabric", link.host_port)
         others = frozenset(other for other in part.links if labels.get(other.host_port, PortLabel()).fabric != own_fabric)
         return self._shared_port_doubt(link, part._replace(links=others))
 
@@ -190,8 +198,9 @@ class Exposures:
             return exposure_from(doubt)
         own_name, names = self.host_facts(link).fabric_name, self._fabric_names[part.id]
         if own_name and own_name in names:
-            why = f"host port {self._san.port_name(link.host_port)} reports the same fabric name as the ports of {part.title}"
-            return exposure_from(Doubt(why, "Check the cabling, and correct the fabrics with `pathmesh san label`"))
+            why = "host port {port} reports the same fabric name as the ports of {part}"
+            step = "Check the cabling, and correct the fabrics with `pathmesh san label`"
+            return exposure_from(caveat("labels-contradict", why, step, port=self._san.port_name(link.host_port), part=part.title))
         unlabelled = [fabric for fabric in (part, *fabrics) if not fabric.id.startswith("fabric:")]
         if not unlabelled:
             return INDEPENDENT
@@ -200,7 +209,8 @@ class Exposures:
         if is_pair and link.medium is not None and own_name and names - {""}:
             return Exposure(Dependence.ASSUMED_NOT)
         ports = [min(other.array_port or other.host_port for other in fabric.links) for fabric in unlabelled]
-        return exposure_from(needs_label(f"{fabrics[0].title} and {part.title} may be zones of one switch", "fabric", *ports))
+        doubt = caveat("fabric-unknown", "{other} and {part} may be zones of one switch", other=fabrics[0].title, part=part.title)
+        return exposure_from(needs_label(doubt, "fabric", *ports))
 
     @cached_property
     def _fabric_names(self) -> dict[str, set[str]]:

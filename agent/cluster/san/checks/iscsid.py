@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import port_name
 from apply.cells.audit.facts import Reading
@@ -12,14 +12,16 @@ Readings = Mapping[str, Reading[IscsidFacts]]
 """The state of iscsid on the nodes that have a current report."""
 
 
-def iscsid_doubt(readings: Readings, link: Link) -> Doubt | None:
+def iscsid_doubt(readings: Readings, link: Link) -> Caveat | None:
     """Return a doubt if the link needs iscsid, and its node last found iscsid stopped."""
     facts = readings[link.node].facts if link.node in readings else None
     if facts is None or not facts.stopped or not _may_need_iscsid(link):
         return None
     if port_name(link.array_port) in facts.firmware_portals:
         return None
-    return Doubt("iscsid is not running, so it would not return after an interruption", "Run `systemctl start iscsid` there")
+    return caveat(
+        "iscsid-stopped", "iscsid is not running, so it would not return after an interruption", "Run `systemctl start iscsid` there"
+    )
 
 
 def why_iscsid_unchecked(readings: Readings, link: Link) -> str:

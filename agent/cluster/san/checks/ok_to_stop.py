@@ -13,8 +13,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from agent.cluster.san.caveats import WAIT, Caveat, Retry, caveat
 from agent.cluster.san.checks.agentless import check_agentless
-from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt, needs_label
+from agent.cluster.san.checks.dependence import Dependence, needs_label
 from agent.cluster.san.checks.given_up import give_up_warnings
 from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unchecked_iscsid, unproven_paths
 from agent.cluster.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
@@ -31,6 +32,7 @@ from store.limits import limit
 from store.shell import shell_command
 
 _MAX_LISTED = 3
+_UNRELATED = caveat("local-disks", "{luns}, whose adapter cannot lead through these parts")
 _NO_TAKEOVER = " (standby paths serve I/O only if the active gateway stops, with all its ports)"
 
 
@@ -47,35 +49,38 @@ class StopVerdict(NamedTuple):
 
     answer: Answer
     message: str
-    reasons: tuple[str, ...]
+    causes: tuple[Caveat, ...]
     warnings: tuple[str, ...]
     lost: Mapping[str, Sequence[Group]]
     left_out: tuple[str, ...]
     not_checked: tuple[Unchecked, ...]
 
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        """The causes of an answer other than yes, as texts."""
+        return tuple(cause.text() for cause in self.causes)
 
-class _Statements:
-    """Statements about LUNs on nodes. Each is a template with `{luns}`, and is made once for all LUNs and nodes that it applies to."""
+
+class _LunCaveats:
+    """Caveats with `{luns}` in their templates. Each is stated once, for all LUNs and nodes that it applies to."""
 
     def __init__(self, node_count: int) -> None:
         self._node_count = node_count
-        self._subjects: dict[tuple[str, bool], list[tuple[str, Group]]] = defaultdict(list)
+        self._subjects: dict[tuple[Caveat, bool], list[tuple[str, Group]]] = defaultdict(list)
 
-    def add(self, template: str, node: SanNode, group: Group, *, offers_ignore: bool = False) -> None:
-        self._subjects[template, offers_ignore].append((node.name, group))
+    def add(self, item: Caveat, node: SanNode, group: Group, *, offers_ignore: bool = False) -> None:
+        self._subjects[item, offers_ignore].append((node.name, group))
 
-    def texts(self, name_of: Callable[[str], str]) -> list[str]:
-        texts = []
-        for (template, offers_ignore), subjects in self._subjects.items():
-            luns = frozenset().union(*(group.luns for _, group in subjects))
-            named = f"LUN {name_of(min(luns))}" if len(luns) == 1 else amount(len(luns), "LUN")
+    def completed(self, name_of: Callable[[str], str]) -> Iterator[Caveat]:
+        for (item, offers_ignore), subjects in self._subjects.items():
+            luns = sorted(frozenset().union(*(group.luns for _, group in subjects)))
+            nodes = sorted({node for node, _ in subjects})
+            named = f"LUN {name_of(luns[0])}" if len(luns) == 1 else amount(len(luns), "LUN")
             named += f" ({', '.join(sorted(map(name_of, luns)))})" if 1 < len(luns) <= _MAX_LISTED else ""
-            text = template.replace("{luns}", f"{named} on {list_nodes(sorted({node for node, _ in subjects}), self._node_count, 6)}", 1)
-            if offers_ignore:
-                options = [word for lun in sorted(luns)[:_MAX_LISTED] for word in ("--ignore-lun", lun)]
-                text += f". To leave out a LUN that you have checked yourself, add `{shell_command(*options)}`"
-            texts.append(text)
-        return texts
+            parameters = (("luns", f"{named} on {list_nodes(nodes, self._node_count, 6)}"), *item.parameters)
+            options = tuple(word for lun in luns[:_MAX_LISTED] for word in ("--ignore-lun", lun))
+            ignore = [Retry(options, "To leave out a LUN that you have checked yourself, ")] if offers_ignore else []
+            yield item.then(*ignore)._replace(parameters=parameters, nodes=tuple(nodes))
 
 
 def check_stop(san: San, question: Question, name_of: Callable[[str], str] = str) -> StopVerdict:
@@ -90,12 +95,11 @@ class _Check:
         self._san = san
         self._question = question
         self._paths = PathDoubts(san, question)
-        self._objections, self._doubts, self._warnings, self._unrelated = (_Statements(len(san.nodes)) for _ in range(4))
+        self._objections, self._doubts, self._warnings, self._unrelated = (_LunCaveats(len(san.nodes)) for _ in range(4))
         self._lost: dict[str, list[Group]] = defaultdict(list)
         self._counted_links: set[Link] = set()
         self._exposed_links: set[Link] = set()
         self._assumes_fabrics = False
-        self._needed_level = question.level
 
     def run(self, name_of: Callable[[str], str]) -> StopVerdict:
         question = self._question
@@ -107,16 +111,18 @@ class _Check:
                 general += [*self._node_doubts(node), *self._pathless_doubts(node)]
                 self._check_node(node)
             elif not question.leaves_out(node):
-                general.append(_unreachable(node))
+                why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
+                general.append(_unreachable(node, why))
             elif node.name not in question.ignored_nodes and (needed := self._last_needed(node)):
-                general.append(_may_need_part(node, sorted(map(name_of, needed))))
+                names = abbreviate_list(sorted(map(name_of, needed)), _MAX_LISTED)
+                general.append(_unreachable(node, "and may still need its paths to {luns}", luns=names))
             else:
                 left_out.append(node)
-        objections = self._objections.texts(name_of)
-        doubts = [*map(self._explain, dict.fromkeys(general)), *self._doubts.texts(name_of)]
-        if self._needed_level > question.level:
-            command = shell_command("pathmesh", "cluster", "level", "--raise", self._needed_level)
-            doubts.append(f"these commands require feature level {self._needed_level}. Upgrade all nodes, and run `{command}`")
+        objections = list(self._objections.completed(name_of))
+        doubts = [*dict.fromkeys(general), *self._doubts.completed(name_of)]
+        if (level := max((doubt.level for doubt in doubts), default=0)) > question.level:
+            step = f"Upgrade all nodes, and run `{shell_command('pathmesh', 'cluster', 'level', '--raise', level)}`"
+            doubts.append(caveat("feature-level", "these commands require feature level {level}", step, level=level))
         subject = " and ".join(part.title for part in question.parts)
         if objections:
             answer, message = Answer.NO, f"do not stop {subject}"
@@ -134,7 +140,7 @@ class _Check:
             self._lost,
             left_out_names,
             (
-                *(Unchecked("local-disks", text) for text in self._unrelated.texts(name_of)),
+                *(Unchecked(item.code, item.why) for item in self._unrelated.completed(name_of)),
                 *unchecked_facts(self._san, question, self._paths.exposures),
                 *unproven_paths(self._san, self._paths.probes, self._counted_links),
                 *unchecked_iscsid(self._san, question, self._counted_links),
@@ -142,13 +148,8 @@ class _Check:
             ),
         )
 
-    def _explain(self, doubt: Doubt) -> str:
-        """Return the text of a doubt that is part of the answer, and record the feature level that its remedy needs."""
-        self._needed_level = max(self._needed_level, doubt.level)
-        return f"{doubt.why}. {doubt.remedy}"
-
     def _all_warnings(self, left_out: Sequence[str], name_of: Callable[[str], str]) -> Iterator[str]:
-        yield from self._warnings.texts(name_of)
+        yield from (item.text() for item in self._warnings.completed(name_of))
         yield from give_up_warnings(self._exposed_links, self._question.connections, len(self._san.nodes))
         for name in left_out:
             if name in self._question.ignored_nodes:
@@ -161,28 +162,28 @@ class _Check:
         if self._assumes_fabrics:
             yield "the two fabrics have different names, but could be virtual fabrics of one switch. Label both to confirm them"
 
-    def _node_doubts(self, node: SanNode) -> list[Doubt]:
-        doubts = [*(Doubt(gap, REMEDIES[gap]) for gap in node.gaps), *self._question.doubts.get(node.name, ())]
+    def _node_doubts(self, node: SanNode) -> list[Caveat]:
+        doubts = [*(caveat("report-incomplete", gap, REMEDIES[gap]) for gap in node.gaps), *self._question.doubts.get(node.name, ())]
         if node.name not in self._question.ages and not doubts:
-            doubts.append(Doubt("does not report for how long its paths have worked", WAIT))
-        return [doubt._replace(why=f"{node.name} {doubt.why}", remedy=fill_place(doubt.remedy, node.name)) for doubt in doubts]
+            doubts.append(caveat("report-incomplete", "does not report for how long its paths have worked", WAIT))
+        return [_about(node, doubt) for doubt in doubts]
 
-    def _pathless_doubts(self, node: SanNode) -> Iterator[Doubt]:
+    def _pathless_doubts(self, node: SanNode) -> Iterator[Caveat]:
         exposures = self._paths.exposures
         parts = [part for part in self._question.parts if may_carry_ip(part, exposures)]
         for storage in self._question.pathless.get(node.name, ()):
             links = pathless_links(self._san, node.name, storage.portal)
             is_exposed = any(exposures.of(link, parts).dependence >= Dependence.POSSIBLE for link in links)
             if is_exposed and storage.name not in self._question.ignored_luns:
-                why = f"the guests of storage {storage.name} connect to {storage.portal} without multipath, and may lose that portal"
-                option = shell_command("--ignore-lun", storage.name)
-                yield Doubt(why, f"If they are stopped or the portal stays up, add `{option}`")
+                why = "the guests of storage {storage} connect to {portal} without multipath, and may lose that portal"
+                step = Retry(("--ignore-lun", storage.name), "If they are stopped or the portal stays up, ")
+                yield caveat("no-multipath", why, step, storage=storage.name, portal=storage.portal)
 
     def _check_node(self, node: SanNode) -> None:
         for group in (*node.groups, *node.detaching):
             unrelated = unrelated_luns(node, group, self._question.parts, self._paths.exposures)
             if unrelated:
-                self._unrelated.add("{luns}, whose adapter cannot lead through these parts", node, Group(group.pattern, unrelated))
+                self._unrelated.add(_UNRELATED, node, Group(group.pattern, unrelated))
             if luns := group.luns - unrelated - self._question.ignored_luns:
                 self._check_group(node, Group(group.pattern, luns))
 
@@ -208,24 +209,29 @@ class _Check:
                 needed |= luns.difference(question.unused_luns.get(node.name, ()))
         return needed
 
-    def _doubt_lun(self, why: str, remedy: str, node: SanNode, group: Group) -> None:
-        self._doubts.add(f"{why}. {remedy}", node, group, offers_ignore=True)
+    def _doubt_lun(self, doubt: Caveat, node: SanNode, group: Group) -> None:
+        self._doubts.add(doubt, node, group, offers_ignore=True)
+
+    def _warn(self, template: str, node: SanNode, group: Group, **parameters: str) -> None:
+        self._warnings.add(caveat("warning", template, **parameters), node, group)
 
     def _check_group(self, node: SanNode, group: Group) -> None:
         pattern = group.pattern
         alive = [(Link(node.name, path.host_port, path.array_port), path) for path in pattern.paths if path.state not in DOWN_STATES]
         if not pattern.known:
-            self._doubts.add(f"the paths of {{luns}} are unknown. {WAIT}, or see `pathmesh status`", node, group)
+            step = WAIT._replace(after=", or see `pathmesh status`")
+            self._doubts.add(caveat("paths-unknown", "the paths of {luns} are unknown", step), node, group)
         elif pattern.truncated:
             remedy = f"Reduce the sessions or zones to {limit('paths_per_lun')} paths per LUN"
-            self._doubt_lun("there are more paths to {luns} than a node can report", remedy, node, group)
+            self._doubt_lun(caveat("paths-unknown", "there are more paths to {luns} than a node can report", remedy), node, group)
         elif alive:
             self._check_alive(node, group, alive)
         elif pattern.in_use is InUse.NO:
-            self._warnings.add("no path leads to {luns} already, and nothing uses the storage there", node, group)
+            self._warn("no path leads to {luns} already, and nothing uses the storage there", node, group)
         else:
             use = "is" if pattern.in_use is InUse.YES else "may be"
-            self._doubt_lun(f"no path leads to {{luns}} already, and the storage {use} in use", "Restore the paths", node, group)
+            why = f"no path leads to {{luns}} already, and the storage {use} in use"
+            self._doubt_lun(caveat("no-paths", why, "Restore the paths"), node, group)
 
     def _check_alive(self, node: SanNode, group: Group, alive: Sequence[tuple[Link, SanPath]]) -> None:
         pattern, needed = group.pattern, self._question.min_paths
@@ -237,30 +243,33 @@ class _Check:
             alive = [(link, path) for link, path in alive if not path.is_passive]
             remark = _NO_TAKEOVER
         if pattern.detaching and _count_links(remaining) < needed:
-            self._doubt_lun("{luns} would keep too few paths, and may be about to be detached", WAIT, node, group)
+            self._doubt_lun(caveat("detaching", "{luns} would keep too few paths, and may be about to be detached", WAIT), node, group)
         elif not remaining:
             direct = " (used without a multipath map)" if pattern.attachment is LunAccess.DIRECT else ""
-            self._objections.add(f"{{luns}} would lose the last path{direct}{remark}", node, group)
+            self._objections.add(caveat("last-path", f"{{luns}} would lose the last path{direct}{remark}"), node, group)
             self._lost[node.name].append(group)
         elif _count_links(remaining) < needed:
-            self._objections.add(f"{{luns}} would keep fewer than {needed} paths{remark}", node, group)
+            self._objections.add(caveat("too-few-paths", "{luns} would keep fewer than {paths} paths" + remark, paths=needed), node, group)
         elif any(not path.host_port and not path.array_port for path in pattern.paths):
-            self._doubt_lun("a path of {luns} is of unknown origin", "Check its paths with `pathmesh lun show`", node, group)
+            step = "Check its paths with `pathmesh lun show`"
+            self._doubt_lun(caveat("paths-unknown", "a path of {luns} is of unknown origin", step), node, group)
         elif pattern.in_use is not InUse.NO and _has_only_standby_paths(alive):
-            self._doubt_lun("only standby paths lead to {luns} already, and they serve no I/O", "Restore the others", node, group)
+            why = "only standby paths lead to {luns} already, and they serve no I/O"
+            self._doubt_lun(caveat("no-paths", why, "Restore the others"), node, group)
         elif doubt := self._takeover_doubt(group, remaining):
-            self._doubts.add(f"the standby paths of {{luns}} do not count, because {self._explain(doubt)}", node, group)
+            self._doubts.add(doubt.after("the standby paths of {luns} do not count, because"), node, group)
         else:
             self._check_remaining(node, group, remaining, is_affected=len(remaining) < len(alive))
 
-    def _takeover_doubt(self, group: Group, remaining: Sequence[tuple[Link, SanPath]]) -> Doubt | None:
+    def _takeover_doubt(self, group: Group, remaining: Sequence[tuple[Link, SanPath]]) -> Caveat | None:
         """Return why the active gateway may outlast the stop of its known ports, if the answer relies on a takeover."""
         if not has_active_and_standby(group.pattern) or not any(path.is_passive for _, path in remaining):
             return None
         ports = sorted(active_gateway(self._san, group).possible_ports - stopped_ports(self._question.parts))
         if not ports:
             return None
-        return needs_label(f"array port {self._san.port_name(ports[0])} may belong to the active gateway", "controller", ports[0])
+        doubt = caveat("controller-unknown", "array port {port} may belong to the active gateway", port=self._san.port_name(ports[0]))
+        return needs_label(doubt, "controller", ports[0])
 
     def _check_remaining(self, node: SanNode, group: Group, remaining: Sequence[tuple[Link, SanPath]], *, is_affected: bool) -> None:
         doubts = [self._paths.of(link, path) for link, path in remaining]
@@ -268,38 +277,38 @@ class _Check:
         if _count_links(counted) < self._question.min_paths:
             is_single_disk = len(group.pattern.paths) == 1 and self._paths.exposure(remaining[0][0]).doubt is not None
             for doubt in dict.fromkeys(filter(None, doubts)):
-                template = f"a remaining path of {{luns}} does not count, because {self._explain(doubt)}"
-                self._doubts.add(template, node, group, offers_ignore=is_single_disk)
+                self._doubts.add(
+                    doubt.after("a remaining path of {luns} does not count, because"), node, group, offers_ignore=is_single_disk
+                )
             return
         self._counted_links.update(link for link, _ in counted)
         for link, _ in remaining:
             if self._paths.probes.loses_large_frames(link):
-                self._warnings.add(f"a path of {{luns}} to {self._san.port_name(link.array_port)} loses large frames", node, group)
+                self._warn("a path of {luns} to {port} loses large frames", node, group, port=self._san.port_name(link.array_port))
         proven = [(link, path) for link, path in counted if self._paths.exposure(link).dependence is Dependence.NO]
         self._assumes_fabrics |= _count_links(proven) < self._question.min_paths
         waiting = [entry for entry, doubt in zip(remaining, doubts, strict=True) if doubt and self._paths.is_only_waiting(entry[0], doubt)]
         if is_affected and len(counted) < group.pattern.min_paths:
-            self._warnings.add(_few_paths(len(counted), len(waiting), group.pattern.min_paths), node, group)
+            self._warn(_few_paths(len(counted), len(waiting), group.pattern.min_paths), node, group)
         if is_affected and all(path.state is PathState.STANDBY for _, path in (*counted, *waiting)):
             advice = ". Stop the gateway itself, and not just its network" if any(path.is_passive for _, path in counted) else ""
-            self._warnings.add(f"{{luns}} would keep only standby paths, so the array must fail over{advice}", node, group)
+            self._warn(f"{{luns}} would keep only standby paths, so the array must fail over{advice}", node, group)
         if is_affected and not group.pattern.queues:
-            self._warnings.add("I/O to {luns} is not queued, so it fails if the remaining paths are interrupted even briefly", node, group)
+            self._warn("I/O to {luns} is not queued, so it fails if the remaining paths are interrupted even briefly", node, group)
 
 
-def _unreachable(node: SanNode) -> Doubt:
-    why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
-    return Doubt(f"{node.name} is unreachable, {why}", _start_or_ignore(node))
-
-
-def _may_need_part(node: SanNode, luns: Sequence[str]) -> Doubt:
-    return Doubt(
-        f"{node.name} is unreachable, and may still need its paths to {abbreviate_list(luns, _MAX_LISTED)}", _start_or_ignore(node)
+def _about(node: SanNode, doubt: Caveat) -> Caveat:
+    """Complete a doubt whose clause follows the name of a node."""
+    steps = tuple(
+        step._replace(after=fill_place(step.after, node.name)) if isinstance(step, Retry) else fill_place(step, node.name)
+        for step in doubt.steps
     )
+    return doubt.after("{node}", node=node.name)._replace(steps=steps, nodes=(node.name,))
 
 
-def _start_or_ignore(node: SanNode) -> str:
-    return f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
+def _unreachable(node: SanNode, template: str, **parameters: str) -> Caveat:
+    ignore = Retry(("--ignore-node", node.name), "If the host is switched off, ")
+    return _about(node, caveat("node-unreachable", f"is unreachable, {template}", "Start its agent", ignore, **parameters))
 
 
 def _few_paths(counted: int, waiting: int, min_paths: int) -> str:

@@ -6,16 +6,17 @@ data. No path to such an array counts, so only a LUN that a second array serves 
 
 from collections.abc import Iterator
 
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.cluster.san.checks.array_doubts import other_array_doubt
-from agent.cluster.san.checks.dependence import Doubt, needs_end_of_maintenance, needs_label, needs_statement
+from agent.cluster.san.checks.dependence import needs_end_of_maintenance, needs_label, needs_statement
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Part, PartKind
 
 
-def endangered_ports(san: San, question: Question) -> dict[str, Doubt]:
+def endangered_ports(san: San, question: Question) -> dict[str, Caveat]:
     """Return the array ports whose array may stop serving its LUNs, each with the reason."""
-    endangered: dict[str, Doubt] = {}
+    endangered: dict[str, Caveat] = {}
     for stopped in question.parts:
         find_doubts = _partner_doubts if stopped.kind is PartKind.CONTROLLER else _moved_port_doubts
         if doubt := next(find_doubts(san, question, stopped), None):
@@ -25,15 +26,14 @@ def endangered_ports(san: San, question: Question) -> dict[str, Doubt]:
     return endangered
 
 
-def _moved_port_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:
+def _moved_port_doubts(san: San, question: Question, stopped: Part) -> Iterator[Caveat]:
     for controller in question.maintenance:
         if stopped.kind is PartKind.ARRAY_PORT and san.ports_move(controller) and stopped.port in controller.array_ports:
-            yield needs_end_of_maintenance(
-                f"{stopped.title} may have moved to any port of the partner of {controller.title}", controller.id
-            )
+            why = "{part} may have moved to any port of the partner of {other}"
+            yield needs_end_of_maintenance(caveat("ports-moved", why, part=stopped.title, other=controller.title), controller.id)
 
 
-def _partner_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:
+def _partner_doubts(san: San, question: Question, stopped: Part) -> Iterator[Caveat]:
     own_ports = stopped.array_ports
     for other in san.parts:
         may_be_controller = other.kind is PartKind.ARRAY_PORT and not san.controller_of(other.port)[0]
@@ -43,14 +43,16 @@ def _partner_doubts(san: San, question: Question, stopped: Part) -> Iterator[Dou
         if not state or san.are_stated_independent(own_ports, other.array_ports):
             continue
         port = min(other.array_ports)
+        parameters = {"other": other.title, "state": state, "part": stopped.title}
         if san.arrays.of(port).ports.isdisjoint(own_ports):
             yield from filter(None, [other_array_doubt(san, port, own_ports)])
         elif may_be_controller:
-            yield needs_label(f"{other.title} {state}, and may belong to the partner of {stopped.title}", "controller", port)
+            doubt = caveat("partner-unavailable", "{other} {state}, and may belong to the partner of {part}", **parameters)
+            yield needs_label(doubt, "controller", port)
         else:
-            why = f"{other.title} {state}, and may share its disks with {stopped.title}"
+            doubt = caveat("partner-unavailable", "{other} {state}, and may share its disks with {part}", **parameters)
             condition = "Stop one controller at a time. If the array serves all LUNs without both"
-            yield needs_statement(why, condition, stopped.id, other.id)
+            yield needs_statement(doubt, condition, stopped.id, other.id)
 
 
 def _unavailability(san: San, question: Question, part: Part) -> str:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat
 from agent.cluster.san.parts import Link, Part
 from agent.cluster.san.paths import SanNode
 from apply.cells.audit.facts import Reading
@@ -47,9 +47,9 @@ class Question:
     settle: float = DEFAULT_SETTLE_SECONDS
     maintenance: Sequence[Part] = ()
     """No path through one of these parts counts."""
-    doubts: Mapping[str, Sequence[Doubt]] = field(default_factory=dict)
+    doubts: Mapping[str, Sequence[Caveat]] = field(default_factory=dict)
     """By node, further reasons to distrust its report, as clauses that follow its name."""
-    general_doubts: Sequence[Doubt] = ()
+    general_doubts: Sequence[Caveat] = ()
     pathless: Mapping[str, Sequence[PathlessStorage]] = field(default_factory=dict)
     without_guests: Collection[str] = ()
     """The unreachable nodes whose last report shows that no guest was running."""

@@ -9,7 +9,7 @@ rest of the part was up does not have to return.
 
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import WAIT, Doubt
+from agent.cluster.san.caveats import WAIT, Caveat, caveat
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part
@@ -41,20 +41,21 @@ def restart_progress(san: San, part: Part, question: Question) -> dict[str, list
     return links
 
 
-def restart_doubt(san: San, part: Part, question: Question, claim: RestartClaim) -> Doubt | None:
+def restart_doubt(san: San, part: Part, question: Question, claim: RestartClaim) -> Caveat | None:
     """Return why the part is not known to have restarted, or None if it is."""
-    not_seen = Doubt(f"{part.title} is not known to have gone down and returned", "Start `ok-to-stop --after` before you restart it")
+    step = "Start `ok-to-stop --after` before you restart it"
+    not_seen = caveat("not-restarted", "{part} is not known to have gone down and returned", step, part=part.title)
     if not claim.returned:
         return not_seen
     links = restart_progress(san, part, question)
     if not links["up"] or links["unknown"] or links["unsettled"]:
-        return Doubt(f"{part.title} has not returned and settled", WAIT)
+        return caveat("not-restarted", "{part} has not returned and settled", WAIT, part=part.title)
     recorded = [question.ages[link.node].changed.get(link, 0.0) for link in links["up"] if link not in question.ages[link.node].new]
     # A node that began to observe its links during the outage has recorded no change, but its links are young too.
     oldest = claim.since or max(recorded, default=0.0)
     if any(question.ages[link.node].of(link) > oldest for link in links["up"]) or not oldest:
         return not_seen
     if san.ports_move(part) and not claim.verified:
-        why = f"the ports of {part.title} may have moved to its partner"
-        return Doubt(why, "Check it on the array, end its maintenance, and ask again without `--after`")
+        step = "Check it on the array, end its maintenance, and ask again without `--after`"
+        return caveat("ports-moved", "the ports of {part} may have moved to its partner", step, part=part.title)
     return None

@@ -13,7 +13,7 @@ from agent.cluster.san.faults.causes import Cause
 from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.faults.silent_nodes import FaultAges
 from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.graph import San
 from agent.cluster.san.nvme_sources import ages_by_ends, nvme_sources, with_sources
 from agent.cluster.san.parts import Link, Part
@@ -37,7 +37,7 @@ _Key = tuple[str, str]
 _MinPaths = tuple[int, Mapping[str, int]]
 """The default of `min-paths`, and the LUNs that have their own value."""
 _NODE_KINDS = (DIRECT_DISKS, NODE_FACTS, SAN_PORTS, LINK_AGES_CELL[0])
-_NO_REPORT = (Gap.NO_REPORT,)
+_NO_REPORT = (ReportGap.NO_REPORT,)
 
 
 class SanInputs(ReportedCells, Protocol):
@@ -68,7 +68,7 @@ class _NodeIndex:
         self._subsystems: dict[str, tuple[dict[str, Pattern], bool]] = {}
         self._subsystem_of: dict[str, str] = {}
         self._direct: list[tuple[str, Pattern]] = []
-        self._gaps: tuple[Gap, ...] = _NO_REPORT
+        self._gaps: tuple[ReportGap, ...] = _NO_REPORT
         self._ports = PortFacts()
         self._link_times = LinkTimes()
         self._last_link_change = 0.0
@@ -121,9 +121,9 @@ class _NodeIndex:
             self._last_link_change = report_of_ages.last_change
             self._link_times = _link_times(report_of_ages, sources, ages.observed_at if ages is not None else 0)
         gaps = {
-            Gap.NO_MULTIPATHD: facts.daemon not in ("running", "busy", "not-installed"),
-            Gap.OMITTED_MAPS: facts.omits_maps,
-            Gap.UNKNOWN_USERS: not report.complete and not report_of_ages.simulated,
+            ReportGap.NO_MULTIPATHD: facts.daemon not in ("running", "busy", "not-installed"),
+            ReportGap.OMITTED_MAPS: facts.omits_maps,
+            ReportGap.UNKNOWN_USERS: not report.complete and not report_of_ages.simulated,
         }
         self._gaps = tuple(gap for gap, applies in gaps.items() if applies)
         if self._cells.cell(self._name, NODE_FACTS, "node") is None:
@@ -135,11 +135,13 @@ class _NodeIndex:
             self._grouped = (min_paths, self._group(*min_paths))
             self._subsystem_of = {wwid: nqn for nqn, (patterns, _) in sorted(self._subsystems.items()) for wwid in patterns}
         truncated = not all(complete for _, complete in self._subsystems.values())
-        gaps = (*self._gaps, Gap.OMITTED_NAMESPACES) if truncated else self._gaps
-        gaps += (Gap.OMITTED_LOSSES,) if self._with_omitted_losses else ()
-        gaps += (Gap.MERGED_LUNS,) if any(MERGED_LUNS in cell.reasons for cell in self._samples) else ()
+        gaps = (*self._gaps, ReportGap.OMITTED_NAMESPACES) if truncated else self._gaps
+        gaps += (ReportGap.OMITTED_LOSSES,) if self._with_omitted_losses else ()
+        gaps += (ReportGap.MERGED_LUNS,) if any(MERGED_LUNS in cell.reasons for cell in self._samples) else ()
         flags = {flag for cell in self._samples for flag in cell.situation.detail.flags}
-        gaps += tuple(gap for flag, gap in ((WRONG_DISK, Gap.WRONG_DISK), (PATHS_UNVERIFIED, Gap.UNVERIFIED_PATHS)) if flag in flags)
+        gaps += tuple(
+            gap for flag, gap in ((WRONG_DISK, ReportGap.WRONG_DISK), (PATHS_UNVERIFIED, ReportGap.UNVERIFIED_PATHS)) if flag in flags
+        )
         groups = self._grouped[1]
         if detaching := tuple(group for group in groups if group.pattern.detaching):
             groups = tuple(group for group in groups if not group.pattern.detaching)

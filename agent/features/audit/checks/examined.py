@@ -20,7 +20,7 @@ def examined_luns(evidence: AuditEvidence, node: str, wwids: Iterable[str]) -> I
     luns = set(wwids)
     for doubt, members in unusable_luns(evidence, node):
         if affected := luns.intersection(members):
-            yield NotChecked(node, doubt.why, sorted(affected), settle=doubt.remedy)
+            yield NotChecked.of(node, doubt, sorted(affected))
             luns -= affected
     for situation, members in evidence.cells.maps(node).groups.items():
         if DETACHING in situation.fields.reasons:

@@ -78,7 +78,7 @@ def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChec
 def _path_gap(evidence: AuditEvidence, node: str, entry: MountEntry) -> NotChecked | None:
     """Return the gap of an entry with a LUN that has no working path. The LUNs of an entry without a target are unrelated."""
     dead = [wwid for wwid in entry.luns if _lacks_paths(evidence, node, wwid)]
-    return NotChecked(node, NO_WORKING_PATH, entry.luns if entry.target else dead, settle=steps.RESTORE_PATHS) if dead else None
+    return NotChecked.of(node, NO_WORKING_PATH, entry.luns if entry.target else dead) if dead else None
 
 
 def _lacks_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:

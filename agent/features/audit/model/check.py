@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
+from agent.cluster.san.caveats import Caveat
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Verdict
@@ -58,6 +59,13 @@ class NotChecked(NamedTuple):
     """The kinds of doubt, if an admin can accept it. See `Warn.faults`."""
     is_limit: bool = False
     """Whether this kind of audit can never settle it. Unless an answer needs the check, it is listed with what the audit cannot see."""
+    cause: str = ""
+    """The code of the reason, if it has one."""
+
+    @staticmethod
+    def of(node: str, doubt: Caveat, luns: Collection[str] = ()) -> "NotChecked":
+        """Return the result for a caveat about a node."""
+        return NotChecked(node, doubt.why, luns, settle=doubt.remedy, cause=doubt.code)
 
 
 class Note(NamedTuple):

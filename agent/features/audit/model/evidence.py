@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Any
 
 from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
 from agent.cluster.view.config_view import ConfigView
@@ -22,12 +22,16 @@ from store.codes.maps import DETACHING
 from store.document import Options
 from store.health.cells import AUDIT_FACTS
 
+MAPS_UNKNOWN = "maps-unknown"
+"""The code of each of the `map_gaps`."""
 _DAEMON_STATES = {
-    "not-installed": Doubt("multipath-tools is not installed", "If the host has SCSI LUNs, install multipath-tools"),
-    "down": Doubt("multipathd is not running", "Start multipathd, unless it was stopped on purpose"),
+    "not-installed": caveat(MAPS_UNKNOWN, "multipath-tools is not installed", "If the host has SCSI LUNs, install multipath-tools"),
+    "down": caveat(MAPS_UNKNOWN, "multipathd is not running", "Start multipathd, unless it was stopped on purpose"),
 }
-_NO_ANSWER = Doubt(
-    "multipathd does not answer, or refuses this user", "Check `systemctl status multipathd` on that node, and run Pathmesh as root"
+_NO_ANSWER = caveat(
+    MAPS_UNKNOWN,
+    "multipathd does not answer, or refuses this user",
+    "Check `systemctl status multipathd` on that node, and run Pathmesh as root",
 )
 
 
@@ -38,7 +42,7 @@ class AuditEvidence:
     cells: ReportedCells
     nodes: Sequence[str]
     """The sorted nodes to check: those with a current report, outside maintenance."""
-    skipped: Mapping[str, Doubt] = field(default_factory=dict)
+    skipped: Mapping[str, Caveat] = field(default_factory=dict)
     """The other nodes, each with the reason why it is not checked."""
     config: ConfigView | None = None
     """The cluster's configuration, or None for `pathmesh audit --local`."""
@@ -65,7 +69,7 @@ class AuditEvidence:
         return [self.san.nodes[node] for node in self.nodes if node in self.san.nodes]
 
     @cached_property
-    def map_gaps(self) -> Mapping[str, Doubt]:
+    def map_gaps(self) -> Mapping[str, Caveat]:
         """The nodes whose maps are not all known, each with the reason."""
         gaps = {}
         for node in self.nodes:
@@ -73,7 +77,7 @@ class AuditEvidence:
             if facts.daemon != "running":
                 gaps[node] = _DAEMON_STATES.get(facts.daemon, _NO_ANSWER)
             elif facts.omits_maps or not self.cells.maps(node).complete:
-                gaps[node] = Doubt("the node does not report all of its maps", steps.REMOVE_UNNEEDED)
+                gaps[node] = caveat(MAPS_UNKNOWN, "the node does not report all of its maps", steps.REMOVE_UNNEEDED)
         return gaps
 
     def lacks_tools(self, node: str) -> bool:

@@ -1,6 +1,6 @@
 """The steps that would settle a "not checked", as far as several checks share them."""
 
-from agent.cluster.san.gaps import REMEDIES, Gap
+from agent.cluster.san.gaps import REMEDIES, ReportGap
 
 REMOVE_CAUSE = "Remove this cause on that node, and repeat the audit as root"
 """For an error of the system or of a program, whose text names the cause."""
@@ -28,5 +28,5 @@ CHECK_CARDS = "Check that the host ports use different cards and cables"
 BEYOND_THE_AUDIT = "The audit cannot check this"
 SEARCH_LOG = f"{BEYOND_THE_AUDIT}. Search the node's kernel log for I/O errors"
 
-OF_GAPS = REMEDIES | {Gap.NO_REPORT: WAIT_FOR_STATE, Gap.UNKNOWN_USERS: SHOW_USERS, Gap.UNVERIFIED_PATHS: WAIT_FOR_STATE}
+OF_GAPS = {gap: step if isinstance(step, str) else WAIT_FOR_STATE for gap, step in REMEDIES.items()} | {ReportGap.UNKNOWN_USERS: SHOW_USERS}
 """The steps of `pathmesh san ok-to-stop`, except those that need its option --wait."""

@@ -9,7 +9,7 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.problems.collector import Problems, stale_view_reason
 from agent.cluster.problems.documents import listed_problem_json, problems_including
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import caveat
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.too_old import is_too_old
 from agent.cluster.view.reported_cells import CellsSnapshot
@@ -43,13 +43,16 @@ from store.threads import run_query
 
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
-_LATE = Doubt(
+_LATE = caveat(
+    "report-outdated",
     "the node did not read its facts again in time, so its warnings may be out of date",
     "Repeat the audit. If the node is late again, run `pathmesh doctor` there",
 )
-_TOO_OLD = Doubt("the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
-_NO_REPORT = Doubt("the node has no current report", steps.START_NODE)
-_IN_MAINTENANCE = Doubt("the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node")
+_TOO_OLD = caveat("version", "the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
+_NO_REPORT = caveat("node-unreachable", "the node has no current report", steps.START_NODE)
+_IN_MAINTENANCE = caveat(
+    "maintenance", "the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node"
+)
 _REPORTED_ELSEWHERE = SETUP_CODES.union(check.code for check in CHECKS)
 """The codes of the status that another check of the audit reports."""
 
@@ -104,7 +107,8 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
     skipped |= dict.fromkeys(too_old, _TOO_OLD)
     skipped |= dict.fromkeys(set(view.maintenance()) - {including}, _IN_MAINTENANCE)
     if reason := stale_view_reason(status):
-        skipped[view.own_name] = Doubt(reason, "Run the audit on another node, and `pathmesh doctor` on this one")
+        step = "Run the audit on another node, and `pathmesh doctor` on this one"
+        skipped[view.own_name] = caveat("report-outdated", "{reason}", step, reason=reason)
     cells, snapshot = CellsSnapshot(view), view.san()  # the checks run in a thread, which must not read the view
     evidence = AuditEvidence(
         cells,

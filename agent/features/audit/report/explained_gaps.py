@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.features.audit.checks.core.objects import JUST_BLOCKED, NO_WORKING_PATH
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.failover.times import UNKNOWN_QUEUEING
 from agent.features.audit.checks.peers.groups import NO_PRIORITY
 from agent.features.audit.facts import hidden_groups, mounts
@@ -16,8 +16,8 @@ from store.codes.table import FOLLOWS_PATH_LOSS, HIDES_STATE, LACKS_DEVICE, NAME
 
 _DOWN_PATH_CODES = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | STOPS_IO | LACKS_DEVICE
 _DOWN_PATH_REASONS = (
-    NO_WORKING_PATH,
-    JUST_BLOCKED,
+    NO_WORKING_PATH.why,
+    "the kernel has just blocked a path",
     NO_PRIORITY,
     UNKNOWN_QUEUEING,
     mounts.NO_PATH,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.cluster.san.checks.takeover import active_links, has_active_and_standby, stays_on_standby
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
@@ -74,7 +74,7 @@ class Audit(NamedTuple):
     """The weaknesses, warnings first, and what could not be checked."""
 
     weaknesses: tuple[Weakness, ...]
-    gaps: tuple[Doubt, ...]
+    gaps: tuple[Caveat, ...]
 
     @property
     def not_checked(self) -> tuple[str, ...]:
@@ -314,25 +314,24 @@ def identify(subject: str, details: Iterable[str]) -> str:
     return hashlib.sha256("\n".join([subject, *details]).encode()).hexdigest()[:8]
 
 
-def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
+def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[Caveat]:
     """Yield a phrase for each place where a single point of failure could be hidden."""
     yield from _unknown_controllers(san, uses)
     yield from _unknown_parts_of_paths(san, uses)
     yield from _incomplete_reports(san)
 
 
-def _unknown_controllers(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
+def _unknown_controllers(san: San, uses: Sequence[_Use]) -> Iterator[Caveat]:
     audited = {link for use in uses for link in use.links}
     for part in san.parts:
         if part.kind is PartKind.ARRAY and not part.links.isdisjoint(audited):
             ports = sorted({link.array_port for link in part.links if not san.controller_of(link.array_port)[0]})
             if names := [san.by_id[port].name for port in ports]:
-                yield Doubt(
-                    f"the controllers of {part.title}: the controller is unknown for {abbreviate_list(names, 4)}", steps.LABEL_CONTROLLERS
-                )
+                why = "the controllers of {part}: the controller is unknown for {ports}"
+                yield caveat("controller-unknown", why, steps.LABEL_CONTROLLERS, part=part.title, ports=abbreviate_list(names, 4))
 
 
-def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
+def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Caveat]:
     without: dict[tuple[str, str], set[str]] = defaultdict(set)
     for use in uses:
         if use.group.pattern.truncated:
@@ -349,14 +348,16 @@ def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
                 without["adapters that are unknown on", steps.CHECK_CARDS].add(link.node)
             if link.may_have_fabric and not san.parts_of(link, PartKind.FABRIC):
                 without["fabrics that are unknown on", steps.LABEL_FABRICS].add(link.node)
-    yield from (Doubt(f"{what} {abbreviate_list(sorted(names), 6)}", step) for (what, step), names in sorted(without.items()))
+    for (what, step), names in sorted(without.items()):
+        yield caveat("paths-unknown", what + " {nodes}", step, nodes=abbreviate_list(sorted(names), 6))
 
 
-def _incomplete_reports(san: San) -> Iterator[Doubt]:
+def _incomplete_reports(san: San) -> Iterator[Caveat]:
     for node in san.nodes.values():
         if not node.fresh and not node.left:
-            yield Doubt(f"the current paths of {node.name}, which is unreachable", steps.START_NODE)
+            yield caveat("node-unreachable", "the current paths of {node}, which is unreachable", steps.START_NODE, node=node.name)
         elif node.fresh:
-            yield from (Doubt(f"some LUNs of {node.name}, which {gap}", steps.OF_GAPS[gap]) for gap in node.gaps)
+            for gap in node.gaps:
+                yield caveat("report-incomplete", "some LUNs of {node}, which " + gap, steps.OF_GAPS[gap], node=node.name)
             if not all(group.pattern.known for group in node.groups):
-                yield Doubt(f"some LUNs of {node.name}, whose paths are unknown", steps.WAIT_FOR_STATE)
+                yield caveat("paths-unknown", "some LUNs of {node}, whose paths are unknown", steps.WAIT_FOR_STATE, node=node.name)

@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from agent.cluster.san.checks.dependence import WAIT
-from agent.cluster.san.gaps import REMEDIES, Gap
 from agent.responses.san import PartMaintenanceJson
 from tests.support.responses import complete
 
@@ -24,8 +22,15 @@ def test_an_overridden_answer_is_shown(run: Any, fake_agent: Any) -> None:
 
 
 def test_the_advice_to_wait_names_the_command_that_can_wait(run: Any, fake_agent: Any) -> None:
-    fake_agent.answers[ROUTE] = STARTED | {"check": NO | {"message": WAIT, "reasons": [REMEDIES[Gap.UNKNOWN_USERS]]}}
-    assert run("san", "maintenance", "C0", "on").stderr.count("`pathmesh san ok-to-stop C0 --wait`") == 2
+    check = NO | {"reasons": ["a path is new. Add `--wait`"]}
+    cause = {"message": "a path is new", "steps": [{"text": "Run `pathmesh san ok-to-stop C0 --wait`"}]}
+    fake_agent.answers[ROUTE] = STARTED | {"check": check | {"causes": [cause]}}
+    assert "  a path is new. Run `pathmesh san ok-to-stop C0 --wait`\n" in run("san", "maintenance", "C0", "on").stderr
+
+
+def test_the_reasons_of_the_previous_release_are_shown_whole(run: Any, fake_agent: Any) -> None:
+    fake_agent.answers[ROUTE] = STARTED | {"check": NO | {"reasons": ["a path is new. Repair it, and wait"]}}
+    assert "  a path is new. Repair it, and wait\n" in run("san", "maintenance", "C0", "on").stderr
 
 
 @pytest.mark.parametrize(

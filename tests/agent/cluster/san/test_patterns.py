@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.nvme_sources import nvme_sources, with_sources
 from agent.cluster.san.paths import InUse
 from agent.cluster.san.patterns import subsystem_patterns
@@ -54,7 +54,7 @@ def test_a_pattern_shows_that_controllers_are_left_out(changes, expected):
     assert pattern_of(subsystem(**changes)).truncated is expected
 
 
-@pytest.mark.parametrize(("count", "gaps"), [(1, ()), (2, (Gap.OMITTED_NAMESPACES,))])
+@pytest.mark.parametrize(("count", "gaps"), [(1, ()), (2, (ReportGap.OMITTED_NAMESPACES,))])
 def test_a_node_that_leaves_namespaces_out_has_an_incomplete_report(count, gaps):
     cells = [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"}), *direct_disk_cells([], 0), subsystem(namespace_count=count)]
     assert san_of_cells(GivenCells({"n1": cells})).nodes["n1"].gaps == gaps

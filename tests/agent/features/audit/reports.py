@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from agent.cli.commands.audit.text import report_lines
 from agent.cli.terminal.console import Console
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import caveat
 from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.table import CHECKS
@@ -40,7 +40,9 @@ def giving(code, *results):
 
 
 def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
-    evidence = replace(evidence_of(**nodes or {"n1": SOUND}), skipped={node: Doubt(why, "Wait") for node, why in (skipped or {}).items()})
+    evidence = replace(
+        evidence_of(**nodes or {"n1": SOUND}), skipped={node: caveat("test", why, "Wait") for node, why in (skipped or {}).items()}
+    )
     outcomes = [run_check(check, evidence, Acceptances({})) for check in checks]
     if accept:
         items = [(outcome.check.code, item) for outcome in outcomes for item in outcome.acceptable]

@@ -118,7 +118,7 @@ def test_a_crashed_multipathd_explains_only_its_own_gaps(host):
 def test_a_gap_of_another_lun_is_not_explained():
     problem = SimpleNamespace(id="p", severity=Severity.ERROR, codes={"no-paths"}, places={"n1": ["a"]})
     found = [
-        {"reason": NO_WORKING_PATH, "nodes": nodes, "luns": luns}
+        {"reason": NO_WORKING_PATH.why, "nodes": nodes, "luns": luns}
         for nodes, luns in ((["n1"], ["a"]), (["n1"], ["a", "b"]), (["n1", "n2"], ["a"]))
     ]
     found.append({"reason": "cannot read /etc/fstab", "nodes": ["n1"], "luns": ["a"]})

@@ -61,7 +61,7 @@ async def test_an_omitted_entry_does_not_pass_while_its_lun_has_no_path(host):
     host.cells["n1"].append(Cell(MULTIPATH_MAP, OTHER, "failed", (NO_PATHS,), {"paths": no_paths()}))
     for code in (MOUNT_WITHOUT_NETDEV, MOUNT_SOURCE_WRONG):
         gaps = [(result.reason, result.luns) for result in host.run_check(code, facts) if isinstance(result, NotChecked)]
-        assert gaps == [(NO_WORKING_PATH, [OTHER])]
+        assert gaps == [(NO_WORKING_PATH.why, [OTHER])]
 
 
 async def test_a_doubt_is_listed_before_the_sound_entries(host):

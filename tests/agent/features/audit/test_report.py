@@ -12,7 +12,7 @@ from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.diagram import MAX_DRAWN_NODES, san_svg
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import caveat
 from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.core.results import run_check
@@ -43,7 +43,7 @@ from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.reports import BY_CODE, host, screen
 
-LATE = Doubt("late", "Repeat the audit")
+LATE = caveat("test", "late", "Repeat the audit")
 SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
 
 
@@ -99,7 +99,7 @@ def test_a_doubtful_name_is_not_counted():
     assert result_of(names, n1=host(facts)) == ("not-checked", 1)
 
 
-@pytest.mark.parametrize(("state", "reason"), [("failed", NO_WORKING_PATH), ("unknown", "the state of the map is unknown")])
+@pytest.mark.parametrize(("state", "reason"), [("failed", NO_WORKING_PATH.why), ("unknown", "the state of the map is unknown")])
 @pytest.mark.parametrize("code", [item.code for item in CHECKS if item.objects.noun in ("map", "LUN attachment", "disk")])
 def test_no_check_passes_for_a_lun_without_a_working_path(code, state, reason):
     facts = (BootLunFacts([LunGroup(60, luns=["b"])]), DiskClaimFacts(examined=["b"]), ProxmoxFacts())

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import caveat
 from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
 from agent.features.audit.checks.core.objects import HOSTS
 from agent.features.audit.checks.core.results import run_check
@@ -90,7 +90,7 @@ def test_a_node_without_valid_facts_is_not_checked(cells):
 
 
 def test_no_check_passes_with_an_unreachable_or_a_silent_node():
-    for evidence in (replace(evidence_of(n1=[FileFacts()]), skipped={"n2": Doubt("unreachable", "Start it")}), evidence_of(n1=[])):
+    for evidence in (replace(evidence_of(n1=[FileFacts()]), skipped={"n2": caveat("test", "unreachable", "Start it")}), evidence_of(n1=[])):
         assert [check.code for check in CHECKS if status_of(run_check(check, evidence, Acceptances({}))) != "not-checked"] == []
 
 

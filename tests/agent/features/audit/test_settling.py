@@ -7,7 +7,7 @@ import pytest
 
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked
@@ -23,7 +23,7 @@ def test_each_reason_that_a_check_words_itself_has_its_own_step():
     worded = [(name, call) for name, call in calls if isinstance(call.args[1], ast.Constant | ast.JoinedStr)]
     assert len(worded) > 20
     assert [(name, call.lineno) for name, call in worded if "settle" not in [item.arg for item in call.keywords]] == []
-    assert steps.OF_GAPS.keys() == set(Gap)
+    assert steps.OF_GAPS.keys() == set(ReportGap)
 
 
 @pytest.mark.parametrize(

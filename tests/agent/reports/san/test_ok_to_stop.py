@@ -74,6 +74,16 @@ async def test_other_versions_prevent_a_yes(site, monkeypatch):
     assert "supports only 5" in site.ask("C0")["reasons"][0]
 
 
+async def test_a_reason_is_data_and_its_option_is_a_whole_command(site):
+    answer = site.ask("controller:C0", names=["C0"], settle=7200, ignore_nodes=["n1"])
+    [reason], [cause] = answer["reasons"], answer["causes"]
+    assert (cause["code"], cause["nodes"], cause["parameters"]["seconds"]) == ("unsettled", ["n1"], "7200")
+    assert (reason, cause["while_waiting"]) == (f"{cause['message']}. Add `--wait`", cause["message"])
+    [step] = cause["steps"]
+    arguments = ["C0", "--settle", "7200", "--ignore-node", "n1", "--wait"]
+    assert [(command["name"], command["arguments"]) for command in step["commands"]] == [("san ok-to-stop", arguments)]
+
+
 async def test_the_detection_time_follows_the_polling_interval(site):
     assert node_ages(site.view, "n1").detection == 130
 

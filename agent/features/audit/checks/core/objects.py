@@ -5,7 +5,7 @@ Each check counts its objects itself, with `Examined`. A check that has passed w
 
 from collections.abc import Collection, Iterator, Sequence
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -13,8 +13,9 @@ from apply.host.identity.transports import is_in_session
 from store.codes.maps import DETACHING
 from store.health.cells import NVME_SUBSYSTEM
 
-NO_WORKING_PATH = "the LUN has no working path"
-JUST_BLOCKED = "the kernel has just blocked a path"
+PATH_DOWN = "path-down"
+"""The code of the reasons that follow from paths that are down."""
+NO_WORKING_PATH = caveat(PATH_DOWN, "the LUN has no working path", steps.RESTORE_PATHS)
 
 
 def _maps(evidence: AuditEvidence, node: str) -> Collection[str]:
@@ -58,18 +59,18 @@ def unchecked_luns(check: Check, evidence: AuditEvidence, results: Sequence[Resu
         remaining = set(luns_of(evidence, node)) - mentioned
         for doubt, luns in unusable:
             if affected := remaining.intersection(luns):
-                yield NotChecked(node, doubt.why, affected, settle=doubt.remedy)
+                yield NotChecked.of(node, doubt, affected)
 
 
-def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Doubt, Sequence[str]]]:
+def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Caveat, Sequence[str]]]:
     """Yield the maps and NVMe subsystems of a node that no check can examine, each group with the reason."""
     for situation, luns in evidence.cells.situations(node):
         state, has_path = situation.fields.state, situation.detail.paths["usable"] > 0
         if DETACHING in situation.fields.reasons or state == "missing":
             continue
         if state == "unknown" or (state == "pending" and not has_path):
-            yield Doubt(f"the state of the map is {state}", steps.WAIT_FOR_STATE), luns
+            yield caveat("paths-unknown", "the state of the map is {state}", steps.WAIT_FOR_STATE, state=state), luns
         elif not has_path:
-            yield Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS), luns
+            yield NO_WORKING_PATH, luns
         elif situation.detail.has_new_block:
-            yield Doubt(JUST_BLOCKED, steps.WAIT), luns
+            yield caveat(PATH_DOWN, "the kernel has just blocked a path", steps.WAIT), luns

@@ -144,13 +144,13 @@ def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotCheck
     if not _can_run(check, evidence):
         return
     for node, doubt in evidence.skipped.items():
-        yield NotChecked(node, doubt.why, settle=doubt.remedy)
+        yield NotChecked.of(node, doubt)
     for node in evidence.nodes:
         if node in evidence.skipped:
             continue
         errors = (evidence.reading(node, facts).error for facts in check.needs)
         if check.needs_maps and node in evidence.map_gaps:
-            yield NotChecked(node, evidence.map_gaps[node].why, settle=evidence.map_gaps[node].remedy)
+            yield NotChecked.of(node, evidence.map_gaps[node])
         elif error := next(filter(None, errors), ""):
             yield NotChecked(node, error)
 

@@ -9,8 +9,9 @@ from functools import cache, cached_property, partial
 from typing import NamedTuple
 
 from agent.cluster.san.arrays.families import FAMILIES
-from agent.cluster.san.checks.dependence import Doubt, array_address
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.caveats import Caveat, caveat
+from agent.cluster.san.checks.dependence import array_address
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, InUse, LunAccess, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
@@ -33,7 +34,7 @@ from apply.host.identity.transports import Medium, medium_of
 from apply.volumes.boot.backing import PLUGIN_MOUNT
 from store.health.detail import read_detail
 
-_HIDING_GAPS = (Gap.UNKNOWN_USERS, Gap.OMITTED_NAMESPACES)
+_HIDING_GAPS = (ReportGap.UNKNOWN_USERS, ReportGap.OMITTED_NAMESPACES)
 """The gaps that can hide a LUN in use. `Check.needs_maps` covers those of multipathd."""
 _UNLESS_LOCAL = "If the disk is on the SAN, add a second path. Otherwise set its `min-paths` to 1"
 _CONNECT = "Connect a further controller through another host port and another array port, and store it for the next boot"
@@ -75,11 +76,7 @@ def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Wa
     for lun in exemptions.remaining(node, group):
         cure = f"{exemptions.way_to_second_path(node.name, lun)}. {_UNLESS_BY_DESIGN}" if pattern.attachment is LunAccess.NVME else ""
         doubt = exemptions.doubt(node, group, lun)
-        yield (
-            NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy)
-            if doubt
-            else Warn(node.name, text, cure, luns=[lun], faults=faults)
-        )
+        yield NotChecked.of(node.name, doubt, [lun]) if doubt else Warn(node.name, text, cure, luns=[lun], faults=faults)
 
 
 def is_own_target(path: SanPath) -> bool:
@@ -127,28 +124,28 @@ class Exemptions:
                 luns.append(lun)
         return luns
 
-    def doubt(self, node: SanNode, group: Group, lun: str) -> Doubt | None:
+    def doubt(self, node: SanNode, group: Group, lun: str) -> Caveat | None:
         """Return the reason why it is unknown whether a remaining LUN's one path is a weakness, if there is one."""
         pattern, [path] = group.pattern, group.pattern.paths
         link = Link(node.name, path.host_port, path.array_port)
         if not pattern.known:
-            return Doubt("the state of the map is unknown", steps.WAIT_FOR_STATE)
+            return caveat("paths-unknown", "the state of the map is unknown", steps.WAIT_FOR_STATE)
         if not pattern.paths_up:
-            return Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS)
+            return NO_WORKING_PATH
         if pattern.lacks_expected or pattern.lacks_dropped or pattern.truncated:
-            return Doubt("the LUN should have further paths, which it does not use now", steps.ADD_PATHS)
+            return caveat("paths-unknown", "the LUN should have further paths, which it does not use now", steps.ADD_PATHS)
         if link.transport is None:
-            return Doubt("the disk has one path of an unknown transport, so it may be local", _UNLESS_LOCAL)
+            return caveat("may-be-local", "the disk has one path of an unknown transport, so it may be local", _UNLESS_LOCAL)
         if not self._leads_to_array(link, lun):
-            return Doubt("the SAS disk has one path, and may be local", _UNLESS_LOCAL)
+            return caveat("may-be-local", "the SAS disk has one path, and may be local", _UNLESS_LOCAL)
         if pattern.in_use is InUse.UNKNOWN and pattern.attachment is LunAccess.NVME and self._disk(node, group, lun).guests:
             why = "the namespace has one path, and the kernel does not show whether a process has just opened it"
-            return Doubt(why, self.way_to_second_path(node.name, lun))
+            return caveat("use-unknown", why, self.way_to_second_path(node.name, lun))
         if pattern.in_use is InUse.UNKNOWN:
-            return Doubt("the LUN has one path, and it is unknown whether it is in use", steps.SHOW_USERS)
+            return caveat("use-unknown", "the LUN has one path, and it is unknown whether it is in use", steps.SHOW_USERS)
         platform = self.platform(node.name)
         if platform and not any(user.startswith(("mount:/", "pv:", "zfs:", "swap")) for user in self._disk(node, group, lun).users):
-            return Doubt(f"the LUN has one path, and may be a volume of {platform}", _UNLESS_LOCAL)
+            return caveat("may-be-local", "the LUN has one path, and may be a volume of {platform}", _UNLESS_LOCAL, platform=platform)
         return None
 
     def platform(self, node: str) -> str:

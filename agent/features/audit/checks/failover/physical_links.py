@@ -6,10 +6,10 @@ They ask `Exposures`, as `pathmesh san ok-to-stop` does. `single-interface` cove
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import Caveat, Retry, caveat
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.checks.takeover import active_links
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, LunAccess, SanNode
 from agent.cluster.san.ports import normalize_port
@@ -34,8 +34,8 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
         if node not in evidence.san.nodes:
             continue
         san_node, examined = evidence.san.nodes[node], set[str]()
-        if Gap.OMITTED_MAPS in san_node.gaps and any(group.only_iscsi for group in facts.groups):
-            yield NotChecked(node, f"the node {Gap.OMITTED_MAPS}", settle=steps.REMOVE_UNNEEDED)
+        if ReportGap.OMITTED_MAPS in san_node.gaps and any(group.only_iscsi for group in facts.groups):
+            yield NotChecked(node, f"the node {ReportGap.OMITTED_MAPS}", settle=steps.REMOVE_UNNEEDED)
         spare_sources = {lun: group.spare_sources for group in facts.groups if group.spare_sources for lun in group.luns}
         for group, links in _cabled_groups(san_node):
             if not _is_iscsi(links):
@@ -46,9 +46,10 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             names, doubt = _shared_links(evidence, exposures, group, links)
             if has_one_path and facts.platform:
-                doubt = Doubt(f"the LUN has one path, and {facts.platform} may be attaching or detaching it", steps.WAIT)
+                why = "the LUN has one path, and {platform} may be attaching or detaching it"
+                doubt = caveat("detaching", why, steps.WAIT, platform=facts.platform)
             if doubt is not None:
-                yield NotChecked(node, doubt.why, luns, settle=doubt.remedy)
+                yield NotChecked.of(node, doubt, luns)
                 continue
             examined.update(luns)
             for sources, members in _by_sources(luns, spare_sources).items() if names else ():
@@ -67,7 +68,7 @@ def single_physical_ports(evidence: AuditEvidence) -> Iterator[Result]:
             luns = sorted({node.subsystems.get(lun, lun) for lun in group.luns})
             names, doubt = _shared_links(evidence, exposures, group, links)
             if doubt is not None:
-                yield NotChecked(node.name, doubt.why, luns, settle=doubt.remedy)
+                yield NotChecked.of(node.name, doubt, luns)
                 continue
             examined.update(luns)
             if names:
@@ -93,15 +94,15 @@ def _is_iscsi(links: Sequence[Link]) -> bool:
     return bool(ports) and all(map(is_in_session, ports))
 
 
-def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, links: Sequence[Link]) -> tuple[list[str], Doubt | None]:
+def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, links: Sequence[Link]) -> tuple[list[str], Caveat | None]:
     """Return the physical links each of which may carry all paths, and the reason if that is unknown."""
     names, doubt = exposures.shared_links(links)
     if doubt is not None:
-        # The remedies are commands for an agent, and only `ok-to-stop` has the option --wait.
-        has_remedy = evidence.config is not None and doubt.remedy and "--wait" not in doubt.remedy
-        return [], doubt if has_remedy else Doubt(doubt.why, f"{steps.WITH_ALL_PATHS}. {steps.CHECK_CARDS}")
+        # The remedies are commands for an agent, and only `ok-to-stop` has the options of a `Retry`.
+        has_remedy = evidence.config is not None and doubt.steps and not any(isinstance(step, Retry) for step in doubt.steps)
+        return [], doubt if has_remedy else doubt._replace(steps=(steps.WITH_ALL_PATHS, steps.CHECK_CARDS))
     if names and (group.pattern.truncated or group.pattern.lacks_dropped):
-        return [], Doubt("the LUN has further paths, whose ports are unknown", steps.ADD_PATHS)
+        return [], caveat("paths-unknown", "the LUN has further paths, whose ports are unknown", steps.ADD_PATHS)
     return sorted(names), None
 
 

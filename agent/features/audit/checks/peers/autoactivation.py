@@ -110,7 +110,7 @@ def _unread_luns(evidence: AuditEvidence, own: _Report, peers: Sequence[_Report]
     elif luns:
         for doubt, members in unusable_luns(evidence, own.node):
             if unusable := sorted(set(luns).intersection(members)):
-                yield NotChecked(own.node, doubt.why, unusable, settle=doubt.remedy)
+                yield NotChecked.of(own.node, doubt, unusable)
 
 
 def _conflict(own: _Report, peers: Sequence[_Report], group: AutoactivatedGroup, family: Family) -> str:

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from agent.cluster.san.checks.dependence import Doubt
+from agent.cluster.san.caveats import caveat
 from agent.cluster.san.checks.ok_to_stop import StopVerdict
 from agent.cluster.san.checks.question import NodeAges
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
@@ -143,9 +143,9 @@ def test_a_proven_loss_outweighs_a_doubt() -> None:
 
 
 def test_incomplete_reports() -> None:
-    assert_unknown(ask(scenario().node("n2", gaps=(Gap.OMITTED_MAPS,)), "C0"), "n2 has more maps")
-    assert_unknown(ask(scenario(), "C0", doubts={"n2": [Doubt("is busy", "Wait")]}), "n2 is busy")
-    assert_unknown(ask(scenario(), "C0", general_doubts=[Doubt("labels conflict", "Resolve")]), "labels conflict")
+    assert_unknown(ask(scenario().node("n2", gaps=(ReportGap.OMITTED_MAPS,)), "C0"), "n2 has more maps")
+    assert_unknown(ask(scenario(), "C0", doubts={"n2": [caveat("test", "is busy", "Wait")]}), "n2 is busy")
+    assert_unknown(ask(scenario(), "C0", general_doubts=[caveat("test", "labels conflict", "Resolve")]), "labels conflict")
     assert_unknown(ask(scenario(), "C0", ages={"n2": None}, settle=0), "n2 does not report")
     assert_unknown(ask(one_node(working(("fc:1", "fc:2"), ("fc:3", "fc:4"), known=False)), "fc:2"), "are unknown")
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cluster.san.faults.search import find_causes
-from agent.cluster.san.gaps import Gap
+from agent.cluster.san.gaps import ReportGap
 from agent.cluster.san.graph import LinkState
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.paths import InUse, LunAccess, PathState, Pattern
@@ -111,8 +111,8 @@ def test_a_report_is_incomplete_while_the_paths_of_a_lun_lead_to_different_disks
     assert index.snapshot().nodes["n1"].complete
 
 
-@pytest.mark.parametrize(("flag", "gap"), [("wrong-disk", Gap.WRONG_DISK), ("paths-unverified", Gap.UNVERIFIED_PATHS)])
-def test_a_report_is_incomplete_while_paths_may_lead_to_another_disk(flag: str, gap: Gap) -> None:
+@pytest.mark.parametrize(("flag", "gap"), [("wrong-disk", ReportGap.WRONG_DISK), ("paths-unverified", ReportGap.UNVERIFIED_PATHS)])
+def test_a_report_is_incomplete_while_paths_may_lead_to_another_disk(flag: str, gap: ReportGap) -> None:
     cell = map_cell("a")
     flagged = msgspec.structs.replace(cell, detail={**cell.detail, "flags": [flag]})
     assert SanIndex(FakeView().report("n1", FACTS, *direct_disk_cells([], 0), flagged)).snapshot().nodes["n1"].gaps == (gap,)
