@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from store.codes.advice import Advice, Hint, Role, Step, as_advice, steps_json, text_of
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders, runs_on_host
+from store.codes.sentence import Sentence
 from store.codes.table import CODE_TABLE, lookup_condition
 
 if TYPE_CHECKING:
@@ -89,6 +90,20 @@ class Finding(NamedTuple):
     """Of a finding about libvirt guests: the node and the name of each. It does not concern the other guests on its LUN."""
     parameters: Parameters = ()
     """The facts of this case, from which `finding` has rendered the message."""
+    template: str = ""
+    """Of a finding from `reworded`: the template of its ungrouped message."""
+    sentence: Sentence | None = None
+    """Of a grouped finding: the parts of `message`."""
+
+    def reworded(self, template: str, **parameters: Parameter) -> "Finding":
+        """Return the finding with a message from this template and further parameters. `{message}` stands for the present message."""
+        present = self.template if self.template and not self.sentence else self.message.replace("{", "{{").replace("}", "}}")
+        whole, values = template.replace("{message}", present), dict(self.parameters) | parameters
+        return self._replace(message=whole.format_map(values), parameters=tuple(values.items()), template=whole, sentence=None)
+
+    def with_sentence(self, sentence: Sentence) -> "Finding":
+        """Return the finding with the message that has these parts."""
+        return self._replace(message=sentence.text, sentence=sentence)
 
     def parameter(self, name: str) -> Parameter | None:
         """Return the value of a parameter, or None if this case has none of that name."""

@@ -45,4 +45,4 @@ def problem_text(problem: ProblemJson) -> tuple[str, str]:
     """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
     message = str(problem.get("message") or problem.get("code") or "")
     located = with_section(message, str(problem.get("key") or ""), str(problem.get("option") or ""))
-    return printable_line(f": {located}"), printable_line(str(problem.get("hint") or ""))
+    return printable_line(f": {located.text}"), printable_line(str(problem.get("hint") or ""))

@@ -250,8 +250,7 @@ def _config_findings(evidence: Evidence) -> Iterator[Finding]:
         yield problem._replace(about=subject, ids=(name,) if name else ())
     if evidence.conflicts:
         names = sorted(_section_name(key, evidence) for key in evidence.conflicts)
-        message = f"conflicting changes to {abbreviate_list(names, 5)}"
-        yield finding(CONFLICTS, message, about=Subject.CLUSTER)
+        yield finding(CONFLICTS, "conflicting changes to {sections}", about=Subject.CLUSTER, sections=abbreviate_list(names, 5))
 
 
 def _section_name(key: str, evidence: Evidence) -> str:

@@ -44,7 +44,7 @@ def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]],
     for (wwid, node), disks in sorted(uses.items()):
         row = rows[MULTIPATH_MAP].get(wwid)
         if row is None or not _is_reported(row, node, disks, rows[STORAGE].values()):
-            problem = finding(PATH_USED_DIRECTLY, _describe(disks), about=Subject.LUN, ids=(wwid,), nodes=(node,))
+            problem = _with_use(finding(PATH_USED_DIRECTLY, about=Subject.LUN, ids=(wwid,), nodes=(node,)), "", disks)
             if wwid in retired:
                 problem = problem._replace(advice=_RETIRED_HINT)
             elif disks[0].has_map:
@@ -75,9 +75,7 @@ def with_direct_use(problem: Finding, uses: DirectUses) -> list[Finding]:
     first_step = "Stop using the path device on NODE before the map is created"
     hint = Advice.of(first_step, "Then run `multipathd add map WWID`" if problem.code == NOT_ASSEMBLED else problem.advice)
     explained = [
-        problem._replace(
-            message=f"{problem.message}; {_describe(disks)}", advice=hint, nodes=(node,), arguments=((node, "WWID", disks[0].wwid),)
-        )
+        _with_use(problem, "{message}; ", disks)._replace(advice=hint, nodes=(node,), arguments=((node, "WWID", disks[0].wwid),))
         for node, disks in used.items()
     ]
     return [*explained, problem._replace(nodes=others)] if others else explained
@@ -99,10 +97,11 @@ def _is_reported(row: Row, node: str, disks: Sequence[DirectDisk], storages: Ite
     return only_lvm and any(problem.code == LV_ON_PATH and node in problem.nodes for storage in storages for problem in storage.findings)
 
 
-def _describe(disks: Sequence[DirectDisk]) -> str:
+def _with_use(problem: Finding, opening: str, disks: Sequence[DirectDisk]) -> Finding:
     devices = [f"{disk.dev} ({abbreviate_list([*map(_describe_use, disk.used_by)], _MAX_LISTED)})" for disk in disks]
     how = "instead of its map" if disks[0].has_map else "without a map"
-    return f"in use through {abbreviate_list(devices, _MAX_LISTED)} {how}, although it has {disks[0].paths} paths"
+    template = opening + "in use through {devices} " + how + ", although it has {path_count} paths"
+    return problem.reworded(template, devices=abbreviate_list(devices, _MAX_LISTED), path_count=disks[0].paths)
 
 
 def _describe_use(use: str) -> str:

@@ -1,16 +1,28 @@
 """Grouping of findings (diagnosed problems) for display: one that several LUNs or nodes share is reported once, with their names."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
+from store.codes.cluster import NODE_BEHIND
 from store.codes.finding import Finding, Subject
+from store.codes.maps import NOT_REPORTED, REPORTER_LEFT, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT, REPORTER_UNHEARD
+from store.codes.sentence import Sentence
+from store.codes.storages import STORAGES_NOT_LOOKED_AT
+from store.codes.table import CODE_TABLE
 from store.errors import abbreviate_list, list_nodes
 
 _MAX_LISTED = 3
 _TITLES = {Subject.LUN: "", Subject.STORAGE: "storage ", Subject.SUBSYSTEM: ""}
-_PLURAL_VERBS = {"is": "are", "has": "have", "does": "do", "could": "could", "cannot": "cannot"}
-_FURTHER_SINGULAR = re.compile(r"[,;]|\b(it|its|and (is|has|does))\b")
-"""A further clause or a pronoun, which may refer to one node too."""
+_OF_SEVERAL_NODES = {
+    NOT_REPORTED: "the nodes do not report this LUN or storage",
+    REPORTER_STALE: "the nodes have not reported recently",
+    REPORTER_SUSPECT: "the nodes are not responding and may be offline",
+    REPORTER_OFFLINE: "the nodes are offline",
+    REPORTER_LEFT: "the nodes have left the cluster",
+    REPORTER_UNHEARD: "the nodes have not reported yet",
+    NODE_BEHIND: "each node is online, but lacks a change and has stored none for a minute or more",
+    STORAGES_NOT_LOOKED_AT: "each node could not check its storage devices recently",
+}
+"""The descriptions of codes whose subject is "the node", for several nodes."""
 _NONE = ("",)
 """Placeholder for the ids or the nodes of a finding that has none."""
 
@@ -27,14 +39,28 @@ def group_findings(
     """
     by_problem: dict[tuple[object, ...], list[Finding]] = {}
     for finding in findings:
-        key = (finding.code, finding.severity, finding.message, finding.advice, finding.about, finding.cause)
+        key = (*case_of(finding), finding.cause)
         by_problem.setdefault(key, []).append(finding)
     return [merged for group in by_problem.values() for merged in _merge(group, name_of, aliases or {}, node_count)]
 
 
+def case_of(item: Finding) -> tuple[object, ...]:
+    """Return the key that is equal for the findings which differ only in their place.
+
+    The whole message stands for the parameters, because a node of the previous release reports the same case without them.
+    """
+    return item.code, item.severity, item.about, item.message, item.advice
+
+
 def with_path_labels(findings: Iterable[Finding], label_paths: Callable[[str], str]) -> list[Finding]:
-    """Return the findings with the labels of the paths in their messages."""
-    return [item._replace(message=label_paths(item.message)) for item in findings]
+    """Return the findings with labels in their messages. The parameter `paths` keeps the identities."""
+    labelled = []
+    for item in findings:
+        if item.template and (paths := item.parameter("paths")):
+            fault = item.template.format_map(dict(item.parameters, paths=label_paths(str(paths))))
+            item = item.with_sentence((item.sentence or Sentence())._replace(fault=fault))
+        labelled.append(item)
+    return labelled
 
 
 def _merge(findings: Sequence[Finding], name_of: Callable[[str], str], aliases: Mapping[str, str], node_count: int) -> Iterator[Finding]:
@@ -45,28 +71,25 @@ def _merge(findings: Sequence[Finding], name_of: Callable[[str], str], aliases: 
         for name in finding.ids[:1]:
             arguments[name] = arguments.get(name, ()) + finding.arguments
     for ids, nodes in _groups(findings):
-        title = _TITLES.get(first.about, "") + abbreviate_list(
-            [name_of(name) if first.about is Subject.LUN else name for name in ids], _MAX_LISTED
-        )
-        location = " on ".join(filter(str.strip, (title, list_nodes(nodes, node_count, _MAX_LISTED))))
-        message = _about_several_nodes(first.message) if len(nodes) > 1 else first.message
-        message = f"{location}: {message}" if location else message
+        names = [name_of(name) for name in ids] if first.about is Subject.LUN else ids
+        sentence = _sentence(first, names, nodes, node_count)
         first_arguments = arguments.get(ids[0], ()) if ids else ()
         alias = aliases.get(ids[0], "") if ids and first.about is Subject.LUN else ""
-        merged = first._replace(message=message, ungrouped_message=first.message, ids=ids, nodes=nodes)
+        merged = first._replace(message=sentence.text, sentence=sentence, ungrouped_message=first.message, ids=ids, nodes=nodes)
         sources = tuple(source for item in findings for source in item.sources if source.node in nodes) if first.sources else ()
         yield merged._replace(arguments=first_arguments, alias=alias, sources=sources)
 
 
-def _about_several_nodes(message: str) -> str:
-    """Reword a message whose subject is "the node". Return any other message unchanged."""
-    predicate = message.removeprefix("the node ")
-    verb, _, rest = predicate.partition(" ")
-    if predicate == message or verb not in _PLURAL_VERBS:
-        return message
-    if _FURTHER_SINGULAR.search(rest):
-        return f"each node {predicate}"
-    return f"the nodes {_PLURAL_VERBS[verb]} {rest}"
+def _sentence(item: Finding, names: Sequence[str], nodes: Sequence[str], node_count: int) -> Sentence:
+    """Return the message of a finding for these resources and nodes."""
+    fault = item.message
+    if len(nodes) > 1 and item.code in _OF_SEVERAL_NODES and fault == CODE_TABLE[item.code].description:
+        fault = _OF_SEVERAL_NODES[item.code]
+    title, where = _TITLES.get(item.about, ""), list_nodes(nodes, node_count, _MAX_LISTED)
+    if resources := title + abbreviate_list(names, _MAX_LISTED):
+        return Sentence(fault, resources, where, title + names[0] if len(names) > 1 else "")
+    lists_nodes = len(nodes) > 1 and not len(nodes) == node_count > _MAX_LISTED
+    return Sentence(fault, where, first_name=nodes[0] if lists_nodes else "")
 
 
 def _groups(findings: Sequence[Finding]) -> list[_Group]:

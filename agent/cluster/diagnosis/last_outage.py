@@ -15,6 +15,7 @@ from store.codes.maps import IO_HANGS, RECOVERING
 from store.codes.table import STOPS_IO
 from store.health.cells import Cell, CellView, last_known
 from store.health.matrix import CellState
+from store.wording import without_full_stop
 
 _RESTORE_PATHS = "Restore the paths that the node last reported as down, because its host may be waiting for them"
 
@@ -49,7 +50,7 @@ def is_used_without_path(cell: CellView) -> bool:
 
 def as_last_known(item: Finding) -> Finding:
     """Return a finding that no current report confirms or ends."""
-    return item._replace(message=f"{item.message.removesuffix('.')} (last reported)")
+    return item._replace(message=without_full_stop(item.message)).reworded("{message} (last reported)")
 
 
 def as_error(silence: Finding) -> Finding:

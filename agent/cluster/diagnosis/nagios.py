@@ -21,6 +21,7 @@ from store.codes.maps import NAMESPACE_NOT_VISIBLE
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
+from store.wording import without_full_stop
 
 _MAX_LISTED = 3
 _MAX_MESSAGE_CHARS = 260
@@ -119,10 +120,10 @@ def _is_reachable(row: Row, evidence: Evidence) -> bool:
 def _describe_paths(row: Row, affected: Sequence[tuple[float, int, str]], evidence: Evidence) -> str:
     """Describe the nodes on which a LUN has the fewest paths. `affected` is the result of `rank_affected_nodes`."""
     counts = {node: path_counts(row.nodes[node]) for _, _, node in affected}
-    texts = {node: f"{paths['usable']} of {max(paths['expected'] or 0, paths['visible'])} paths" for node, paths in counts.items()}
-    fewest = next(iter(texts.values()))
-    nodes = list_nodes([node for node, text in texts.items() if text == fewest], evidence.node_count, _MAX_LISTED)
-    return f"{evidence.name_of(row.id)} on {nodes}: {fewest}"
+    shares = {node: (paths["usable"], max(paths["expected"] or 0, paths["visible"])) for node, paths in counts.items()}
+    usable, total = fewest = next(iter(shares.values()))
+    nodes = list_nodes([node for node, share in shares.items() if share == fewest], evidence.node_count, _MAX_LISTED)
+    return f"{evidence.name_of(row.id)} on {nodes}: {usable} of {total} paths"
 
 
 def _usable_by_node(row: Row, evidence: Evidence) -> dict[str, int]:
@@ -196,7 +197,7 @@ def _is_listed(problem: Problem, diagnosis: ClusterDiagnosis) -> bool:
 def describe_problem(problem: Problem) -> str:
     """Return the message, the codes, the ID and the guests of a problem."""
     codes = f" ({', '.join(problem.notable_codes)})" if problem.notable_codes else ""
-    text = f"{problem.message.removesuffix('.')[:_MAX_MESSAGE_CHARS]}{codes} [{problem.id}]"
+    text = f"{without_full_stop(problem.message)[:_MAX_MESSAGE_CHARS]}{codes} [{problem.id}]"
     return ". ".join([text, *impact_lines(problem.impact(), _MAX_LISTED)])
 
 

@@ -28,6 +28,7 @@ from store.codes.advice import Hint
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import ANA_INACCESSIBLE, COMMON_CAUSE, FLAPPING
+from store.codes.sentence import Summary
 from store.codes.storages import PROXMOX_LUN_DEGRADED
 from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH
 from store.health.matrix import CellState, RollUp, Row
@@ -70,8 +71,8 @@ class Outage(NamedTuple):
     planned: bool = False
     sick: bool = False
     """Whether the paths are up, but slow, erring or flapping."""
-    summary: str = ""
-    """The first sentence of `message`, without its full stop."""
+    summary: Summary = Summary()
+    """The first sentence of `message`, if the cause names a part."""
     flapping: bool = False
     """Whether the part fails repeatedly. It is `sick` while it is up."""
     subsystems: frozenset[str] = frozenset()
@@ -92,7 +93,7 @@ class Outage(NamedTuple):
     closing: str = ""
     """The sentences of `message` before and after those of the `remainder`."""
     array_side_opening: str = ""
-    array_side_summary: str = ""
+    array_side_summary: Summary = Summary()
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
     remainder: Remainder = Remainder()
     """The paths that are left. Its text is a part of the messages."""

@@ -30,8 +30,8 @@ class SanError(NamedTuple):
             guests = guests_json((), [disk for disk in self.disks if (disk.wwid or disk.dev) in self.ids])
         else:
             guests = guests_json(row.nodes[self.node] for row in luns.on_node(self.node, ids) if self.node in row.nodes)
-        message = f"{self.template.message} (guests: {describe_guests(guests, _MAX_NAMED_GUESTS)})"
-        return self.template._replace(message=message, ids=ids, nodes=(self.node,))
+        named = self.template.reworded("{message} (guests: {guests})", guests=describe_guests(guests, _MAX_NAMED_GUESTS))
+        return named._replace(ids=ids, nodes=(self.node,))
 
 
 def errors_of(errors: Iterable[SanError], ids: Collection[str]) -> Iterator[SanError]:

@@ -22,5 +22,6 @@ def crash_loops(scope: Scope) -> Contribution:
             continue
         age = scope.view.report_times.age_seconds(node)
         if age is not None and age < QUIET_SECONDS:
-            findings.append(finding(AGENT_CRASHING, f"the agent on {node} keeps crashing (at least {crashes} times)", nodes=[node]))
+            template = "the agent on {node} keeps crashing (at least {crashes} times)"
+            findings.append(finding(AGENT_CRASHING, template, nodes=[node], node=node, crashes=crashes))
     return Contribution(findings)

@@ -22,6 +22,10 @@ def needed_names(scope: Scope) -> Contribution:
             users = [user for used in facts.names if not used.map and item.wanted in used.map_names for user in used.users]
             if item.needed_by or users:
                 need = item.needed_by or f"{abbreviate_list(users, 3)} needs the name {item.wanted!r}"
-                message = f"{need}, but the map still has the name {item.name!r}"
-                findings.append(finding(NAME_NEEDED, message, about=Subject.LUN, ids=[wwid], nodes=[node]))
+                message = "{need}, but the map still has the name {name!r}"
+                findings.append(
+                    finding(
+                        NAME_NEEDED, message, about=Subject.LUN, ids=[wwid], nodes=[node], need=need, name=item.name, wanted=item.wanted
+                    )
+                )
     return Contribution(findings)

@@ -55,8 +55,10 @@ def _maintenance_errors(view: ClusterView, lost: Collection[DirectPath]) -> Iter
     for item in find_last_paths(san, pending):
         endangered[item.node, item.attachment, item.parts] |= item.luns
     for (node, attachment, titles), luns in endangered.items():
-        parts = f"{abbreviate_list(titles, 4)}, which {'is' if len(titles) == 1 else 'are'} in maintenance"
-        template = finding(LAST_PATH_IN_MAINTENANCE, f"all working paths lead through {parts}", about=Subject.LUN)
+        through = "through {parts}, which " + ("is" if len(titles) == 1 else "are") + " in maintenance"
+        template = finding(
+            LAST_PATH_IN_MAINTENANCE, "all working paths lead " + through, about=Subject.LUN, parts=abbreviate_list(titles, 4)
+        )
         if attachment is LunAccess.MAP:
             yield SanError(template, node, frozenset(luns))
         elif attachment is LunAccess.NVME:
@@ -65,5 +67,5 @@ def _maintenance_errors(view: ClusterView, lost: Collection[DirectPath]) -> Iter
         else:
             wwids, already_lost = frozenset(luns), disks_on(view, node, lost)
             disks = disks_on(view, node, [DirectPath(link, wwids) for part in pending for link in part.links])
-            template = template._replace(message=f"in use without a map through {parts}")
+            template = template.reworded("in use without a map " + through)
             yield _direct_error(template, node, [disk for disk in disks if disk not in already_lost])

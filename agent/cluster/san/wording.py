@@ -27,3 +27,8 @@ def paths_of(count: int) -> str:
 def paths_through(part: Part) -> str:
     """Return the words that follow "paths", such as "to controller C0"."""
     return f"{_PREPOSITIONS.get(part.kind, 'through')} {part.title}"
+
+
+def title_of_paths(part: Part) -> str:
+    """Return the part's title if it can stand for its paths, which the title of a link or of a whole node cannot."""
+    return "" if part.kind in (PartKind.LINK, PartKind.NODE_CONTROLLER, PartKind.HOST) else part.title

@@ -12,6 +12,7 @@ from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, row_findin
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails
+from agent.cluster.diagnosis.rows.node_splits import for_nodes
 from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
@@ -167,11 +168,7 @@ def _split_by_node(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield one finding per affected node. Skip informational findings, and failed deliveries, which must not trigger another alert."""
     for shared in findings:
         if shared.severity is not Severity.INFO and shared.code != ALERT_FAILED:
-            yield from [_restrict_to_node(shared, name) for name in shared.nodes] or [shared]
-
-
-def _restrict_to_node(shared: Finding, node: str) -> Finding:
-    return shared._replace(nodes=(node,), arguments=tuple(argument for argument in shared.arguments if argument[0] == node))
+            yield from [for_nodes(shared, [name]) for name in shared.nodes] or [shared]
 
 
 def _agent_finding(code: Code, node: str) -> Finding:

@@ -4,30 +4,29 @@ The harm comes first, because a mail list or a pager may show only the beginning
 problem. A follow-up continues with the first kind of change that applies: worse, transient, or better.
 """
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from agent.cluster.diagnosis.grouped.message import first_sentence_of, is_named_by_cause
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import describe_lost_disks
 from agent.cluster.diagnosis.impact.collect import has_guests
 from agent.cluster.diagnosis.impact.interrupted_io import combined_guests
 from agent.cluster.diagnosis.impact.text import describe_guests
-from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.features.alerts.follow_up import interrupted_luns
 from agent.features.alerts.origin import Origin, alert_urgency
 from agent.features.alerts.problem_tracker import AlertFinding
 from agent.features.alerts.schedule import AlertKind, DueAlert
-from agent.features.alerts.subject import Headline
+from agent.features.alerts.subject import Headline, summary_of
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding
 from store.codes.maps import REPORTER_OFFLINE, REPORTER_UNHEARD, SINGLE_PATH
 from store.codes.mounts import MOUNTED_BESIDE_WRITER, MOUNTED_TWICE
+from store.codes.sentence import Sentence, Summary
 from store.codes.table import HANGS_IO, RISKS_DATA
 from store.errors import abbreviate_list
 
-_SENTENCE_END = re.compile(r"\. (?=[A-Z\d])")
 _BRIEF_FAULTS = {MOUNTED_TWICE: "data at risk: mounted twice", MOUNTED_BESIDE_WRITER: "mounted beside a writer"}
 """The full messages list each mount, so a subject would end before the second one."""
 _MAX_NAMES = 3
@@ -37,7 +36,7 @@ class _News(NamedTuple):
     """A change. `problem` is the ID of its problem, if that still exists. `luns` is as in `Headline`."""
 
     label: str
-    sentence: str
+    summary: Summary
     problem: str = ""
     luns: str = ""
     is_minor: bool = False
@@ -55,7 +54,7 @@ def headline(
     if not problems:
         lead = "no problems outside maintenance" if origin.maintenance or origin.outages.maintenance else "all problems resolved"
         news = _recovery(due, origin) or _transient(due, origin)
-        return Headline(f"{lead}. {news.label}: ", news.sentence) if news else Headline(lead)
+        return Headline(f"{lead}. {news.label}: ", news.summary) if news else Headline(lead)
     return _with_problems(message, due, problems, origin)
 
 
@@ -63,7 +62,7 @@ def _with_follow_up(due: DueAlert, origin: Origin, steps: Mapping[str, Sequence[
     lead = "problems have ended, but check"
     guests = combined_guests(interruption.guests for interruption in due.interruptions)
     if has_guests(guests) and not steps:
-        return Headline(f"{lead} ", describe_guests(guests, 2))
+        return Headline(f"{lead} ", summary_of(Sentence(describe_guests(guests, 2))))
     lun_lists = list(steps.values())
     if due.interruptions:
         lun_lists.append(interrupted_luns(due.interruptions, origin.short_name_of))
@@ -71,25 +70,25 @@ def _with_follow_up(due: DueAlert, origin: Origin, steps: Mapping[str, Sequence[
     is_subsystem = any(name.startswith("nqn.") for name in luns)  # its name does not fit into a subject
     if not all(lun_lists) or is_subsystem:
         return Headline(f"{lead} the data")
-    return Headline(f"{lead} the data on ", abbreviate_list(luns, _MAX_NAMES))
+    return Headline(f"{lead} the data on ", summary_of(Sentence(abbreviate_list(luns, _MAX_NAMES))))
 
 
 def _with_problems(message: Mapping[str, Any], due: DueAlert, problems: Sequence[Problem], origin: Origin) -> Headline:
     worst = problems[0]
-    harm = _harm(worst, due.problems)
+    harm, says_io_fails = _harm(worst, due.problems)
     if message["problems"][0].get("guests_without_disk"):  # otherwise the sentence would be blamed for the harm of another problem
-        harm = describe_lost_disks(message["problems"])
+        harm, says_io_fails = describe_lost_disks(message["problems"]), False
     news = None
     if due.kind is AlertKind.CHANGE:
-        news = _worsening(due, origin, worst, harm) or _transient(due, origin) or _recovery(due, origin)
+        news = _worsening(due, origin, worst, says_io_fails) or _transient(due, origin) or _recovery(due, origin)
     if news is None:
         if harm and (suspects := _suspects(worst)):
-            return Headline(_lead(message, due, ""), f"{harm.lower()}: {suspects}", len(problems) - 1)
+            return Headline(_lead(message, due, ""), summary_of(Sentence(suspects, harm.lower())), len(problems) - 1)
         return Headline(_lead(message, due, harm), _sentence(worst, origin), len(problems) - 1)
     if news.problem != worst.id or news.is_minor:
         harm = describe_lost_disks(message["problems"]) or _unnamed_harm(worst, harm)
     more = len(problems) - 1 if news.problem else 0  # after a problem that has ended, a count would read as further ended ones
-    return Headline(f"{_lead(message, due, harm)}{news.label}: ", news.sentence, more, news.luns)
+    return Headline(f"{_lead(message, due, harm)}{news.label}: ", news.summary, more, news.luns)
 
 
 def _lead(message: Mapping[str, Any], due: DueAlert, harm: str) -> str:
@@ -101,14 +100,14 @@ def _lead(message: Mapping[str, Any], due: DueAlert, harm: str) -> str:
     return f"{status}: {harm}. " if harm else f"{status}: "
 
 
-def _worsening(due: DueAlert, origin: Origin, worst: Problem, harm: str) -> _News | None:
+def _worsening(due: DueAlert, origin: Origin, worst: Problem, says_io_fails: bool) -> _News | None:
     changes = due.changes
     problem = _worst_part(changes.worse, origin)
     if problem is None:
         return None
     own = _belonging_to(problem, changes.worse)
     if failing := changes.began_to_fail(own):
-        label = "No longer queued" if "I/O fails" in harm else "I/O now fails"
+        label = "No longer queued" if says_io_fails else "I/O now fails"
         return _current_news(label, _worst_part(failing, origin) or problem, failing, origin)
     if problem.severity is Severity.WARNING and worst.severity is Severity.ERROR:
         label = "New warning" if changes.are_new(own) else "Warning"
@@ -181,42 +180,33 @@ def _current_news(label: str, problem: Problem, changed: Sequence[AlertFinding],
     return _News(label, _finding_sentence(changed, origin), problem.id, is_minor=True)
 
 
-def _finding_sentence(problems: Sequence[AlertFinding], origin: Origin) -> str:
+def _finding_sentence(problems: Sequence[AlertFinding], origin: Origin) -> Summary:
     """Return the sentence of the worst finding. The fault that leaves a single path says more than that consequence."""
     faults = [item for item in problems if item.finding.code != SINGLE_PATH]
     worst = origin.grouped(faults or problems)[0]
-    return _brief_sentence(worst, origin) or _first_sentence(worst.message)
+    return summary_of(_brief_sentence(worst, origin) or worst.sentence or Sentence())
 
 
-def _sentence(problem: Problem, origin: Origin) -> str:
+def _sentence(problem: Problem, origin: Origin) -> Summary:
     if suspects := _suspects(problem):
-        return f"paths are down: {suspects}"
-    outage = _outage(problem)
-    if outage is not None and outage.summary and problem.message.startswith(outage.summary):  # a label may contain a full stop
-        return outage.summary
-    return _brief_sentence(problem, origin) or _first_sentence(problem.message)
+        return summary_of(Sentence(suspects, "paths are down"))
+    outage = problem.worded_outage
+    if outage is not None and is_named_by_cause(problem, outage):
+        return outage.summary if outage.summary.text else summary_of(Sentence(outage.message))
+    return summary_of(_brief_sentence(problem, origin) or first_sentence_of(problem))
 
 
-def _brief_sentence(about: Problem | Finding, origin: Origin) -> str:
+def _brief_sentence(about: Problem | Finding, origin: Origin) -> Sentence | None:
     if about.code not in _BRIEF_FAULTS:
-        return ""
-    luns = abbreviate_list([origin.short_name_of(wwid) for wwid in about.ids], _MAX_NAMES)
-    return f"{luns} on {abbreviate_list(about.nodes, _MAX_NAMES)}: {_BRIEF_FAULTS[about.code]}"
-
-
-def _first_sentence(message: str) -> str:
-    return _SENTENCE_END.split(message, maxsplit=1)[0].removesuffix(".")
-
-
-def _outage(problem: Problem) -> Outage | None:
-    if problem.outage is None:
         return None
-    return problem.outage.for_reason(problem.reason_step.reason if problem.reason_step else "")
+    luns = [origin.short_name_of(wwid) for wwid in about.ids]
+    nodes = abbreviate_list(about.nodes, _MAX_NAMES)
+    return Sentence(_BRIEF_FAULTS[about.code], abbreviate_list(luns, _MAX_NAMES), nodes, luns[0] if len(luns) > 1 else "")
 
 
 def _suspects(problem: Problem) -> str:
     """Return both parts that may be the cause of a warning, if there are two. The first sentence alone would blame one of them."""
-    outage = _outage(problem)
+    outage = problem.worded_outage
     if outage is None or not outage.unconfirmed or problem.severity is Severity.ERROR:
         return ""
     return f"{outage.unconfirmed} or {outage.name}"
@@ -231,12 +221,12 @@ def _unnamed_harm(worst: Problem, harm: str) -> str:
     return harm or ("" if HANGS_IO.isdisjoint(worst.codes) else "I/O hangs")
 
 
-def _harm(problem: Problem, alerted: Iterable[AlertFinding]) -> str:
-    """Return the few words that say whether a problem makes I/O fail, or leaves a LUN with one path."""
+def _harm(problem: Problem, alerted: Iterable[AlertFinding]) -> tuple[str, bool]:
+    """Return the few words that say whether a problem makes I/O fail or leaves a LUN with one path, and whether I/O fails."""
     places = {node: set(names) for node, names in problem.places.items()}
     own = [item for item in alerted if item.finding.code in problem.codes and item.finding.wwid in places.get(item.node, ())]
     failing = {(item.node, item.finding.wwid) for item in own if item.io_fails}
     if failing:
-        return "I/O fails" if len(failing) == sum(map(len, places.values())) else "Some I/O fails"
+        return "I/O fails" if len(failing) == sum(map(len, places.values())) else "Some I/O fails", True
     has_last_path = any(item.paths is not None and is_last_path(item.paths.state, item.paths.usable) for item in own)
-    return LAST_PATH_LABEL.capitalize() if has_last_path and problem.severity is not Severity.ERROR else ""
+    return LAST_PATH_LABEL.capitalize() if has_last_path and problem.severity is not Severity.ERROR else "", False

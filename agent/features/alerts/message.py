@@ -23,6 +23,7 @@ from store.codes.maps import PATH_FAILED, SINGLE_PATH
 from store.errors import abbreviate_list
 from store.limits import limit
 from store.text_decoding import blank_unprintable
+from store.wording import without_full_stop
 
 ALERT_SCHEMA_VERSION = 1
 GENERAL_HINT = "Run `pathmesh doctor` for details"
@@ -193,7 +194,7 @@ def _opening(message: AlertMessage, due: DueAlert) -> str:
 def _problem_lines(message: AlertMessage) -> Iterator[str]:
     for problem in message["problems"]:
         codes = f" ({', '.join(problem['codes'])})" if problem["codes"] else ""
-        yield from ("", f"{problem['severity']} {problem['id']}: {problem['message'].removesuffix('.')}{codes}")
+        yield from ("", f"{problem['severity']} {problem['id']}: {without_full_stop(problem['message'])}{codes}")
         yield from (f"  {line}" for line in impact_lines(problem, _MAX_LISTED_NAMES))
         yield f"  Next step: {problem['hint'] or GENERAL_HINT}"
     if message["more_problems"]:

@@ -273,5 +273,7 @@ def _as_dip(problem: AlertFinding) -> AlertFinding:
     """Describe a problem that persists, but was worse for a while."""
     if problem.paths is None:
         return problem
-    message = f"only {problem.paths.usable} of {problem.paths.expected} paths were usable"
-    return problem._replace(finding=problem.finding._replace(message=message))
+    counts = {"usable": problem.paths.usable, "expected": problem.paths.expected}
+    return problem._replace(
+        finding=problem.finding._replace(parameters=()).reworded("only {usable} of {expected} paths were usable", **counts)
+    )

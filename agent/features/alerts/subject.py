@@ -5,8 +5,10 @@ import re
 from typing import NamedTuple
 
 from agent.features.alerts.delivery_state import SubjectMark
+from store.codes.sentence import Sentence, Summary
 from store.errors import amount
 from store.text_decoding import blank_unprintable
+from store.wording import first_sentence, main_clause, without_figures
 
 MAX_SUBJECT_CHARS = 100
 _MAX_CLUSTER_CHARS = 24
@@ -16,24 +18,27 @@ _USUAL_FAULT_CHARS = 28
 _MIN_FAULT_CHARS = 13
 """The room for the fault that even the first name must leave."""
 _ELLIPSIS = "..."
-_FIGURES = re.compile(r" \(\d[^()]*\)$")
-"""The counts with which the sentence of a cause ends."""
-_EXPLANATION = re.compile(r", (?:so|because) .*")
-_DOWN_PATHS = re.compile(r"^All (\d+ paths) (?:to|through) (.+) are down$")
 _UPDATE = re.compile(r" \(update ([0-9]{1,6})\)$")
 
 
 class Headline(NamedTuple):
     """The parts of a subject such as `WARNING: One path left. New: vm-01 on n3: a path has failed (and 2 more problems)`.
 
-    The `lead` is all that precedes the `sentence`. `more` is the number of other problems. `luns` names the LUNs of a sentence
+    The `lead` is all that precedes the `summary`. `more` is the number of other problems. `luns` names the LUNs of a sentence
     that only counts them.
     """
 
     lead: str
-    sentence: str = ""
+    summary: Summary = Summary()
     more: int = 0
     luns: str = ""
+
+
+def summary_of(sentence: Sentence) -> Summary:
+    """Return the forms of a message that has no shorter wording of its own, by truncating its fault."""
+    whole = sentence._replace(fault=blank_unprintable(first_sentence(sentence.fault)))
+    shorter = whole._replace(fault=without_figures(whole.fault))
+    return Summary(whole.text, shorter.text, shorter._replace(fault=main_clause(shorter.fault)))
 
 
 def subject_line(cluster: str, headline: Headline, last: SubjectMark | None = None) -> str:
@@ -60,44 +65,37 @@ def _fit(cluster: str, headline: Headline, update: int) -> str:
 
 def _text(headline: Headline, room: int) -> str:
     """Return the longest form that fits. The number of other problems is abbreviated first, and the sentence is cut last."""
-    lead, sentence, more, luns = headline
-    sentence = blank_unprintable(sentence)
+    lead, summary, more, luns = headline
     tails = [f" (and {amount(more, 'more problem')})", f" (+{more})"] if more else [""]
-    without_figures = _FIGURES.sub("", sentence)
-    shortest = _DOWN_PATHS.sub(r"\2: \1 down", _EXPLANATION.sub("", without_figures))
-    with_luns = [f"{without_figures} ({luns})", f"{shortest} ({luns})"] if luns else []
-    for text in (*with_luns, sentence, without_figures, shortest):
+    shorter = [summary.without_figures, summary.brief.text]
+    with_luns = [f"{text} ({luns})" for text in shorter] if luns else []
+    for text in (*with_luns, summary.text, *shorter):
         for tail in tails:
             if len(lead + text + tail) <= room:
                 return lead + text + tail
-    return _shorten(lead + _cut(shortest, room - len(lead + tails[-1])) + tails[-1], room)
+    return _shorten(lead + _cut(summary.brief, room - len(lead + tails[-1])) + tails[-1], room)
 
 
-def _cut(sentence: str, room: int) -> str:
-    """Shorten a sentence. In `LUNS on NODES: FAULT`, long names must not displace the fault."""
-    place, separator, fault = sentence.partition(": ")
-    if not separator:
-        return _shorten(sentence, room)
-    names, on, nodes = place.partition(" on ")
-    first_name, comma, _ = names.partition(", ")
-    if comma:
-        first_name += " etc."
+def _cut(sentence: Sentence, room: int) -> str:
+    """Shorten a sentence. Long names must not displace the fault."""
+    first_name = f"{sentence.first_name} etc." if sentence.first_name else sentence.names
+    cut_names = _shorten(sentence.names, room - len(sentence.text) + len(sentence.names))
     choices = (
-        (place, _USUAL_FAULT_CHARS),
-        (first_name + on + nodes, _USUAL_FAULT_CHARS),
-        (first_name, _MIN_FAULT_CHARS),
-        (_shorten(names, room - len(on + nodes + separator + fault)) + on + nodes, _MIN_FAULT_CHARS),
+        (sentence, _USUAL_FAULT_CHARS),
+        (sentence._replace(names=first_name), _USUAL_FAULT_CHARS),
+        (sentence._replace(names=first_name, nodes=""), _MIN_FAULT_CHARS),
+        (sentence._replace(names=cut_names), _MIN_FAULT_CHARS),
     )
-    for short_place, fault_chars in choices:
-        fault_room = room - len(short_place + separator)
-        if fault_room >= min(len(fault), fault_chars):
-            return short_place + separator + _shorten(fault, fault_room)
-    return _shorten(fault, room)
+    for choice, fault_chars in choices:
+        fault_room = room - len(choice.text) + len(choice.fault)
+        if fault_room >= min(len(choice.fault), fault_chars):
+            return choice._replace(fault=_shorten(choice.fault, fault_room)).text
+    return _shorten(sentence.fault, room)
 
 
 def _shorten(text: str, room: int) -> str:
     """Omit whole words from the end. A part of a name could be mistaken for another name."""
     if len(text) <= room:
         return text
-    words = text[: max(room - len(_ELLIPSIS) + 1, 0)].rpartition(" ")[0]
+    words = blank_unprintable(text)[: max(room - len(_ELLIPSIS) + 1, 0)].rpartition(" ")[0]
     return words.rstrip(" ,;:.") + _ELLIPSIS

@@ -16,6 +16,7 @@ from agent.cluster.diagnosis.rows.layouts import layout_of
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import COMMON_CAUSE, RECOVERING
+from store.codes.sentence import Sentence
 from store.codes.table import FOLLOWS_PATH_LOSS
 from store.health.matrix import EffectiveCell
 
@@ -117,13 +118,17 @@ class ProblemExtent:
     def lead(self) -> Finding:
         """The finding that names a problem without a cause, for all its LUNs and nodes."""
         first, *others = self.grouped(self.group.leads)
-        return first._replace(message=f"{first.message} (and {len(others)} similar)") if others else first
+        sentence = first.sentence or Sentence(first.message)
+        return first.with_sentence(sentence._replace(fault=f"{sentence.fault} (and {len(others)} similar)") if others else sentence)
 
     def grouped(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings as they are shown, with the names of their LUNs and nodes. Their hints still lack the problem's ID."""
         evidence = self.evidence
         if self.group.general:
-            return [item._replace(message=with_section(item.message, item.key, item.option)) for item in findings]
+            return [
+                item.with_sentence(with_section(item.message, item.key, item.option)) if item.key or item.option else item
+                for item in findings
+            ]
         grouped = group_findings(findings, evidence.name_of, evidence.aliases, evidence.node_count)
         return with_path_labels(grouped, evidence.label_paths)
 

@@ -190,9 +190,12 @@ class ProblemList:
         members = self._index.get((item.code, name), [])
         if len(members) < 2:
             return members
-        message, label = item.ungrouped_message or item.message, self._evidence.label_paths
-        same = [member for member in members if label(member.finding.ungrouped_message or member.finding.message) == label(message)]
-        return same or members
+        return [member for member in members if self._facts(member.finding) == self._facts(item)] or members
+
+    def _facts(self, item: Finding) -> str:
+        """Return the labels of a finding's paths, because an alert joins the paths that have the same ones, or else its whole message."""
+        paths = item.parameter("paths")
+        return self._evidence.label_paths(str(paths)) if paths else item.ungrouped_message or item.message
 
     def _described(self, groups: Iterable[Group], selected: Rows | None = None) -> list[Problem]:
         return sorted((Problem(group, self._evidence, selected) for group in groups), key=attrgetter("urgency"))

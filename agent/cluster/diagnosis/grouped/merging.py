@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.diagnosis.grouped.group import Group, restricted_to
-from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.grouping import case_of, group_findings
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 
@@ -47,7 +47,7 @@ def _by_likeness(bundles: Iterable[Bundle]) -> dict[tuple[object, ...], list[Bun
     alike: dict[tuple[object, ...], list[Bundle]] = defaultdict(list)
     for bundle in bundles:
         lead = bundle.lead
-        alike[lead.code, lead.severity, lead.message, lead.advice, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
+        alike[case_of(lead), bool(lead.nodes), bundle.planned].append(bundle)
     return alike
 
 
@@ -93,7 +93,7 @@ def set_ids(groups: Sequence[Group]) -> None:
     counts = Counter(subjects)
     for group, subject in zip(groups, subjects, strict=True):
         words = subject
-        if counts[subject] > 1:  # only their texts tell these problems apart
+        if counts[subject] > 1:  # the previous release derives the same ID, and has only the texts to tell these problems apart
             words = (*subject, group.leads[0].message, group.leads[0].hint)
         group.id = hashlib.sha256("\n".join(("problem", *words)).encode(errors="replace")).hexdigest()[:ID_CHARS]
 

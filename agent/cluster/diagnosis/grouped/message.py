@@ -4,45 +4,55 @@ from collections.abc import Iterator
 
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent, places_of
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS
+from agent.cluster.diagnosis.grouping import with_path_labels
 from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.maps import RECOVERING
+from store.codes.sentence import Sentence
 from store.codes.table import HANGS_IO, NAMES_PATH_FAULT, STOPS_IO
 from store.errors import abbreviate_list, amount, list_nodes
+from store.wording import capitalized, without_full_stop
 
 _MAX_LISTED = 3
 
 
-def message_without_cause(problem: ProblemExtent) -> str:
-    """Return the message of a problem that a finding names."""
-    sentences = [_lead_sentence(problem), _last_report_sentence(problem), _paths_sentence(problem), *_named_paths(problem)]
-    if problem.group.planned:
-        sentences.append("This is planned maintenance.")
+def first_sentence_of(problem: ProblemExtent) -> Sentence:
+    """Return the sentence that names the fault, without its full stop, unless `is_named_by_cause`.
+
+    If a cause names LUNs, it follows from the findings, because another problem may have some of the LUNs.
+    """
+    return _lead_sentence(problem) if problem.outage is None else _dead_lun_sentence(problem, problem.outage)
+
+
+def is_named_by_cause(problem: ProblemExtent, outage: Outage) -> bool:
+    """Return whether the message has the words of the cause."""
+    return bool(outage.parts) or not problem.without_access
+
+
+def problem_message(problem: ProblemExtent, outage: Outage | None) -> str:
+    """Return the sentences that describe the fault and its harm. `outage` is the cause, in the words that agree with the next step."""
+    if outage is not None and is_named_by_cause(problem, outage):
+        return _joined(outage.headline, _io_sentence(problem))
+    sentences = [f"{first_sentence_of(problem).text}."]
+    if outage is None:
+        sentences += [_last_report_sentence(problem), _paths_sentence(problem), *_named_paths(problem)]
+        sentences.append("This is planned maintenance." if problem.group.planned else "")
     return _joined(*sentences, _io_sentence(problem))
-
-
-def message_of_cause(problem: ProblemExtent, outage: Outage, reason: str) -> str:
-    """Return the message in the words of the cause. The `reason` of the down paths, if it is known, can change the part that it names."""
-    return _joined(outage.for_reason(reason).headline, _io_sentence(problem))
-
-
-def message_of_dead_luns(problem: ProblemExtent, outage: Outage) -> str:
-    """Return the message for a cause that names LUNs. It follows from the findings, because another problem may have some of the LUNs."""
-    return _joined(_dead_lun_sentence(problem, outage), _io_sentence(problem))
 
 
 def _joined(*sentences: str) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _lead_sentence(problem: ProblemExtent) -> str:
+def _lead_sentence(problem: ProblemExtent) -> Sentence:
     """Return the lead's message. If a LUN has paths with different faults, the message has all of them."""
-    faults = (item.message for item in problem.group.symptoms if item.code in NAMES_PATH_FAULT and problem.code in NAMES_PATH_FAULT)
-    others = [problem.evidence.label_paths(message) for message in list(dict.fromkeys(faults))[:_MAX_LISTED]]
-    return "; ".join([problem.lead.message.removesuffix("."), *others]) + "."
+    faults = {item.message: item for item in problem.group.symptoms if item.code in NAMES_PATH_FAULT and problem.code in NAMES_PATH_FAULT}
+    others = with_path_labels(list(faults.values())[:_MAX_LISTED], problem.evidence.label_paths)
+    lead = problem.lead.sentence or Sentence()
+    return lead._replace(fault="; ".join([without_full_stop(lead.fault), *(item.message for item in others)]))
 
 
 def _last_report_sentence(problem: ProblemExtent) -> str:
@@ -53,29 +63,30 @@ def _last_report_sentence(problem: ProblemExtent) -> str:
     return f"Last reported: {first.message}{more}."
 
 
-def _dead_lun_sentence(problem: ProblemExtent, outage: Outage) -> str:
+def _dead_lun_sentence(problem: ProblemExtent, outage: Outage) -> Sentence:
     places, evidence = places_of(problem.without_access), problem.evidence
     names = sorted({evidence.name_of(name) for listed in places.values() for name in listed})
     nodes = list_nodes(sorted(places), evidence.node_count, _MAX_LISTED)
     if outage.subsystems:  # the findings are about a subsystem whose other namespaces work, and name the dead ones
         return _dead_namespaces_sentence(problem)
     if len(names) == 1:
-        return f"LUN {names[0]} has no path on {nodes}."
+        return Sentence(f"LUN {names[0]} has no path on {nodes}")
     is_everywhere = all(len(listed) == len(names) for listed in places.values())
-    return f"LUNs {abbreviate_list(names, _MAX_LISTED)} have no path on {'' if is_everywhere else 'one or more of '}{nodes}."
+    return Sentence(f"LUNs {abbreviate_list(names, _MAX_LISTED)} have no path on {'' if is_everywhere else 'one or more of '}{nodes}")
 
 
-def _dead_namespaces_sentence(problem: ProblemExtent) -> str:
+def _dead_namespaces_sentence(problem: ProblemExtent) -> Sentence:
     """Return the worst finding of each subsystem on each node, because the nodes may have lost different namespaces."""
-    messages: list[str] = []
+    sentences: list[Sentence] = []
     named: set[tuple[str, str]] = set()
     for item in problem.grouped(problem.without_access):
         places = {(name, node) for name in item.ids for node in item.nodes}
-        if not messages or not places <= named:
-            messages.append(item.message)
+        if not sentences or not places <= named:
+            sentences.append(item.sentence or Sentence())
             named |= places
-    omitted = len(messages) - _MAX_LISTED
-    return "; ".join(messages[:_MAX_LISTED]) + (f" (and {omitted} similar)." if omitted > 0 else ".")
+    first, omitted = sentences[0], len(sentences) - _MAX_LISTED
+    listed = "; ".join([first.fault, *(sentence.text for sentence in sentences[1:_MAX_LISTED])])
+    return first._replace(fault=f"{listed} (and {omitted} similar)" if omitted > 0 else listed)
 
 
 def _paths_sentence(problem: ProblemExtent) -> str:
@@ -96,7 +107,7 @@ def _paths_sentence(problem: ProblemExtent) -> str:
         text = f"{worst}{usable} of {amount(total, 'path')} are left."
     else:
         return ""
-    return text[:1].upper() + text[1:]
+    return capitalized(text)
 
 
 def _named_paths(problem: ProblemExtent) -> Iterator[str]:

@@ -8,10 +8,10 @@ from agent.cluster.diagnosis.file_owners import owner_warning
 from agent.cluster.diagnosis.grouped.affected import lost_disks, problem_impact
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
-from agent.cluster.diagnosis.grouped.message import message_of_cause, message_of_dead_luns, message_without_cause
+from agent.cluster.diagnosis.grouped.message import problem_message
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, planned_step, without_guesses
 from agent.cluster.diagnosis.nvme_standby import standby_candidates
-from agent.cluster.diagnosis.outages import bring_back, cause_finding
+from agent.cluster.diagnosis.outages import Outage, bring_back, cause_finding
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.reached_luns import without_removal
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -73,11 +73,12 @@ class Problem(ProblemExtent):
     @cached_property
     def message(self) -> str:
         """The sentences that describe the fault and its harm."""
-        if self.outage is None:
-            return message_without_cause(self)
-        if self.outage.parts or not self.without_access:
-            return message_of_cause(self, self.outage, self.reason_step.reason if self.reason_step else "")
-        return message_of_dead_luns(self, self.outage)
+        return problem_message(self, self.worded_outage)
+
+    @property
+    def worded_outage(self) -> Outage | None:
+        """The cause in words that agree with the next step. The reason of the down paths can change the part that they name."""
+        return self.outage and self.outage.for_reason(self.reason_step.reason if self.reason_step else "")
 
     @cached_property
     def reason_step(self) -> ReasonStep | None:

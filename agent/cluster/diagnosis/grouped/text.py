@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from agent.cluster.diagnosis.impact.text import guest_label
+from store.codes.sentence import Sentence
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
@@ -59,10 +60,10 @@ def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, ma
     return f"{'Guest' if count == 1 else 'Guests'}{harm}: {', '.join(names) + more if names else count}"
 
 
-def with_section(message: str, key: str, option: str) -> str:
+def with_section(message: str, key: str, option: str) -> Sentence:
     """Return the message of a problem in the configuration, with its section and option unless it already names the section."""
     location = "" if _mentions_section(message, key) else " ".join(filter(None, (key, option)))
-    return f"{location}: {message}" if location else message
+    return Sentence(message, location)
 
 
 def _mentions_section(message: str, key: str) -> bool:

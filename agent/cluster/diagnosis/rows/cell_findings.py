@@ -6,6 +6,7 @@ This module does no I/O.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 
+from agent.cluster.diagnosis.rows.node_splits import set_apart
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import split_cell
 from apply.options.wwid import device_path
@@ -80,14 +81,8 @@ def _problem_codes(reasons: tuple[Code, ...]) -> tuple[Code, ...]:
 def with_monitor_hints(findings: Iterable[Finding], cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
     """Yield a LUN's findings. A map that is missing on nodes in monitor mode gets its own finding, because no apply will create it."""
     for problem in findings:
-        monitoring = {node for node in problem.nodes if _is_monitoring(cells[node])} if problem.code == NOT_ASSEMBLED else set()
-        if not monitoring:
-            yield problem
-            continue
-        if managing := tuple(node for node in problem.nodes if node not in monitoring):
-            yield problem._replace(nodes=managing, arguments=tuple(item for item in problem.arguments if item[0] in managing))
-        nodes = tuple(sorted(monitoring))
-        yield problem._replace(advice=_CREATE_MAP_BY_HAND, nodes=nodes, arguments=tuple((node, "WWID", problem.ids[0]) for node in nodes))
+        monitoring = [node for node in problem.nodes if problem.code == NOT_ASSEMBLED and _is_monitoring(cells[node])]
+        yield from set_apart(problem, monitoring, _CREATE_MAP_BY_HAND, [(node, "WWID", problem.ids[0]) for node in monitoring])
 
 
 def _is_monitoring(effective: EffectiveCell) -> bool:

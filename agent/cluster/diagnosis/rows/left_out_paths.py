@@ -1,8 +1,8 @@
 """The step for a path device that is not in its LUN's map. This module does no I/O."""
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
+from agent.cluster.diagnosis.rows.node_splits import split_by_node
 from apply.cells.multipath_map import LeftOutObstacle, MapDetail
 from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.finding import Finding
@@ -43,10 +43,9 @@ def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDe
             return _GROWN_WITHOUT_PATHS
         return _STEPS.get(obstacle) if names_the_problem or would_restore_paths else None
 
+    def case_on(problem: Finding, node: str) -> Finding:
+        step = step_on(node, problem)
+        return problem._replace(advice=step, arguments=left_out.arguments) if step else problem
+
     for problem in findings:
-        nodes_by_step = defaultdict(list)
-        for node in problem.nodes:
-            nodes_by_step[step_on(node, problem)].append(node)
-        for step, nodes in nodes_by_step.items():
-            arguments = tuple(item for item in (left_out if step else problem).arguments if item[0] in nodes)
-            yield problem._replace(advice=step or problem.advice, nodes=tuple(nodes), arguments=arguments)
+        yield from split_by_node(problem, case_on)

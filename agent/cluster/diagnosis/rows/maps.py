@@ -17,13 +17,14 @@ from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_report
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
 from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, escalate, with_monitor_hints, write_protected
 from agent.cluster.diagnosis.rows.left_out_paths import with_left_out_steps
+from agent.cluster.diagnosis.rows.node_splits import set_apart, split_by_node
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
 from apply.host.identity.transports import Medium, medium_of
-from store.codes.advice import Advice, Hint, Role, Step
+from store.codes.advice import Advice, Role, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import (
@@ -188,11 +189,11 @@ def _name_different_disks(
 ) -> None:
     """Put the disks that the nodes see into the findings that compare them."""
     if apart:
-        message = f"data at risk: nodes see different disks with the same WWID: {describe_disks(reports, apart)}"
-        findings[MERGED_LUNS] = findings[MERGED_LUNS]._replace(message=message)
+        template = "data at risk: nodes see different disks with the same WWID: {disks}"
+        findings[MERGED_LUNS] = findings[MERGED_LUNS].reworded(template, disks=describe_disks(reports, apart))
     if renamed:
-        message = f"nodes see different product names: {describe_disks(reports, renamed)}"
-        findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS]._replace(message=message)
+        template = "nodes see different product names: {disks}"
+        findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS].reworded(template, disks=describe_disks(reports, renamed))
 
 
 def _with_shrink_advice(finding: Finding, reports: Mapping[str, DiskReport], *, can_accept_size: bool) -> Finding:
@@ -260,35 +261,22 @@ def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCe
 def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding:
     """Return the finding for maps that are still larger than the size that an admin has accepted."""
     size = format_precise_size(reports[finding.nodes[0]].disk.accepted_size)
-    message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
-    return finding._replace(message=message, advice=hint)
+    return finding._replace(advice=hint).reworded("data at risk: the map is larger than the LUN's accepted size of {size}", size=size)
 
 
 def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
     """Yield the findings. A hint does not offer `pathmesh accept` on nodes where the LUN is down or has a failed path."""
     for problem in findings:
-        refused = [node for node in problem.nodes if _has_failure(cells[node])] if problem.offers_acceptance else []
-        if problem.code not in FOLLOWS_PATH_LOSS or not refused:
-            yield problem
-            continue
-        if others := tuple(node for node in problem.nodes if node not in refused):
-            yield problem._replace(nodes=others)
-        yield problem._replace(nodes=tuple(refused), advice=_RESTORE_PATHS)
+        may_be_refused = problem.offers_acceptance and problem.code in FOLLOWS_PATH_LOSS
+        yield from set_apart(problem, [node for node in problem.nodes if may_be_refused and _has_failure(cells[node])], _RESTORE_PATHS)
 
 
 def _without_giving_up(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
     """Yield the findings. No hint offers `--dead`, or to fail the queued I/O, on a node where a path is not known to be dead."""
     for problem in findings:
-        undecided = tuple(
-            node for node in problem.nodes if problem.code in (ALL_PATHS_FAILED, IO_HANGS) and _is_undecided(details.get(node))
-        )
-        if not undecided:
-            yield problem
-            continue
-        if others := tuple(node for node in problem.nodes if node not in undecided):
-            yield problem._replace(nodes=others, arguments=tuple(item for item in problem.arguments if item[0] in others))
-        yield problem._replace(nodes=undecided, advice=_MAY_STILL_RETURN, arguments=())
+        undecided = [node for node in problem.nodes if problem.code in (ALL_PATHS_FAILED, IO_HANGS) and _is_undecided(details.get(node))]
+        yield from set_apart(problem, undecided, _MAY_STILL_RETURN)
 
 
 def _is_undecided(detail: MapDetail | None) -> bool:
@@ -302,22 +290,18 @@ def _has_failure(cell: EffectiveCell) -> bool:
 
 def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
     """Split the findings about unstable paths by node, and name the paths. They may be up now, so no other output points to them."""
-    for problem in findings:
-        if problem.code not in _NAMED_PATHS:
-            yield problem
-            continue
+
+    def case_on(problem: Finding, node: str) -> Finding:
         listed, condition = _NAMED_PATHS[problem.code]
-        nodes_by_text: dict[tuple[str, Hint], list[str]] = {}
-        for node in problem.nodes:
-            paths = listed(details.get(node, MapDetail()))
-            message, hint = problem.message, problem.advice
-            if problem.code == FLAPPING and any(medium_of(path) is Medium.IP for path in paths or ()):
-                hint = FLAPPING_IP_PATH_HINT
-            if paths:
-                subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
-                message = f"{subject} {condition}"
-            nodes_by_text.setdefault((message, hint), []).append(node)
-        yield from (problem._replace(message=message, advice=hint, nodes=tuple(nodes)) for (message, hint), nodes in nodes_by_text.items())
+        if not (paths := listed(details.get(node, MapDetail()))):
+            return problem
+        if problem.code == FLAPPING and any(medium_of(path) is Medium.IP for path in paths):
+            problem = problem._replace(advice=FLAPPING_IP_PATH_HINT)
+        subject = "path {paths} is " if len(paths) == 1 else "paths {paths} are "
+        return problem.reworded(subject + condition, paths=abbreviate_list(paths, 4))
+
+    for problem in findings:
+        yield from split_by_node(problem, case_on) if problem.code in _NAMED_PATHS else [problem]
 
 
 def _is_used(detail: MapDetail) -> bool:
@@ -396,5 +380,5 @@ def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, E
 
 def _with_sizes(finding: Finding, sizes: _SizeMismatch) -> Finding:
     compared = {node: detail.size_bytes for node, detail in sizes.compared.items()}
-    message = f"nodes see different sizes: {describe_sizes(compared, sizes.behind)}"
-    return finding._replace(message=message, advice=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.advice)
+    named = finding.reworded("nodes see different sizes: {sizes}", sizes=describe_sizes(compared, sizes.behind))
+    return named._replace(advice=_MAY_BE_DIFFERENT_DISKS) if sizes.may_be_different_disks else named

@@ -1,11 +1,12 @@
 """Diagnosis of a native NVMe subsystem, which is expected on every node that reports it. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, escalate, write_protected
+from agent.cluster.diagnosis.rows.node_splits import split_by_node
 from agent.cluster.diagnosis.rows.sizes import describe_sizes, undersized
 from apply.cells.nvme_subsystem import FORMER_SUFFIX, WRONG_SIZE, ListedNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import PathClass
@@ -52,9 +53,6 @@ _CHECK_ARRAY_OR_ACCEPT = Advice.of(_CHECK_ARRAY, Step("If it was detached on pur
 _RECONNECT_WHILE_WAITING = Advice.of(
     _RECONNECT, "The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first", is_general=True
 )
-
-_Text = tuple[str, Hint]
-"""A message and its hint."""
 
 
 def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
@@ -121,15 +119,16 @@ def _read_only_namespaces(
 
 def _with_access(finding: Finding, node: str, namespaces: Sequence[str]) -> Finding:
     """Return the finding of one node. The kernel reads the write protection of a namespace when it scans a controller."""
-    message = _with_names("a namespace is read-only although other nodes can write to it", namespaces)
     hint = f"Remove the write protection for this host on the array. {_rescan_step(node)}. If it was set with `blockdev`, undo that"
-    return finding._replace(message=message, advice=hint, nodes=(node,))
+    return _naming(finding.reworded("a namespace is read-only although other nodes can write to it"), hint, namespaces)._replace(
+        nodes=(node,)
+    )
 
 
 def _with_sizes(finding: Finding, node: str, namespaces: Sequence[str]) -> Finding:
     """Return the finding of one node."""
     hint = f"{_rescan_step(node)}. If the size stays smaller, check that all controllers of the array report the same size"
-    return finding._replace(message=_with_names("nodes see different sizes", namespaces), advice=hint, nodes=(node,))
+    return _naming(finding.reworded("nodes see different sizes"), hint, namespaces)._replace(nodes=(node,))
 
 
 def _rescan_step(node: str) -> str:
@@ -220,22 +219,17 @@ def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
     return frozenset()
 
 
-def _add_specifics(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Iterator[Finding]:
+def _add_specifics(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Iterable[Finding]:
     """Add the names of controllers and namespaces to a finding. Nodes share a finding only if the same text is true for each of them."""
     describe = _DESCRIPTIONS.get(finding.code)
     if describe is None:
-        yield finding
-        return
-    groups: dict[_Text, list[str]] = {}
-    for node in finding.nodes:
-        groups.setdefault(describe(details.get(node, SubsystemDetail()), finding.message), []).append(node)
-    for (message, hint), nodes in groups.items():
-        yield finding._replace(message=message, advice=hint, nodes=tuple(nodes))
+        return [finding]
+    return split_by_node(finding, lambda problem, node: describe(details.get(node, SubsystemDetail()), problem))
 
 
-def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:
+def _lost_controllers(detail: SubsystemDetail, finding: Finding) -> Finding:
     names = sorted({*detail.missing_paths, *(path.id for path in detail.path_list if path.cls in _LOST)})
-    return _with_names(message, names), _controller_hint(detail)
+    return _naming(finding, _controller_hint(detail), names, "paths")
 
 
 def _controller_hint(detail: SubsystemDetail) -> Hint:
@@ -250,10 +244,10 @@ def _controller_hint(detail: SubsystemDetail) -> Hint:
     return advice_for(CONTROLLER_LOST) if detail.paths["usable"] else _RECONNECT
 
 
-def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
+def _lost_namespaces(detail: SubsystemDetail, finding: Finding) -> Finding:
     names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
     hint = _namespace_hint(detail) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
-    return _with_names(message, names, detail.lost_namespace_count or 0), hint
+    return _naming(finding, hint, names, total=detail.lost_namespace_count or 0)
 
 
 def _namespace_hint(detail: SubsystemDetail) -> Hint:
@@ -265,10 +259,10 @@ def _namespace_hint(detail: SubsystemDetail) -> Hint:
     return advice.rewritten(lambda step: f"{step}. Repeat that for each lost namespace") if len(detail.lost_namespaces) > 1 else advice
 
 
-def _replaced(detail: SubsystemDetail, message: str) -> _Text:
+def _replaced(detail: SubsystemDetail, finding: Finding) -> Finding:
     users = detail.namespace_users or {}
     names = [f"{wwid} ({', '.join(users[wwid + FORMER_SUFFIX].used_by or ())})" for wwid in replaced_namespaces(detail)]
-    return _with_names(message, names), advice_for(NAMESPACE_REPLACED)
+    return _naming(finding, advice_for(NAMESPACE_REPLACED), names)
 
 
 def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
@@ -281,32 +275,31 @@ def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
     return [namespace for namespace in detail.namespaces or () if affected(namespace)]
 
 
-def _inaccessible(detail: SubsystemDetail, message: str) -> _Text:
+def _inaccessible(detail: SubsystemDetail, finding: Finding) -> Finding:
     namespaces = _inaccessible_namespaces(detail)
     detached = any(namespace.missing_paths for namespace in namespaces)
     hint = _CHECK_ARRAY_OR_ACCEPT if detached else _CHECK_ARRAY
-    return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), hint
+    return _naming(finding, hint, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces])
 
 
-def _wrong_size(detail: SubsystemDetail, message: str) -> _Text:
-    names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in _with_wrong_size(detail)]
-    return _with_names(message, names), advice_for(PATH_SIZE_MISMATCH)
+def _wrong_size(detail: SubsystemDetail, finding: Finding) -> Finding:
+    return _naming(finding, advice_for(PATH_SIZE_MISMATCH), [f"{item.nsid} ({item.wwid})" for item in _with_wrong_size(detail)])
 
 
-def _no_path(detail: SubsystemDetail, message: str) -> _Text:
+def _no_path(detail: SubsystemDetail, finding: Finding) -> Finding:
     if not detail.paths["usable"]:
-        return message, _controller_hint(detail)
-    return _with_names("a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
+        return finding._replace(advice=_controller_hint(detail))
+    return _naming(finding.reworded("a namespace has no usable path"), _remedy(detail), _failed_namespaces(detail))
 
 
-def _waiting_io(detail: SubsystemDetail, _message: str) -> _Text:
+def _waiting_io(detail: SubsystemDetail, finding: Finding) -> Finding:
     if not detail.paths["usable"]:
-        return "I/O is queued because no controller is live", _RECONNECT_WHILE_WAITING
-    return _with_names("I/O is queued because a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
+        return finding.reworded("I/O is queued because no controller is live")._replace(advice=_RECONNECT_WHILE_WAITING)
+    return _naming(finding.reworded("I/O is queued because a namespace has no usable path"), _remedy(detail), _failed_namespaces(detail))
 
 
-def _flapping(detail: SubsystemDetail, message: str) -> _Text:
-    return _with_names(message, detail.flapping_paths or ()), advice_for(FLAPPING)
+def _flapping(detail: SubsystemDetail, finding: Finding) -> Finding:
+    return _naming(finding, advice_for(FLAPPING), detail.flapping_paths or (), "paths")
 
 
 def _remedy(detail: SubsystemDetail) -> str:
@@ -318,12 +311,15 @@ def _failed_namespaces(detail: SubsystemDetail) -> list[str]:
     return [f"{item.nsid} ({item.wwid})" for item in detail.namespaces or () if item.state == CellState.FAILED]
 
 
-def _with_names(message: str, names: Sequence[str], total: int = 0) -> str:
+def _naming(finding: Finding, hint: Hint, names: Sequence[str], parameter: str = "namespaces", total: int = 0) -> Finding:
+    """Return the finding with this hint, and with a list of names as a parameter that ends its message."""
     more = max(total, len(names)) - _MAX_LISTED
-    return f"{message}: {', '.join(names[:_MAX_LISTED])}{f' and {more} more' if more > 0 else ''}" if names else message
+    listed = ", ".join(names[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
+    named = finding.reworded(f"{{message}}: {{{parameter}}}", **{parameter: listed}) if names else finding
+    return named._replace(advice=hint)
 
 
-_DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
+_DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, Finding], Finding]] = {
     CONTROLLER_LOST: _lost_controllers,
     NAMESPACE_LOST: _lost_namespaces,
     NAMESPACE_REPLACED: _replaced,

@@ -5,9 +5,10 @@ from collections.abc import Collection, Iterator, Mapping
 import msgspec
 
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, unhealthy_cells
+from agent.cluster.diagnosis.rows.node_splits import split_by_node
 from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
-from store.codes.advice import Advice, Hint
+from store.codes.advice import Advice
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import IO_HANGS
@@ -56,16 +57,17 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
     """
     [name] = problem.ids
     present_on = sorted(node for node, group in groups.items() if group.size_bytes)
-    nodes_by_text: dict[tuple[str, Hint], list[str]] = {}
-    for node in problem.nodes:
+
+    def case_on(problem: Finding, node: str) -> Finding:
         group, code = groups.get(node, VolumeGroupDetail()), problem.code
         if code in (VG_MISSING, VG_ELSEWHERE) and present_on:  # the node may not have the others' reports yet
             group, code = msgspec.structs.replace(group, elsewhere=present_on), VG_ELSEWHERE
         text, hint = describe_vg_problem(code, name, group)
-        title = f"volume group {group.vg}: " if group.vg else ""
-        nodes_by_text.setdefault((f"{title}{text}", hint or problem.advice), []).append(node)
-    for (message, hint), nodes in nodes_by_text.items():
-        yield problem._replace(message=message, advice=change_hint(problem.code, name, nodes, groups) or hint, nodes=tuple(nodes))
+        case = problem._replace(message=text, advice=hint or problem.advice)
+        return case.reworded("volume group {volume_group}: {message}", volume_group=group.vg) if group.vg else case
+
+    for case in split_by_node(problem, case_on):
+        yield case._replace(advice=change_hint(problem.code, name, case.nodes, groups) or case.advice)
 
 
 def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:

@@ -1,8 +1,9 @@
 """The findings of a LUN whose number the array has given to another disk. This module does no I/O."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from agent.cluster.diagnosis.disks import DiskReport
+from agent.cluster.diagnosis.rows.node_splits import set_apart
 from store.codes.finding import Finding
 from store.codes.maps import PATH_REASSIGNED, WRONG_DISK
 from store.codes.table import RISKS_DATA
@@ -23,19 +24,9 @@ def with_wrong_disk_advice(findings: Sequence[Finding], reports: Mapping[str, Di
             yield _with_devices(problem, reports)
             continue
         overruled = wrong if problem.code == PATH_REASSIGNED or problem.code in RISKS_DATA else affected
-        if overruled.isdisjoint(problem.nodes):
-            yield problem
-            continue
-        if others := set(problem.nodes) - overruled:
-            yield _on_nodes(problem, others)
-        yield _on_nodes(problem, overruled)._replace(advice=CHECK_MAPPING_FIRST)
+        yield from set_apart(problem, overruled, CHECK_MAPPING_FIRST)
 
 
 def _with_devices(problem: Finding, reports: Mapping[str, DiskReport]) -> Finding:
     devices = [f"{dev} on {node}" for node in problem.nodes if node in reports for dev in reports[node].disk.wrong_devices]
-    return problem._replace(message=f"{problem.message}, through {abbreviate_list(devices, 4)}") if devices else problem
-
-
-def _on_nodes(problem: Finding, nodes: Collection[str]) -> Finding:
-    arguments = tuple(argument for argument in problem.arguments if argument[0] in nodes)
-    return problem._replace(nodes=tuple(node for node in problem.nodes if node in nodes), arguments=arguments)
+    return problem.reworded("{message}, through {devices}", devices=abbreviate_list(devices, 4)) if devices else problem

@@ -11,6 +11,7 @@ from agent.cluster.san.faults.direct_paths import DirectPath
 from agent.cluster.san.faults.remainder import Remainder
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part
 from agent.responses.san import SanCauseJson
+from store.codes.sentence import Summary
 
 
 class CauseKind(StrEnum):
@@ -60,7 +61,7 @@ class Cause(NamedTuple):
     """The disks that are in use without or beside a map, and have lost their path. `paths_left` is then 0."""
     truncated: bool = False
     """Whether an affected LUN has more paths than its node reports, so that the numbers of paths are not exact."""
-    summary: str = ""
+    summary: Summary = Summary()
     """The first sentence of `message` without its full stop, if the cause names a part."""
     flapping: bool = False
     """Whether the part fails repeatedly. It may be up or down now."""
@@ -82,7 +83,7 @@ class Cause(NamedTuple):
     opening: str = ""
     """The sentences of `message` before those of the `remainder`."""
     array_side_opening: str = ""
-    array_side_summary: str = ""
+    array_side_summary: Summary = Summary()
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
     only_missing: bool = False
     """Whether a `failing` part has no failed path, but lacks the devices of some LUNs, as it does while they return after a boot."""

@@ -13,7 +13,8 @@ from agent.cluster.san.faults.remainder import PathsLeft, Remainder
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, LunAccess, PathState, SanNode
-from agent.cluster.san.wording import either, paths_of, paths_through
+from agent.cluster.san.wording import either, paths_of, paths_through, title_of_paths
+from store.codes.sentence import Sentence, Summary
 from store.errors import abbreviate_list, amount
 
 BETWEEN_PARTS = frozenset({PartKind.LINK, PartKind.NODE_CONTROLLER})
@@ -35,22 +36,24 @@ class _Extent(NamedTuple):
     only_missing: bool
     flapping: bool
 
-    def summary(self, place: str) -> str:
-        """Return the first sentence without its full stop. `place` is a phrase such as `to array port CT0.FC0`."""
-        affected = f"{amount(self.luns, 'LUN')}, {amount(self.nodes, 'node')}"
+    def summary(self, place: str, title: str = "") -> Summary:
+        """Return the first sentence. `place` is a phrase such as `to array port CT0.FC0`, for which a brief form may use the `title`."""
         if self.truncated:
-            return f"At least {self.paths_down} paths {place} are down ({affected})"
-        if self.paths_down == 1 and not self.failing:  # the others are those of silent nodes
-            return f"One path {place} is down ({affected})"
-        if not self.failing:
-            return f"{paths_of(self.paths_down)} {place} are down ({affected})"
-        share = f"{self.paths_down} of {self.paths_down + self.paths_up}"
-        condition = f"missing: {share}" if self.only_missing else f"failing: {share} are down"
-        return f"Paths {place} are {condition} ({affected})"
+            sentence = brief = Sentence(f"At least {self.paths_down} paths {place} are down")
+        elif self.paths_down == 1 and not self.failing:  # the others are those of silent nodes
+            sentence = brief = Sentence(f"One path {place} is down")
+        elif not self.failing:
+            sentence = Sentence(f"{paths_of(self.paths_down)} {place} are down")
+            brief = Sentence(f"{self.paths_down} paths down", title) if title and self.paths_down != 2 else sentence
+        else:
+            share = f"{self.paths_down} of {self.paths_down + self.paths_up}"
+            condition, fault = ("missing", share) if self.only_missing else ("failing", f"{share} are down")
+            sentence = brief = Sentence(fault, f"Paths {place} are {condition}")
+        return Summary(f"{sentence.text} ({amount(self.luns, 'LUN')}, {amount(self.nodes, 'node')})", sentence.text, brief)
 
     def opening(self, place: str, other_suspects: Sequence[str]) -> str:
         """Return the sentences before those about the paths that are left."""
-        sentences = [f"{self.summary(place)}."]
+        sentences = [f"{self.summary(place).text}."]
         if self.flapping:
             sentences.append("They are flapping.")
         if other_suspects:
@@ -129,7 +132,7 @@ class PartCauses:
         place = paths_through(only_link or parts[0])
         unnamed = [part for part in parts[1:] if only_link is None or part.kind is not PartKind.ARRAY_PORT]
         opening = extent.opening(place, self._other_suspects(unnamed, alternatives, luns))
-        array_side_opening = array_side_summary = ""
+        array_side_opening, array_side_summary = "", Summary()
         if parts[0].kind is PartKind.HOST_PORT:
             to_array_ports = self._to_array_ports(parts[0].node, links)
             between = [part for part in parts if part.kind not in _CLEARED_OR_NAMED]
@@ -151,7 +154,7 @@ class PartCauses:
             message=f"{opening} {remainder.text()}",
             direct=direct,
             truncated=extent.truncated,
-            summary=extent.summary(place),
+            summary=extent.summary(place, title_of_paths(only_link or parts[0])),
             link=only_link,
             opening=opening,
             array_side_opening=array_side_opening,

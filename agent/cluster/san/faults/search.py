@@ -24,6 +24,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import PathState
 from agent.cluster.san.wording import either, paths_through
+from store.codes.sentence import Sentence, Summary
 from store.errors import amount
 
 _SICK_WORDING = {
@@ -124,8 +125,9 @@ def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
     luns = len(frozenset().union(*affected.values()))
     extent = f"{amount(luns, 'LUN')}, {amount(len(affected), 'node')}"
     truncated = any(group.pattern.truncated for _, group in sick.groups)
-    summary = f"{'At least ' if truncated else ''}{sick.paths} paths {paths_through(parts[0])} {condition} ({extent})"
-    sentences = [f"{summary}."]
+    fault = f"{'At least ' if truncated else ''}{sick.paths} paths {paths_through(parts[0])} {condition}"
+    summary = Summary(f"{fault} ({extent})", fault, Sentence(fault))
+    sentences = [f"{summary.text}."]
     if others := [part.title for part in parts[1:] if part.kind not in BETWEEN_PARTS]:
         sentences.append(f"The cause may also be {either(others)}.")
     return Cause(

@@ -21,9 +21,9 @@ def forgotten_maintenance(view: ClusterView) -> Iterator[Finding]:
     if not parts:
         return
     titles = " and ".join(part.title for part in parts.values())
-    message = f"the paths through {titles} returned over an hour ago, but the maintenance is still open and silences their next failure"
+    message = "the paths through {parts} returned over an hour ago, but the maintenance is still open and silences their next failure"
     commands = " and ".join(f"`{shell_command('pathmesh', 'san', 'maintenance', name, 'off')}`" for name in parts)
     # The partner may serve the ports of such a controller, so its paths do not prove that it is back.
     needs_array = any(map(view.san().ports_move, parts.values()))
     condition = "the array reports that the controller is back" if needs_array else "the work is finished"
-    yield finding(MAINTENANCE_OPEN, message, f"If {condition}, run {commands}", about=Subject.CLUSTER)
+    yield finding(MAINTENANCE_OPEN, message, f"If {condition}, run {commands}", about=Subject.CLUSTER, parts=titles)

@@ -7,10 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from scripts.reference.situations import lun_cell
 from store.codes.finding import Subject, finding
-from store.codes.maps import PATH_FAILED, REPORTER_OFFLINE, SINGLE_PATH
+from store.codes.maps import PATH_FAILED, REPORTER_OFFLINE, REPORTER_UNHEARD, SINGLE_PATH
+from store.codes.storages import STORAGES_NOT_LOOKED_AT
 
 
 def failed(wwid, *nodes):
@@ -25,17 +26,20 @@ def test_the_groups_contain_exactly_the_affected_pairs(pairs):
 
 
 @pytest.mark.parametrize(
-    ("singular", "plural"),
+    ("code", "singular", "plural"),
     [
-        ("the node is offline", "the nodes are offline"),
-        ("the node has not reported yet", "the nodes have not reported yet"),
-        ("the node is online, but lacks a change", "each node is online, but lacks a change"),
-        ("the node could not check its devices", "each node could not check its devices"),
-        ("the node's report is too large", "the node's report is too large"),
+        (REPORTER_OFFLINE, "the node is offline", "the nodes are offline"),
+        (REPORTER_UNHEARD, "the node has not reported yet", "the nodes have not reported yet"),
+        (
+            STORAGES_NOT_LOOKED_AT,
+            "the node could not check its storage devices recently",
+            "each node could not check its storage devices recently",
+        ),
+        (REPORTER_OFFLINE, "the node's report is too large", "the node's report is too large"),
     ],
 )
-def test_a_message_about_several_nodes_has_the_plural(singular, plural):
-    findings = [finding(REPORTER_OFFLINE, singular, nodes=[node]) for node in ("n2", "n3")]
+def test_a_message_about_several_nodes_has_the_plural(code, singular, plural):
+    findings = [finding(code, singular, nodes=[node]) for node in ("n2", "n3")]
     (one,) = group_findings(findings[:1], str)
     (both,) = group_findings(findings, str)
     assert (one.message, both.message, both.ungrouped_message) == (f"n2: {singular}", f"n2, n3: {plural}", singular)
@@ -116,3 +120,23 @@ def test_a_command_names_the_lun_by_its_configured_alias():
     )
     [unnamed] = group_findings(findings, lambda _: "mpatha", {"36b": "wiki"})
     assert "`pathmesh lun set 36a min-paths=1`" in unnamed.instructions()
+
+
+def test_labels_replace_only_the_parameter_with_the_paths():
+    item = failed("a", "n1")._replace(message="{p1} is odd").reworded("{message}: {paths}", paths="p1")
+    (grouped,) = with_path_labels(group_findings([item], str), lambda paths: paths.replace("p1", "hba0"))
+    assert (grouped.message, grouped.parameters) == ("a on n1: {p1} is odd: hba0", (("paths", "p1"),))
+
+
+@pytest.mark.parametrize(
+    ("luns", "nodes", "parts"),
+    [
+        ("ab", ["n1"], ("a, b", "n1", "a")),
+        ("", ["n1", "n2"], ("n1, n2", "", "n1")),
+        ("", ["n1", "n2", "n3", "n4"], ("all 4 nodes", "", "")),
+    ],
+)
+def test_a_grouped_message_keeps_its_parts(luns, nodes, parts):
+    (grouped,) = group_findings([failed("a", *nodes)._replace(ids=tuple(luns))], str, node_count=4)
+    assert (grouped.sentence.names, grouped.sentence.nodes, grouped.sentence.first_name) == parts
+    assert grouped.message == grouped.sentence.text

@@ -9,9 +9,10 @@ from agent.features.alerts.message import AlertMessage, compose
 from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
-from agent.features.alerts.subject import Headline, subject_line
+from agent.features.alerts.subject import Headline, subject_line, summary_of
 from store.codes.finding import Subject, finding
 from store.codes.maps import MORE_THAN_PEERS, PATH_FAILED
+from store.codes.sentence import Sentence
 
 WWID = "3600140500000000a0000000000000001"
 ORIGIN = Origin("demo", "n1", name_of=lambda wwid: f"vm-01 ({wwid})", short_name_of=lambda _: "vm-01")
@@ -83,7 +84,10 @@ def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both()
     ],
 )
 def test_a_long_subject_keeps_the_harm_and_gives_up_the_counts_then_the_names(sentence, expected) -> None:
-    assert subject_line("demo", Headline("WARNING: One path left. ", sentence, 12)) == f"[pathmesh demo] WARNING: One path left. {expected}"
+    place, _, fault = sentence.rpartition(": ")
+    names, _, nodes = place.partition(" on ")
+    summary = summary_of(Sentence(fault, names, nodes, names.partition(", ")[0] if ", " in names else ""))
+    assert subject_line("demo", Headline("WARNING: One path left. ", summary, 12)) == f"[pathmesh demo] WARNING: One path left. {expected}"
 
 
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)

@@ -15,9 +15,10 @@ from agent.features.alerts.notify.worker import fit
 from agent.features.alerts.origin import Origin
 from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
-from agent.features.alerts.subject import Headline, subject_line, subject_mark
+from agent.features.alerts.subject import Headline, subject_line, subject_mark, summary_of
 from store.codes.entry import Code
 from store.codes.finding import Subject, finding
+from store.codes.sentence import Sentence, Summary
 from tests.agent.cluster.problems.site import running_site
 
 WWID = "3600140500000000a0000000000000001"
@@ -129,17 +130,20 @@ def test_the_stored_mark_is_still_understood():
 
 
 def test_a_cause_makes_room_for_its_luns():
-    headline = Headline("WARNING: One path left. New: ", "All 18 paths to controller CT0 are down (3 LUNs)", 1, "vm-01 and 2 more")
+    fault = "All 18 paths to controller CT0 are down"
+    summary = Summary(f"{fault} (3 LUNs)", fault, Sentence("18 paths down", "controller CT0"))
+    headline = Headline("WARNING: One path left. New: ", summary, 1, "vm-01 and 2 more")
     assert subject_line("demo", headline).endswith("New: controller CT0: 18 paths down (vm-01 and 2 more) (+1)")
 
 
 WORDS = st.sampled_from(["on", "n1,", "vm-01:", "paths", "größer", "configuration", WWID, "x" * 99, "(update 1)"])
 
 
-@given(st.lists(WORDS, min_size=1, max_size=20).map(" ".join), st.integers(0, 600), st.integers(0, 8))
-def test_a_subject_has_whole_words_and_never_repeats(sentence, more, lead_words):
-    headline = Headline("WARNING: " * lead_words, sentence, more)
-    whole = re.findall(r"[\w-]+", f"pathmesh c WARNING {sentence} and {more} more problem problems etc update 1 2 3")
+@given(st.lists(WORDS, min_size=1, max_size=20), st.lists(WORDS, max_size=3), st.integers(0, 600), st.integers(0, 8))
+def test_a_subject_has_whole_words_and_never_repeats(words, names, more, lead_words):
+    sentence = Sentence(" ".join(words), ", ".join(names), "n1" if names else "", names[0] if names[1:] else "")
+    headline = Headline("WARNING: " * lead_words, summary_of(sentence), more)
+    whole = re.findall(r"[\w-]+", f"pathmesh c WARNING {sentence.text} and {more} more problem problems etc update 1 2 3")
     last = ""
     for _ in range(3):
         subject = subject_line("c", headline, subject_mark(last))
