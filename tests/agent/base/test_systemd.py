@@ -1,13 +1,13 @@
 """Integration with systemd: readiness notification and core dumps."""
 
+import resource
 import socket
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from agent.base.systemd import notify
+from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.patience import patient
 
 
@@ -35,16 +35,8 @@ def test_without_a_service_manager_nothing_is_sent(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.slow
-def test_the_agent_leaves_no_core_dump() -> None:
-    program = """
-import pathlib, resource, types
-from agent import main
-from agent.base.settings.schema import LogSettings
-async def probe(_):
-    print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
-main._main = probe
-main.run_daemon(types.SimpleNamespace(log=LogSettings(), multipath=types.SimpleNamespace(socket="")))
-"""
-    assert (
-        subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=patient(60)).stdout == "0 0 0\n"
-    )
+def test_the_agent_leaves_no_core_dump(tmp_path: Path) -> None:
+    with running(Cluster(tmp_path, 1), hosts=False) as cluster:
+        pid = cluster.nodes[0].agent.pid
+        assert resource.prlimit(pid, resource.RLIMIT_CORE) == (0, 0)
+        assert int(Path(f"/proc/{pid}/coredump_filter").read_text(), 16) == 0
