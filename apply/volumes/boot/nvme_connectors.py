@@ -17,6 +17,7 @@ from apply.host.nvme_boot_file import NVME_BOOT_FILE, read_boot_entries
 from apply.host.nvme_config import FABRICS_CONF, fabrics_files, stored_controllers
 from apply.host.path_facts import NvmeAddress
 from apply.options.portals import canonical_portal
+from apply.volumes.boot.nvme_options import Syntax, parse_options
 from apply.volumes.boot.nvme_unit import NVME_UNIT, runs_own_script
 from apply.volumes.boot.tools import host_path
 from apply.volumes.boot.units import Units
@@ -29,17 +30,6 @@ DISCOVERY_PORT, IO_PORT = "8009", "4420"
 _CONTROLLER_LINE = re.compile(rb"^[ \t]*controller[ \t]*=", re.MULTILINE)
 _COMMAND = re.compile(r"\bnvme\s+(connect-all|connect)\b")
 _PLAIN_COMMAND = re.compile(r"[-@:+!]*(?:\S*/)?nvme\s+connect(?:-all)?(?:\s[^$%;'\"\\]*)?")
-_SHORT_OPTIONS = {"t": "transport", "a": "traddr", "s": "trsvcid", "n": "nqn", "w": "host-traddr", "f": "host-iface"}
-_SHORT_OPTIONS |= {"q": "hostnqn", "I": "hostid", "S": "dhchap-secret", "J": "config", "kxchap-secret": "dhchap-secret"}
-_OTHER_TEXTS = ("C", "dhchap-ctrl-secret", "kxchap-ctrl-secret", "context", "owner")
-_NUMBERS = re.compile(
-    r"[iWPQkclFT]|nr-(?:io|write|poll)-queues|queue-size|keep-alive-tmo|reconnect-delay|ctrl-loss-tmo|fast_io_fail_tmo|tos"
-)
-_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]{0,8})")
-_NOT_FOR_CONNECT = ("p", "persistent", "quiet", "force", "no-nbft")
-_NOT_FOR_LINES = ("no-nbft", "context", "config", "owner")
-"""The options of `nvme connect-all` that `nvme connect` and a line of discovery.conf do not have."""
-_FLAGS = re.compile(r"[pgGDv]|persistent|hdr-digest|data-digest|duplicate-connect|disable-sqflow|quiet|verbose|force|no-nbft")
 
 
 class Entry(NamedTuple):
@@ -143,12 +133,12 @@ def _file_entries(root: Path) -> Iterator[Entry]:
         for stored in stored_controllers(root):
             if stored.application in ("", "autoconnect"):
                 # `connect-all` also takes the entry of an I/O controller for that of a discovery controller.
-                yield Entry(NVME_CONFIG, _with_port(stored.address, ""), stored.interface, "", stored.host_nqn, stored.host_id)
+                yield Entry(NVME_CONFIG, _with_port(stored.address, ""), stored.interface, host_nqn=stored.host_nqn, host_id=stored.host_id)
     if _has_content(root, DISCOVERY_CONF):
         for line in read_bytes_or_empty(root / DISCOVERY_CONF.lstrip("/")).decode(errors="replace").split("\n"):
             if line.strip() and not line.lstrip().startswith("#"):
                 # nvme-cli splits at each blank, and ignores the names and the key of a line.
-                entry = _entry(DISCOVERY_CONF, _options(re.split("[ =]", line), _NOT_FOR_LINES), is_direct=False)
+                entry = _entry(DISCOVERY_CONF, parse_options(re.split("[ =]", line), Syntax.LINE), is_direct=False)
                 yield entry._replace(host_nqn="", host_id="", has_key=False)
 
 
@@ -176,10 +166,9 @@ def _command_entries(unit: str, command: str, of_files: Sequence[Entry]) -> Sequ
     match = _COMMAND.search(command)
     if match is None or "--nbft" in command:
         return ()
-    words = re.split(r"\s+|(?<=[a-z])=(?=\S)", command[match.end() :])
     is_direct = match[1] == "connect"
-    options = _options(words, _NOT_FOR_CONNECT if is_direct else ()) if _PLAIN_COMMAND.fullmatch(command) else None
-    if options is None or "config" in options:
+    options = parse_options(command[match.end() :].split(), Syntax.CONNECT if is_direct else Syntax.CONNECT_ALL)
+    if options is None or not _PLAIN_COMMAND.fullmatch(command):
         return [Entry(unit)]
     if is_direct or "transport" in options or "traddr" in options:
         return [_entry(unit, options, is_direct=is_direct)]
@@ -190,33 +179,21 @@ def _command_entries(unit: str, command: str, of_files: Sequence[Entry]) -> Sequ
     ]
 
 
-def _options(words: Sequence[str], refused: Sequence[str]) -> Mapping[str, str] | None:
-    """Return the values by their long names, or None if an option or a value may be wrong. nvme-cli refuses such a line."""
-    options, pending = {}, iter(words)
-    for word in pending:
-        if not word.startswith("-"):
-            continue
-        name = _SHORT_OPTIONS.get(word.lstrip("-"), word.lstrip("-"))
-        if name in refused:
-            return None
-        if _FLAGS.fullmatch(name):
-            continue
-        options[name] = value = next(pending, "")
-        is_text = (name in _SHORT_OPTIONS.values() or name in _OTHER_TEXTS) and bool(value)
-        is_number = _NUMBERS.fullmatch(name) and _INTEGER.fullmatch(value)
-        if not is_text and not is_number:
-            return None
-    return options
-
-
 def _entry(place: str, options: Mapping[str, str] | None, *, is_direct: bool) -> Entry:
     if options is None or (is_direct and "nqn" not in options):
         return Entry(place)
     nqn = options["nqn"] if is_direct else ""
-    discovery_nqn = "" if is_direct or options.get("nqn") == DISCOVERY_NQN else options.get("nqn", "")
     address = NvmeAddress(*(options.get(name, "") for name in ("transport", "traddr", "trsvcid", "host-traddr")))
-    names = options.get("hostnqn", ""), options.get("hostid", "")
-    return Entry(place, _with_port(address, nqn), options.get("host-iface", ""), nqn, *names, "dhchap-secret" in options, discovery_nqn)
+    return Entry(
+        place,
+        _with_port(address, nqn),
+        interface=options.get("host-iface", ""),
+        nqn=nqn,
+        host_nqn=options.get("hostnqn", ""),
+        host_id=options.get("hostid", ""),
+        has_key="dhchap-secret" in options or "kxchap-secret" in options,
+        discovery_nqn="" if is_direct or options.get("nqn") == DISCOVERY_NQN else options.get("nqn", ""),
+    )
 
 
 def _with_port(address: NvmeAddress, nqn: str) -> NvmeAddress:
