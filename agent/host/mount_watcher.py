@@ -19,7 +19,7 @@ import structlog
 from agent.base.debounce import Debouncer
 from apply.host.kernel.mounts import Mount
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
-from apply.volumes.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts, Watcher
 from gossip.runner import aligned_delay
 from store.threads import run_in_own_thread
 
@@ -57,13 +57,13 @@ class MountWatcher:
         started, before = time.monotonic(), self._mounts
         self._mounts = await run_in_own_thread(self._examine, before)
         self._due.pause(min(max(PAUSE_FACTOR * (time.monotonic() - started), MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS))
-        self.unmounts.is_delayed = self._due.pending
+        self.unmounts.note_watcher(Watcher.DELAYED if self._due.pending else Watcher.PROMPT)
         return self._mounts != before
 
     def _on_event(self) -> None:
         self._due.trigger()
         if self._due.pause_left:
-            self.unmounts.is_delayed = True
+            self.unmounts.note_watcher(Watcher.DELAYED)
 
     def _examine(self, before: frozenset[Mount]) -> frozenset[Mount]:
         """Return the current mounts, after recording those that have ended. This call blocks."""

@@ -10,7 +10,6 @@
 The second way to a release serves plugins, which disconnect a subsystem within milliseconds after the unmount.
 """
 
-import math
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
@@ -95,7 +94,7 @@ class ReleaseTracker:
 
     def _are_unmounted(self, kernels: Collection[str], seen_at: float) -> bool:
         """Return whether these file systems were unmounted in order. sysfs still shows one while it writes its last data."""
-        return all(self._unmounts.unmounted_at.get(kernel, -math.inf) > seen_at - DETACH_SECONDS for kernel in kernels)
+        return all(self._unmounts.was_unmounted(kernel, seen_at - DETACH_SECONDS) for kernel in kernels)
 
 
 def _only_mounts(name: str, devices: Sequence[BlockDevice], usage: HostUsage, files: OpenFiles) -> list[str] | None:

@@ -13,6 +13,7 @@ import pytest
 from agent.host import mount_watcher
 from agent.host.mount_watcher import MountWatcher
 from apply.host.kernel.system import MOUNT_TABLE, device_mounts
+from apply.volumes.unmounts import Watcher
 from scripts.cluster.patience import patient
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
 
@@ -96,7 +97,7 @@ def test_an_unmount_is_missed_only_through_the_pause(rig: Rig, before: str, monk
     for _ in ("during the pause", "after it"):
         assert unmounts.was_missed("nvme0n2", since) == (before == "another unmount")
         rig.wait(5)
-    assert not unmounts.is_delayed and not unmounts.was_missed("nvme0n2", time.monotonic())
+    assert unmounts._watcher is Watcher.PROMPT and not unmounts.was_missed("nvme0n2", time.monotonic())
 
 
 IN_NAMESPACE = """

@@ -165,7 +165,7 @@ class NeededLunReader:
         scan, now = state.scan, time.monotonic()
         was_unwatched = self._scanned_at == -math.inf and uptime >= BOOT_SECONDS
         states = state.mounts.states(was_unwatched=was_unwatched, kept_source=self._unmounts.kept_source)
-        self._unmounts.sources = state.mounts.sources_by_place()
+        self._unmounts.watch_sources(state.mounts.sources_by_place())
         has_ended_mount = any(
             mount.disks and not states[mount.target].is_mounted for mount in self._memory.mounts if mount.target in states
         )

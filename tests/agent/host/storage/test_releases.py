@@ -23,7 +23,7 @@ from apply.host.kernel.system import MOUNT_TABLE, device_mounts
 from apply.simulated.users import Users
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import Processes
-from apply.volumes.unmounts import Unmounts
+from apply.volumes.unmounts import Unmounts, Watcher
 from scripts.golden.host.attachments import LAST_PATHS, NAMESPACES
 from store.codes.maps import CONTROLLER_LOST, DETACHING, NAMESPACE_LOST
 from store.health.cells import NVME_SUBSYSTEM
@@ -128,9 +128,9 @@ async def test_a_disconnect_right_after_the_unmount_is_clean(host):
 @pytest.mark.parametrize("controllers", [(ONE, TWO), ()], ids=["unmapped", "disconnected"])
 async def test_a_detach_during_the_pause_of_the_watcher_is_only_an_event(host, controllers, pause_has_ended):
     await host.attach(MOUNTED)
-    host.unmounts.is_delayed = True
+    host.unmounts.note_watcher(Watcher.DELAYED)
     host.show(UNUSED, exists=False, controllers=controllers, is_read=pause_has_ended)
-    host.unmounts.is_delayed = not pause_has_ended
+    host.unmounts.note_watcher(Watcher.PROMPT if pause_has_ended else Watcher.DELAYED)
     assert not await host.is_lost() and not await host.is_lost()
     assert host.presumed == [WWID]
 
@@ -141,7 +141,7 @@ async def test_the_pause_of_the_watcher_excuses_nothing_else(host, objection, is
     user = replace(OPEN, mount="/srv") if objection == "process" else MOUNTED
     host.needed = frozenset([WWID] if objection == "needed" else [])
     await host.attach(user)
-    host.unmounts.is_delayed = objection != "no pause"
+    host.unmounts.note_watcher(Watcher.PROMPT if objection == "no pause" else Watcher.DELAYED)
     if objection == "no live controller":
         await host.attach(user, controllers=CONNECTING)
     if objection == "scan saw the mount":
