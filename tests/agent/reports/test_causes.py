@@ -26,7 +26,7 @@ from store.codes.storages import PROXMOX_LUN_DEGRADED, SESSION_MISSING
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
 from store.health.matrix import Freshness, RowInputs
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
 from tests.agent.reports import reported_san
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, NODES, PORTS, IsDown, San, lun_cell, path, ports
@@ -125,7 +125,7 @@ async def test_maintenance_silences_only_what_the_part_explains(san: San) -> Non
 
 
 async def test_the_maintenance_of_a_fabric_does_not_silence_a_port_that_is_labelled_as_another(san: San) -> None:
-    await san.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await san.n1.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await san.n1.writer.record({f"san/label/fc:{A0}": {"fabric": "A"}, f"san/label/fc:{A1}": {"fabric": "B"}})  # one host port reaches both
     await san.maintain("A")
     await san.report(ports(A0))
@@ -209,7 +209,7 @@ async def test_the_maintenance_of_a_portal_explains_only_its_own_missing_session
     listed = [{"id": f"iscsi:10.0.{net}.9>10.0.{net}.1:3260,1,iqn.a", "class": cls} for net, cls in ((1, "failed"), (2, "active"))]
     lun = Cell(MULTIPATH_MAP, LUNS[0], "degraded", (PATH_FAILED,), {"paths": {**no_paths(), "usable": 1}, "path_list": listed})
     node.runner.observe([lun])
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await node.runner.submit({"storage/net": {"type": "iscsi", "portal": "10.0.1.1", "target": "iqn.2026-01.example:a"}})
     await set_part_maintenance(node.view, node.writer, "10.0.1.1", on=True)
     for missing, silenced in (("10.0.1.1:3260", True), ("10.0.2.1:3260", False)):
@@ -314,7 +314,7 @@ async def test_people_read_the_label_of_a_path_and_scripts_its_identity(san: San
     def lone(*where: str) -> bool:
         return where == ("n2", LUNS[0], A0)
 
-    await san.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await san.n1.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await san.n1.writer.record({f"san/label/fc:{A0}": {"name": "CT0.FC0"}, "san/label/fc:2100000e1e000201": {"name": "n2-hba0"}})
     san.n1.status()
     san.n1.view.matrix.track_row_changes()

@@ -17,7 +17,7 @@ from agent.edits.san_maintenance import set_part_maintenance
 from agent.reports.check import check_document
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.pasting import commands_in
 from tests.agent.reports.reported_san import A0, A1, B0, LUNS, San, ports
 
@@ -78,7 +78,7 @@ async def test_every_open_maintenance_is_named_while_all_paths_are_up(san: San) 
 async def test_acceptances_of_every_kind_are_counted(san: San) -> None:
     san.extra["n1"] = [Cell(NVME_SUBSYSTEM, "nqn.a", "healthy", (), {})]
     await san.report(ports())
-    await san.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await san.n1.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     paths, now = {"paths": "", "expires": ""}, int(time.time())
     counted = {
         **{f"ack/{node}/{LUNS[0]}": paths for node in ("n1", "n2")},
@@ -172,7 +172,7 @@ async def test_the_hour_survives_a_restart_and_a_clock_that_is_set_back(san: San
 @pytest.mark.parametrize(("golden", "warns"), [("restarts-1", False), ("return_times-1", True)])
 async def test_a_stored_return_without_a_time_starts_the_hour(san: San, clock: Any, golden: str, warns: bool) -> None:
     clock.now, records, view = 1_900_000_000, MemoryRecords(), san.n1.view
-    await san.n1.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await san.n1.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await san.n1.writer.record({f"san/label/fc:{A0}": {"controller": "CT0"}})
     await san.n1.writer.record({"san/maintenance/controller:CT0": maintenance_value("", 1_800_000_000, None)})
     stored = (Path(__file__).parents[2] / "data/golden" / golden / "restarts.json").read_bytes()

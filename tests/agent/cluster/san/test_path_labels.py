@@ -9,7 +9,7 @@ from scripts.cluster.san_sample import configure
 from store.codes.finding import finding
 from store.codes.maps import PATH_SLOW
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
 from tests.agent.cluster.san.setups.hosts import Hosts
 
@@ -34,7 +34,7 @@ SHOWN = {
 @pytest.mark.anyio
 async def test_the_agent_and_a_client_label_the_paths_of_every_transport(memory_cluster):
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await node.writer.record({f"san/label/{port}": {"name": name} for port, name in NAMES.items()})
     for identity, shown in SHOWN.items():
         kind = NVME_SUBSYSTEM if identity.startswith("nvme") else MULTIPATH_MAP

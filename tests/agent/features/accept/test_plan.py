@@ -12,7 +12,7 @@ from store.codes.maps import FEWER_THAN_PEERS, NO_OPTIMIZED, PATH_LOST, PATH_REA
 from store.codes.storages import SESSION_MISSING
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
 
@@ -35,7 +35,7 @@ def lun(paths, lost=(), reasons=(), wwid="3600a01", **more) -> Cell:
 @pytest.fixture
 async def node(memory_cluster: Any) -> Any:
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     return node
 
 

@@ -17,7 +17,7 @@ from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
 from store.codes.maps import MAP_VANISHED, NOT_VISIBLE
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.boot_host import WWID
@@ -212,7 +212,7 @@ async def test_a_loss_that_the_status_already_reports_is_no_second_problem(host,
 
 async def test_missing_luns_are_one_problem_that_accept_ends_until_they_are_lost_again(memory_cluster):
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
 
     def problems(last_boot):
         facts = NeededLunFacts(absent=[AbsentLun(WWID, ["/srv"], last_boot), AbsentLun(OTHER, ["VM 150"], last_boot)])

@@ -25,7 +25,7 @@ from scripts.golden.host import after_boot
 from store.codes.audit.mounts import DATA_ON_OTHER_LUN, FILE_SYSTEM_COPIED, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT as LUN_MISSING
 from store.health.cells import Cell
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.mount_host import OTHER, WORKING
 from tests.agent.features.audit.rebooting_host import RUNNING, host_with_fstab
@@ -166,7 +166,7 @@ async def test_no_command_mounts_a_file_system_on_two_nodes(host, cells, kind, i
 @pytest.mark.parametrize("code", [MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY, DATA_ON_OTHER_LUN])
 async def test_the_problem_makes_an_incident_and_can_be_accepted(memory_cluster, code):
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     luns = [WWID, OTHER] if code == RUNNING_ON_COPY else [WWID]
     returned = ReturnFacts(copies=[CopiedContent("ext4 u1", luns, OTHER, [WWID], [WWID], "boot-2", "/srv")])
     facts = NeededLunFacts(returned=ReturnFacts(missing=[MissingMount("/srv", [WWID], "boot-1")]) if "mount" in code else returned)

@@ -14,7 +14,7 @@ from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.maps import PATH_LOST, SINGLE_FAILURE_DOMAIN, SINGLE_PATH
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
 from tests.support.node_facts import node_facts_cell
 
@@ -39,7 +39,7 @@ def lun(*paths: str, lost: Sequence[str] = (), **more: Any) -> Cell:
 @pytest.fixture
 async def node(memory_cluster: Any) -> Any:
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     return node
 
 

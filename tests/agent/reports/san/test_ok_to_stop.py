@@ -16,7 +16,7 @@ from apply.cells.link_ages import LINK_AGES_CELL
 from store.codes.maps import TRUNCATED
 from store.errors import UsageError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
-from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, MAX_LEVEL, level_value
 from store.series import SERIES
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, lun_cell, ports
 from tests.support.waiting import until
@@ -45,18 +45,21 @@ class Site:
     async def confirm(self, action, *names, dry_run=False):
         return (await change_confirmations(self.view, self.node.writer, action, names, reason="checked", dry_run=dry_run))[0]
 
-    async def raise_level(self, level=ARRAYS_LEVEL):
-        await self.node.writer.record({LEVEL_KEY: level_value(level)})
-
     def ask(self, *parts, **conditions):
         return ok_to_stop.evaluate(self.view, self.view.san(), ok_to_stop.StopRequest(parts, **conditions), None)[0]
 
 
 @pytest.fixture
-async def site(memory_cluster):
+def level():
+    """The feature level of a new cluster."""
+    return MAX_LEVEL
+
+
+@pytest.fixture
+async def site(memory_cluster, level):
     site = Site(memory_cluster("n1")["n1"])
     await site.report()
-    await site.raise_level(ARRAYS_LEVEL - 1)
+    await site.node.writer.record({LEVEL_KEY: level_value(level)})
     await site.label(A0, B0, controller="C0")
     await site.label(A1, B1, controller="C1")
     assert site.ask("C0")["answer"] == "yes"
@@ -116,6 +119,7 @@ async def test_after_and_exclusions(site):
             site.ask("C0", **mistyped)
 
 
+@pytest.mark.parametrize("level", [ARRAYS_LEVEL - 1])
 async def test_the_new_statements_need_their_feature_level(site):
     for change in (site.label(A0, array="main"), site.confirm("independent", "C0", "C1")):
         with pytest.raises(UsageError, match="requires level 7"):
@@ -123,7 +127,6 @@ async def test_the_new_statements_need_their_feature_level(site):
 
 
 async def test_a_confirmation_survives_a_renaming_until_it_is_revoked(site):
-    await site.raise_level()
     await site.label(B1, controller="C2")
     await site.confirm("independent", "C0", "C1", dry_run=True)
     assert site.ask("C0", "C1")["answer"] == "unknown"
@@ -137,7 +140,6 @@ async def test_a_confirmation_survives_a_renaming_until_it_is_revoked(site):
 
 
 async def test_an_array_is_renamed_by_its_name_and_splitting_it_warns(site):
-    await site.raise_level()
     assert await site.label(A0, array="old") == await site.label("old", array="new") == []
     assert len(site.view.san().resolve("new").array_ports) == 4
     assert "now on several" in (await site.label("C1", array="other"))[0]

@@ -20,7 +20,7 @@ from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
 from scripts.golden.host import audit_layers
 from store.health.cells import Cell
 from store.limits import limit
-from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 from tests.support.node_facts import node_facts_cell
@@ -105,7 +105,7 @@ def test_an_acceptance_covers_one_layer_on_one_node_while_it_is_not_checked():
 @pytest.mark.anyio
 async def test_accept_takes_the_id_of_a_layer_that_is_not_checked(memory_cluster):
     node = memory_cluster("n1")["n1"]
-    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     facts = layer_facts([Layer(Kind.UNKNOWN, "cache", DOUBT)])
     node.runner.observe([facts_cell(facts.SUBJECT, facts), node_facts_cell(daemon="running")])
 
