@@ -17,11 +17,19 @@ ROOT = Path(__file__).parents[1]
 PACKAGES = ("agent", "apply", "gossip", "store")
 
 STORED_DATA_READERS = {
+    "agent/cli/errors.py:_released_unknown_request": "the previous release's refusal of an unknown route, parameter or field",
     "agent/features/audit/acceptances/released_faults.py:released_faults": "acceptances that stored a sentence",
 }
 """The functions that may read words, because a record or a node of the previous release has the fact in no other form."""
 
 TYPOGRAPHY = {
+    "agent/cli/base.py:_without_long_words": "shortens",
+    "agent/cli/commands/check.py:_summary": "escapes and shortens",
+    "agent/cli/explanations/manual_pages.py:with_installed_pages": "the path of a page has the same form in any sentence",
+    "agent/cli/running_demo.py:with_demo_commands": "the markup of commands",
+    "agent/cli/terminal/console.py:message": "wraps",
+    "agent/cli/terminal/output.py:printable": "escapes",
+    "agent/cli/terminal/output.py:printable_line": "escapes",
     "store/wording.py": "capital letters and full stops",
     "store/codes/hints.py:placeholders": "the markup of a template",
     "store/codes/hints.py:commands_in": "the markup of a template",
@@ -35,6 +43,7 @@ TYPOGRAPHY = {
 """The files and functions that treat all wordings alike: they escape, wrap or shorten a text, or render its markup."""
 
 FOREIGN_WORDS = {
+    "agent/cli/base.py:_usage_message": "the messages of click",
     "apply/simulated/": "multipathd's protocol",
     "apply/host/network/ping.py": "ICMP messages",
 }

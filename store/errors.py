@@ -8,7 +8,7 @@ PathmeshError            an error that a user can act on: a one-line message, a 
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Self
 
 from store.codes.advice import Advice, Hint, as_advice
@@ -73,6 +73,9 @@ class PathmeshError(Exception):
     machine-readable. `advice` is the suggested action. It defaults to the hint in the code table, which may be empty.
     """
 
+    parameters: Mapping[str, str] = {}
+    """The facts that a client acts on, if the code does not tell them."""
+
     def __init__(self, message: str, *, code: str = "failed", hint: Hint = "") -> None:
         super().__init__(message)
         self.message = message
@@ -87,6 +90,11 @@ class PathmeshError(Exception):
     @hint.setter
     def hint(self, hint: Hint) -> None:
         self.advice = as_advice(hint)
+
+    def with_parameters(self, **parameters: str) -> Self:
+        """Set the parameters, and return the error."""
+        self.parameters = parameters
+        return self
 
     def detached(self) -> Self:
         """Return a copy without traceback and cause. Use it to store an error, and to raise a stored error.

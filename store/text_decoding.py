@@ -11,6 +11,7 @@ from typing import NamedTuple
 from unicodedata import category
 
 from store.errors import UsageError
+from store.wording import position_prefix
 
 NOT_TEXT = "the file is not text, or is UTF-16 without a byte order mark"
 """The cause of any InvalidText from this module, in words that reveal nothing of a secret."""
@@ -25,11 +26,6 @@ _CONTROL = re.compile(r"[\x00-\x08\x0d-\x1f\x7f]")
 """Control characters that are never valid. Each format has its own rules for tabs, vertical tabs and form feeds."""
 _NON_ASCII_COMMENT = re.compile(rb"(?<![^\r\n])(?:\xef\xbb\xbf)*+[ \t]*+#[^\r\n\0\x80-\xff]*+[^\r\n\0]++(?![\r\n]?\0)")
 """A comment line with a byte that is not ASCII. Bytes next to a NUL belong to UTF-16, and do not match."""
-
-
-def position_prefix(line: int, column: int = 0) -> str:
-    """Return the beginning of a message about this position. It is a wire format: the command line replaces it with `FILE:LINE`."""
-    return f"line {line}, column {column}: " if column else f"line {line}: "
 
 
 class Issue(NamedTuple):

@@ -36,3 +36,8 @@ def without_figures(text: str) -> str:
 def main_clause(text: str) -> str:
     """Truncate a sentence before the clause that explains it. Without such a clause, it is only cut at another word later."""
     return re.sub(r", (?:so|because) .*", "", text)
+
+
+def position_prefix(line: int, column: int = 0) -> str:
+    """Return the beginning of a message about a position in a text. The previous release's command line relies on these words."""
+    return f"line {line}, column {column}: " if column else f"line {line}: "

@@ -76,7 +76,7 @@ def problem_response(status: HTTPStatus, code: str, message: str, hint: Hint = "
 async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
     """Convert a `PathmeshError` to a problem document. This is a Starlette exception handler."""
     assert isinstance(error, PathmeshError)
-    extra: ErrorDetailsJson = {}
+    extra: ErrorDetailsJson = {"parameters": error.parameters} if error.parameters else {}
     if isinstance(error, StaleDigest):
         extra["digest"] = error.current
     elif isinstance(error, ConflictOpen):
@@ -90,7 +90,7 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
     elif isinstance(error, MaintenanceRefused):
         extra["check"] = error.check
     elif isinstance(error, InvalidText):
-        extra["problems"] = [finding_at(error.code, "", str(i), line=i.line, column=i.column).problem_json() for i in error.issues]
+        extra["problems"] = [finding_at(error.code, "", i.message).at(i.line, i.column).problem_json() for i in error.issues]
     return problem_response(http_status_of(error), error.code, error.message, error.advice, extra)
 
 
@@ -112,6 +112,7 @@ async def handle_http_error(request: Request, error: Exception) -> Response:
     hint = "See GET /v1/openapi.json for the available routes and methods"
     if request.scope["path"] in ("/health", "/status", "/v1/health"):
         hint = f"For the cluster's health, read `verdict` in GET /v1/status. {hint}"
-    response = problem_response(status, code, status.description or status.phrase, hint)
+    extra: ErrorDetailsJson = {"parameters": {"unknown": "route"}} if status is HTTPStatus.NOT_FOUND else {}
+    response = problem_response(status, code, status.description or status.phrase, hint, extra)
     response.headers.update(getattr(error, "headers", None) or {})  # a 405 carries the Allow header
     return response

@@ -63,6 +63,8 @@ async def body_as(request: Request, kind: type[_Body], *, max_bytes: int | None 
         return cast(_Body, json_decoder_for(cast(type, kind)).decode(data or b"{}"))
     except msgspec.MsgspecError as error:
         cause = replace_unprintable(str(error)[:_MAX_CAUSE_CHARS])
+        if cause.startswith("Object contains unknown field"):  # msgspec has no exception of its own for that
+            raise UsageError(f"invalid request body: {cause}", code="malformed").with_parameters(unknown="field") from None
     except RecursionError:
         cause = "values are nested too deeply"
     except UnicodeDecodeError:  # older versions of msgspec do not wrap it
@@ -184,7 +186,7 @@ def check_parameters(request: Request, parameters: Collection[QueryParam]) -> No
             hint = ""
             if name in ("node", "lun") and request.method == "GET":
                 hint = f"For the health of one node or LUN, use GET /v1/{name}s/{{name}}"
-            raise UsageError(f"query parameter {name[:40]!r}: {expected}", code="malformed", hint=hint)
+            raise UsageError(f"query parameter {name[:40]!r}: {expected}", code="malformed", hint=hint).with_parameters(unknown="query")
         if values.setdefault(name, text) != text:
             raise UsageError(f"{name}: specified twice, as {values[name][:40]!r} and {text[:40]!r}", code="malformed")
         for item in text.split(",") if kinds[name] is ParameterKind.LIST else (text,):

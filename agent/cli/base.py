@@ -17,6 +17,7 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError, quote_for_message, redact_tokens
 from store.text_decoding import escape_undecoded_bytes
+from store.wording import uncapitalized, without_full_stop
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 _HELP_ALL = "pathmesh.help_all"
@@ -107,7 +108,8 @@ class Command(click.Command):
         except PathmeshError as error:
             from agent.cli.corrections import step_for_name_list
 
-            error.hint = step_for_name_list(ctx, error.message) or error.hint
+            if error.code in ("not-found", "malformed", "invalid"):  # the codes of an unknown name
+                error.hint = step_for_name_list(ctx) or error.advice
             error.message = _without_long_words(error.message)
             raise
 
@@ -371,7 +373,7 @@ def _usage_message(error: click.UsageError, *, is_corrected: bool) -> str:
     for suffix, replacement in _REWORDED_SUFFIXES.items():
         if message.endswith(suffix):
             message = message.removesuffix(suffix) + replacement
-    return message[:1].lower() + message[1:].removesuffix(".")
+    return uncapitalized(without_full_stop(message))
 
 
 def _similar_options(error: click.NoSuchOption) -> list[str]:

@@ -57,14 +57,14 @@ def correction(ctx: click.Context, words: Sequence[str]) -> str:
     return _for_extra_word(ctx, words, extra[0])
 
 
-def step_for_name_list(ctx: click.Context, message: str) -> str:
-    """Return the step for an error that quotes several names in one option, such as `--node n1,n2`, or an empty text."""
+def step_for_name_list(ctx: click.Context) -> str:
+    """Return the step for several names in one option, such as `--node n1,n2`, or an empty text."""
     for param in ctx.command.params:
         value = ctx.params.get(param.name or "")
         is_repeatable = isinstance(value, tuple)
         names = value if isinstance(value, tuple) else (value,)
         option = param.opts[-1]
-        if option not in _FILTERS or not any(isinstance(name, str) and "," in name and name in message for name in names):
+        if option not in _FILTERS or not any(isinstance(name, str) and "," in name for name in names):
             continue
         if is_repeatable:
             return f"Repeat {option} for each name, instead of separating the names with commas"

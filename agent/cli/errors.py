@@ -24,9 +24,6 @@ EXIT_CONFLICT = 4
 
 CONFLICT_CODES = frozenset(("conflict", "conflict-open", "stale-digest"))
 
-_UNKNOWN_REQUEST = re.compile(r"^Nothing matches the given URI|^query parameter '\w+': (expected|this operation has)|unknown field")
-"""How released agents refuse a route, a parameter or a field that they do not know. They have no code of its own for that."""
-
 
 class AgentTooOld(PathmeshError):
     """The agent is older than the command line, and does not know a request or does not send a field."""
@@ -95,7 +92,7 @@ class ApiError(PathmeshError):
     @property
     def is_unknown_request(self) -> bool:
         """Whether the agent does not know the route, the method, a query parameter or a field of the body."""
-        return self.status == 405 or (self.code in ("not-found", "malformed") and bool(_UNKNOWN_REQUEST.search(self.message)))
+        return self.status == 405 or "unknown" in self.parameters or _released_unknown_request(self)
 
     @classmethod
     def from_response(cls, status: int, content_type: str, body: bytes) -> "ApiError":
@@ -112,7 +109,7 @@ class ApiError(PathmeshError):
             code = "conflict" if status in (409, 412) else "failed"
             return cls(status, f"HTTP {status}{': ' + first_line if first_line else ''}", code=code, problems=[])
         problems = document.get("problems")
-        return cls(
+        error = cls(
             status,
             str(document.get("detail") or document.get("title") or f"HTTP {status}"),
             code=str(document.get("code") or "failed"),
@@ -120,6 +117,15 @@ class ApiError(PathmeshError):
             problems=[p for p in problems if isinstance(p, dict)] if isinstance(problems, list) else [],
             check=document.get("check"),
         )
+        if isinstance(document.get("parameters"), dict):
+            error.parameters = document["parameters"]
+        return error
+
+
+def _released_unknown_request(error: ApiError) -> bool:
+    """Return whether the previous release has refused a request that it does not know. It tells that only in these words."""
+    words = r"^Nothing matches the given URI|^query parameter '\w+': (expected|this operation has)|unknown field"
+    return error.code in ("not-found", "malformed") and re.search(words, error.message) is not None
 
 
 def exit_status(error: PathmeshError) -> int:

@@ -19,6 +19,7 @@ from agent.cli.client import AgentClient
 from agent.cli.errors import AgentUnreachable
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
+from store.wording import uncapitalized
 
 MARKER = "pathmesh-demo.sock"
 DIRECTORY_VARIABLE = "PATHMESH_DEMO_DIR"
@@ -53,7 +54,7 @@ def with_demo_hint(hint: str) -> str:
         find_demo()
     except AgentUnreachable:
         return hint
-    return f"A demo is running. To ask it, add --demo. If you meant this host, {hint[:1].lower()}{hint[1:]}"
+    return f"A demo is running. To ask it, add --demo. If you meant this host, {uncapitalized(hint)}"
 
 
 def short_path(directory: Path) -> Path:

@@ -14,6 +14,7 @@ from agent.cli.errors import ApiError
 from agent.cli.param_types import single_value
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.terminal.console import Console
+from store.codes.advice import Advice
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -105,8 +106,7 @@ def with_name(console: Console, name: str, node: str | None, lun: str | None) ->
 
 def unknown_name_error(lun_error: PathmeshError, name: str, kinds: str) -> PathmeshError:
     """Return the error for a name that is none of `kinds`. The LUN's error is kept if the agent knows something about the name."""
-    # Released agents distinguish an unknown name from a LUN without a map only in these words.
-    if "is not visible on any node" not in lun_error.message:
+    if "unknown_lun" not in lun_error.parameters:
         return lun_error
-    hint = f"Run `pathmesh node ls` to list the nodes. {lun_error.hint}".strip()
+    hint = Advice.of("Run `pathmesh node ls` to list the nodes", lun_error.advice)
     return PathmeshError(f"no {kinds} is named {name[:140]!r}", code=lun_error.code, hint=hint)

@@ -29,7 +29,7 @@ from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.shell import shell_command
 from store.text_bounds import check_length
-from store.text_decoding import InvalidText, position_prefix, read_text, strip_punctuation
+from store.text_decoding import InvalidText, read_text, strip_punctuation
 
 if TYPE_CHECKING:
     from agent.responses.writes import WriteJson
@@ -317,10 +317,10 @@ def source_name(source: str) -> str:
 def locate_in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
     """Return a copy of a problem with its location as `FILE:LINE:COLUMN`, the format that compilers use."""
     line, column = int(problem.get("line") or 0), int(problem.get("column") or 0)
-    location, message = source_name(source), str(problem.get("message") or "")
+    location = source_name(source)
+    message = problem.get("unlocated_message") or problem.get("message")
     if line:
         location += f":{line}:{column}" if column else f":{line}"
-        message = message.removeprefix(position_prefix(line, column)).removeprefix(position_prefix(line))
     hint = fill_placeholders(str(problem.get("hint") or ""), {"FILE": source})
     return {**problem, "key": location, "option": None, "message": message, "hint": hint}
 

@@ -5,7 +5,6 @@ from contextlib import contextmanager
 
 from agent.edits.write_errors import EditRejected
 from store.codes.finding import Finding
-from store.text_decoding import position_prefix
 
 
 @contextmanager
@@ -25,4 +24,4 @@ def with_line_numbers(get_lines: Callable[[], Mapping[tuple[str, str], int]]) ->
 
 
 def _with_line(problem: Finding, line: int) -> Finding:
-    return problem if problem.line or not line else problem._replace(message=position_prefix(line) + problem.message, line=line)
+    return problem if problem.line else problem.at(line)

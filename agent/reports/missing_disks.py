@@ -42,15 +42,16 @@ def no_map_json(view: ClusterView, luns: UnmappedLuns, wwid: str | None = None) 
 
     Nodes with the same explanation share an entry.
     """
-    nodes: dict[tuple[str, NoMap], list[str]] = defaultdict(list)
+    nodes: dict[tuple[str, NoMap, str], list[str]] = defaultdict(list)
     for node in view.fresh_nodes():
         for name, sighting in luns.by_node[node].items():
             is_listed = name == wwid if wwid is not None else sighting.paths > 1 or bool(blacklist_reason(sighting.group))
             if is_listed:
-                nodes[name, explain_no_map(luns.lun(name, node))].append(node)
+                lun = luns.lun(name, node)
+                nodes[name, explain_no_map(lun), explain_no_map(lun._replace(name="WWID")).step].append(node)
     return [
-        {"wwid": name, "nodes": names, "causes": list(found.causes), "message": found.why, "hint": found.step}
-        for (name, found), names in sorted(nodes.items())
+        {"wwid": name, "nodes": names, "causes": list(found.causes), "message": found.why, "hint": found.step, "general_hint": general}
+        for (name, found, general), names in sorted(nodes.items())
     ]
 
 

@@ -21,6 +21,7 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.maps import ANA_INACCESSIBLE, LUN_SHRUNK, NAMESPACE_LOST, PATH_LOST, PRODUCT_DIFFERS, SINGLE_POINT_OF_FAILURE
 from store.errors import UsageError, abbreviate_list
+from store.wording import without_full_stop
 
 _MAX_NODES_IN_MAINTENANCE = 4
 """For how many nodes in maintenance an unknown ID is searched. Each needs its own list of problems and its own audit."""
@@ -129,7 +130,7 @@ async def _announced(node: Node, name: str, evidence: Evidence) -> ProblemDetail
 def _absence(node: Node, name: str, fate: Fate | None) -> str:
     if fate is None:
         return f"no problem has the ID {name[:80]!r}, and this node remembers none that had it since its agent started"
-    was = f"It was: {fate.message.removesuffix('.')}"
+    was = f"It was: {without_full_stop(fate.message)}"
     if fate.unknown_on:
         return f"problem {name} is not listed, but may persist, because {' and '.join(_unknown_reasons(node, fate.unknown_on))}. {was}"
     acceptances = (acceptance_json(node.view, node.runner.engine.replica, item) for item in stored_acceptances(node.view))

@@ -28,6 +28,7 @@ class NoMapJson(TypedDict):
     """Why a LUN has paths but no map on these nodes, and the step that creates it. Without `causes`, no setting forbids the map.
 
     A cause is allow-list, blacklist, missing-property, sizes-differ, in-use, no-multipathd, native-multipath-off, retired or unknown.
+    `general_hint` has the placeholder WWID, so that it is the same for LUNs with the same step.
     """
 
     wwid: str
@@ -35,6 +36,7 @@ class NoMapJson(TypedDict):
     causes: list[str]
     message: str
     hint: str
+    general_hint: NotRequired[str]
 
 
 class AbsenceJson(TypedDict):

@@ -1,6 +1,6 @@
 """Responses to changes of the configuration, and the error document."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import ImpactJson
@@ -76,6 +76,7 @@ class ImportJson(WriteJson):
 class ErrorDetailsJson(TypedDict):
     """The fields that only some errors have."""
 
+    parameters: NotRequired[Mapping[str, str]]
     digest: NotRequired[str]
     key: NotRequired[str]
     edit: NotRequired[str]

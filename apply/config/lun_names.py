@@ -138,7 +138,8 @@ class LunNames:
         hint = self.hint(text)
         if may_be_new and resembles_wwid(text):
             hint += f"{'' if hint.endswith('?') else '.'} If the array has just presented the LUN, run `pathmesh lun rescan`"
-        return UsageError(f"LUN {text[:140]} is not configured and is not visible on any node", code="not-found", hint=hint)
+        message = f"LUN {text[:140]} is not configured and is not visible on any node"
+        return UsageError(message, code="not-found", hint=hint).with_parameters(unknown_lun=text[:140])
 
     def unconfigured_hint(self, wwid: str) -> str:
         """Return the next step for a LUN that is visible, but not configured."""

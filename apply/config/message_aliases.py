@@ -34,4 +34,5 @@ def document_aliases(*documents: Document) -> AliasLookup:
 def findings_with_aliases(findings: Iterable[Finding], *documents: Document) -> tuple[Finding, ...]:
     """Return the findings with the aliases from `documents` in their messages."""
     alias_of = document_aliases(*documents)
-    return tuple(finding._replace(message=with_aliases(finding.message, alias_of)) for finding in findings)
+    named = (item._replace(message=with_aliases(item.unlocated_message or item.message, alias_of)) for item in findings)
+    return tuple(item.at(item.line, item.column) for item in named)

@@ -36,7 +36,6 @@ def with_uid_attribute(problems: Iterable[Finding], hosts: HostFacts) -> Iterato
             visible = hosts.visible_wwids() or ()
         if problem.code == "bad-wwid" and is_from_uid_attribute(wwid, visible or ()):
             error = uid_attribute_error(wwid)
-            position = f"line {problem.line}, column {problem.column}: " if problem.line else ""
-            yield problem._replace(message=position + error.message, advice=error.hint)
+            yield problem._replace(message=error.message, advice=error.advice).at(problem.line, problem.column)
         else:
             yield problem

@@ -80,12 +80,7 @@ def problem_at(
 ) -> Finding:
     """Return a problem located at a statement or, with `value`, at its value."""
     column = statement.value_column if value else statement.column
-    return _located(finding_at(code, OVERRIDES, message, "text", hint, severity, statement.line, column))
-
-
-def _located(problem: Finding) -> Finding:
-    """Return the problem with its position at the start of its message."""
-    return problem._replace(message=f"line {problem.line}, column {problem.column}: {problem.message}", unlocated_message=problem.message)
+    return finding_at(code, OVERRIDES, message, "text", hint, severity).at(statement.line, column)
 
 
 # -- syntax -----------------------------------------------------------------------------------------------------------
@@ -124,7 +119,7 @@ def _bare_non_ascii(line: str) -> int:
 
 
 def _problem_at_position(code: str, line: int, column: int, message: str) -> Finding:
-    return _located(finding_at(code, OVERRIDES, message, "text", line=line, column=column))
+    return finding_at(code, OVERRIDES, message, "text").at(line, column)
 
 
 # -- semantics --------------------------------------------------------------------------------------------------------

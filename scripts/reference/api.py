@@ -180,6 +180,9 @@ An error is an `application/problem+json` document (RFC 9457) with `status`, `ti
 (what to do, may be empty), its `steps`, and `code`. Codes are stable. A rejected change lists all of its errors in `problems`, each with
 `code`, `key`, `option`, `message`, `hint`, `steps` and `severity`.
 
+Some errors have `parameters`. `unknown` is `route`, `query` or `field` if the agent does not know that part of the request.
+`unknown_lun` is a name that belongs to no configured or visible LUN.
+
 For a code that is not in this table, the status is 422 if the requested action is rejected. It is 503 if a resource that the node needs is
 currently unavailable.
 

@@ -13,6 +13,7 @@ from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders, runs_on_host
 from store.codes.sentence import Sentence
 from store.codes.table import CODE_TABLE, lookup_condition
+from store.wording import position_prefix
 
 if TYPE_CHECKING:
     from store.codes.finding_json import FindingJson, ProblemJson
@@ -79,7 +80,7 @@ class Finding(NamedTuple):
     cause: str = ""
     """The ID of the cause in the SAN that explains this finding, or that this finding names."""
     unlocated_message: str = ""
-    """Of a validation result for the overrides: `message` without its position."""
+    """Of a validation result for a text: `message` without its position."""
     value: str = ""
     """Of a validation result: the item of the option's value that causes it, if it is a single one."""
     sources: tuple[Source, ...] = ()
@@ -138,6 +139,12 @@ class Finding(NamedTuple):
     def has_general_advice(self) -> bool:
         """Whether a known reason may replace the advice. Other advice, such as that of a retirement, may warn against the usual steps."""
         return isinstance(self.advice, Advice) and (self.advice.is_general or self.has_default_advice)
+
+    def at(self, line: int, column: int = 0) -> "Finding":
+        """Return a validation result with its position in a text, which `message` must not contain yet. Line 0 is no position."""
+        if not line:
+            return self
+        return self._replace(message=position_prefix(line, column) + self.message, unlocated_message=self.message, line=line, column=column)
 
     def with_problem_ids(self, ids: Sequence[str]) -> "Finding":
         """Return the finding with these IDs in its offer of an acceptance, or without that offer if there are none."""
@@ -239,6 +246,7 @@ class Finding(NamedTuple):
         }
         if self.line:
             document["line"], document["column"] = self.line, self.column
+            document["unlocated_message"] = self.unlocated_message
         if self.parameters:
             document["parameters"] = dict(self.parameters)
         return document
@@ -294,14 +302,12 @@ def finding(
     return Finding(code, text or entry.description, advice, severity or entry.severity, about, tuple(ids), tuple(nodes), parameters=named)
 
 
-def finding_at(
-    code: str, key: str, message: str, option: str = "", hint: str = "", severity: Severity = Severity.ERROR, line: int = 0, column: int = 0
-) -> Finding:
+def finding_at(code: str, key: str, message: str, option: str = "", hint: str = "", severity: Severity = Severity.ERROR) -> Finding:
     """Create a validation result for the section `key` of the configuration. It takes no defaults from the code table.
 
     An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.
     """
-    return Finding(Code(code), message, hint, severity, key=key, option=option, line=line, column=column)
+    return Finding(Code(code), message, hint, severity, key=key, option=option)
 
 
 def encode_note(code: Code, message: str) -> str:

@@ -55,9 +55,10 @@ class FindingJson(NoticeJson):
 
 
 class ProblemJson(NoticeJson):
-    """A problem in the section `key` of the configuration, or at a position in a text."""
+    """A problem in the section `key` of the configuration, or at a position in a text, which `unlocated_message` omits."""
 
     key: str
     option: str
     line: NotRequired[int]
     column: NotRequired[int]
+    unlocated_message: NotRequired[str]

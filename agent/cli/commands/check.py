@@ -20,6 +20,7 @@ from agent.cli.param_types import Duration, single_value
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError
+from store.wording import without_full_stop
 
 if TYPE_CHECKING:
     from agent.responses.check_services import ServiceCheckJson, ServicesCheckJson
@@ -48,7 +49,7 @@ class _PluginCommand(Command):
 def exit_on_usage_error(ctx: click.Context, error: click.UsageError, words: Sequence[str]) -> NoReturn:
     """Report a usage error as UNKNOWN and exit. `words` are the command-line arguments."""
     ctx.ensure_object(Console).lost_output_status = STATUSES.index("UNKNOWN")
-    result = _unknown_result(f"{error.format_message().removesuffix('.')}; see pathmesh check --help")
+    result = _unknown_result(f"{without_full_stop(error.format_message())}; see pathmesh check --help")
     if "--by-cause" in words:
         _print_services_and_exit(ctx.ensure_object(Console), _as_services(result))
     _print_and_exit(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)

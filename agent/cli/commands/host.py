@@ -11,6 +11,7 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import TableCell, format_value, printable, printable_line, short_digest, state_cell
 from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
+from store.wording import without_full_stop
 
 if TYPE_CHECKING:
     from agent.responses.host import (
@@ -139,7 +140,7 @@ def _warn_of_damage(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> 
     """Print a warning for each map that the apply is waiting for, and return whether there is one."""
     risks = [problem for problem in _errors_and_notes(state) if problem["code"] == MAP_AT_RISK]
     for risk in risks:
-        console.warn(f"{risk['message'].removesuffix('.')}. Applying anyway because of --force.")
+        console.warn(f"{without_full_stop(risk['message'])}. Applying anyway because of --force.")
     return bool(risks)
 
 

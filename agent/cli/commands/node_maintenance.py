@@ -87,13 +87,13 @@ def _wait_until_ready(console: Console, route: str, seconds: int) -> "ReadinessJ
     started = time.monotonic()
     requested_at = started
     answer: ReadinessJson = console.get(route)
-    shown: list[str] = []
+    shown_messages: list[str] = []
     while not answer["ready"] and (elapsed := time.monotonic() - started) < seconds:
         messages = [obstacle["message"] for obstacle in answer["waiting_for"][:_MAX_SHOWN]]
         for message in messages:
-            if message not in shown:
+            if message not in shown_messages:
                 console.info(f"waiting ({elapsed:.0f} s): {message}")
-        shown = messages
+        shown_messages = messages
         time.sleep(min(READINESS_POLL_SECONDS, seconds - elapsed))
         query = {"request": str(answer["request"])}
         if answer["request"] is None or time.monotonic() - requested_at > NEW_REQUEST_SECONDS:

@@ -7,6 +7,7 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import abbreviate_list
+from store.wording import with_full_stop
 
 if TYPE_CHECKING:
     from agent.responses.luns import AbsenceJson, NoMapJson, PortGapJson
@@ -18,7 +19,7 @@ def no_map_lines(console: Console, entries: "Sequence[NoMapJson]", *, with_wwids
     """Return a section with each explanation once. For several LUNs, a step has the placeholder WWID."""
     alike: dict[tuple[tuple[str, ...], str, str], list[NoMapJson]] = {}
     for entry in entries:
-        alike.setdefault((tuple(entry["nodes"]), entry["message"], entry["hint"].replace(entry["wwid"], "WWID")), []).append(entry)
+        alike.setdefault((tuple(entry["nodes"]), entry["message"], entry.get("general_hint", entry["hint"])), []).append(entry)
     lines: list[str] = []
     for (nodes, message, general_hint), luns in alike.items():
         subject = f"{abbreviate_list([lun['wwid'] for lun in luns], _MAX_LISTED)} on " if with_wwids else ""
@@ -43,7 +44,7 @@ def port_gap_lines(console: Console, gaps: "Sequence[PortGapJson]") -> list[str]
 def _explanation(subject: str, message: str, hint: str) -> Iterator[str]:
     yield f"  {printable_line(f'{subject}: {message}')}."
     if hint:
-        yield f"    {printable_line(hint)}{'' if hint.endswith('`') else '.'}"
+        yield f"    {with_full_stop(printable_line(hint))}"
 
 
 def _section(console: Console, title: str, lines: Sequence[str]) -> list[str]:

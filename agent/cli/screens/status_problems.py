@@ -10,6 +10,7 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_age, printable, printable_line
 from agent.cluster.diagnosis.grouped.text import impact_lines
 from store.errors import amount
+from store.wording import with_full_stop
 
 if TYPE_CHECKING:
     from agent.responses.problems import ClusterProblemJson, ListedProblemJson, ProblemDetailsJson, ProblemPathJson
@@ -102,7 +103,7 @@ def _one_problem(console: Console, problem: "ClusterProblemJson", now: float, ma
     if max_names:
         lines += (_INDENT + printable_line(line) for line in impact_lines(problem, max_names))
     if hint := printable_line(problem["hint"]):
-        lines.append(f"{_INDENT}{hint}" if hint.endswith("`") else f"{_INDENT}{hint}.")
+        lines.append(_INDENT + with_full_stop(hint))
     yield from wrap_lines(console, lines, indent=len(_INDENT))
 
 

@@ -17,6 +17,7 @@ from agent.cli.setup.mode import HOW_TO_MANAGE, choose_mode, save_mode
 from agent.cli.setup.terminal import open_terminal
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
+from store.wording import without_full_stop
 
 
 def set_up_node(
@@ -35,7 +36,7 @@ def set_up_node(
     """
     if start and (blocker := service.start_blocker(settings)):
         advice = service.missing_unit_hint() or "Omit the option and start the agent manually"
-        raise CliUsageError(f"cannot use --start: {blocker.removesuffix('.')}. {advice}")
+        raise CliUsageError(f"cannot use --start: {without_full_stop(blocker)}. {advice}")
     choice = choose_mode(settings, monitor)
     new_mode = choice.mode == "monitor" and settings.multipath.mode is None  # written, so that the admin finds the line to change
     settings = settings.with_mode(choice.mode)

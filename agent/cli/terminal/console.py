@@ -280,8 +280,9 @@ class Console:
         text = f"pathmesh: {printable_line(error.message)}" + (f"\n  step: {printable_line(hint)}" if hint else "")
         text = self.pastable(text)
         self.message(with_priority("error", text) if is_journal() else text)
-        for problem in error.problems if isinstance(error, ApiError) else _text_problems(error):
-            if str(problem.get("message")) not in error.message:
+        problems = error.problems if isinstance(error, ApiError) else _text_problems(error)
+        for problem in problems:
+            if problem.get("message") != problems[0].get("message"):  # the error's own message is that of the first
                 self.problem(problem)
 
 

@@ -87,8 +87,7 @@ class ImportedFile:
         severity: Severity = Severity.WARNING,
     ) -> None:
         """Add a note about a position in the file."""
-        text = f"line {position.line}, column {position.column}: {message}"
-        self.notes.append(finding_at(code, key, text, hint=hint, severity=severity, line=position.line, column=position.column))
+        self.notes.append(finding_at(code, key, message, hint=hint, severity=severity).at(position.line, position.column))
 
 
 def is_multipath_conf(text: str) -> bool:

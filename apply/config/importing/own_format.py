@@ -70,9 +70,7 @@ def read_section_config(text: str) -> ImportedSections:
     parsed = parse(text, lenient=True)
     if parsed.issues:
         raise InvalidText(all_issues(parsed))
-    notes = tuple(
-        finding_at("import-syntax", "", f"line {n.line}: {n.message}", severity=Severity.WARNING, line=n.line) for n in parsed.notes
-    )
+    notes = tuple(finding_at("import-syntax", "", n.message, severity=Severity.WARNING).at(n.line) for n in parsed.notes)
     # The parser drops `disable 0`, which in an import must enable an entry that is disabled.
     mention_disable = {section.key for section in parsed.sections if "disable" in section.option_lines}
     sections = {key: {"disable": "0", **options} if key in mention_disable else options for key, options in to_document(parsed).items()}

@@ -107,6 +107,7 @@ def test_a_malformed_body_is_reported_with_its_location(api: Any, operation: Ope
     found = json.loads(response.read())
     assert response.status == 400 and found["code"] == "malformed", found
     assert told in found["detail"] and len(found["detail"]) < 400, found
+    assert found.get("parameters") == ({"unknown": "field"} if "unknown field" in found["detail"] else None)
     assert api.digest() == before
 
 
@@ -286,3 +287,17 @@ def test_the_longest_reason_and_a_long_list_are_within_the_limit(api: Any) -> No
     canaries = ",".join(f"{'n' * 60}{number}" for number in range(100))
     refusal = api.write("PUT", f"/v1/config?canary={canaries}", "defaults: global\n\tcomment y\n")
     assert refusal.json["code"] == "canary-unsuitable"
+
+
+@pytest.mark.parametrize(
+    ("path", "parameters"),
+    [
+        ("/v1/surprise", {"unknown": "route"}),
+        ("/v1/status?surprise=1", {"unknown": "query"}),
+        ("/v1/luns/surprise", {"unknown_lun": "surprise"}),
+        ("/v1/nodes/surprise", None),
+    ],
+)
+def test_an_error_names_what_is_unknown(api: Any, path: str, parameters: dict[str, str] | None) -> None:
+    api.client.request("GET", path)
+    assert json.loads(api.client.getresponse().read()).get("parameters") == parameters

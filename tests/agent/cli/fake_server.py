@@ -16,6 +16,8 @@ from agent.api.app import OPERATIONS
 from agent.api.openapi import response_types
 from agent.edits.draft import lun_changes
 from store import section_config
+from store.codes.entry import Severity
+from store.codes.finding import finding_at
 from store.text_decoding import read_text
 from tests.agent.cli.fake_agent import LUN_A, LUN_B, FakeAgent
 from tests.support.responses import complete
@@ -43,7 +45,12 @@ def _options_check(document: dict[str, dict[str, str]]) -> None:
                 "hint": "queue hangs when all paths are gone",
                 "severity": "error",
             }
-            raise Refused(422, "invalid", "the edit is refused", problems=[problem])
+            first = {"code": "invalid", "message": "the edit is refused"}  # an error repeats its first problem
+            raise Refused(422, first["code"], first["message"], problems=[first, problem])
+
+
+def _located(message: str, line: int, column: int = 0, severity: Severity = Severity.WARNING) -> Any:
+    return finding_at("syntax", "", message, severity=severity).at(line, column).problem_json()
 
 
 def _completed(method: str, path: str, answer: Any) -> Any:
@@ -209,7 +216,7 @@ class Handler(BaseHTTPRequestHandler):
         parsed = section_config.parse(body)
         if parsed.issues:
             first = parsed.issues[0]
-            problems = [{"line": issue.line, "message": f"line {issue.line}: {issue.message}"} for issue in parsed.issues]
+            problems = [_located(issue.message, issue.line, severity=Severity.ERROR) for issue in parsed.issues]
             raise Refused(400, "invalid-text", f"line {first.line}: {first.message}", problems=problems)
         if not parsed.sections and self.fake.document:
             raise Refused(422, "no-section", "there is no entry in it")
@@ -241,11 +248,10 @@ class Handler(BaseHTTPRequestHandler):
     def _imported(self, query: dict[str, str], text: str) -> Any:
         """Parse the section format for real. For multipath.conf, return only a note with a line number."""
         if "{" in text:
-            message = f"line 2, column 9: {text.splitlines()[1].strip()} is pinned"
-            notes = [{"line": 2, "column": 9, "severity": "warning", "message": message}]
+            notes = [_located(f"{text.splitlines()[1].strip()} is pinned", 2, 9)]
             return self._commit(self.fake.document, query, query.get("reason")) | {"format": "multipath.conf", "notes": notes}
         parsed = section_config.parse(text, lenient=True)
-        notes = [{"line": n.line, "column": 0, "severity": "warning", "message": f"line {n.line}: {n.message}"} for n in parsed.notes]
+        notes = [_located(n.message, n.line) for n in parsed.notes]
         answer = self._commit(section_config.to_document(parsed), query, query.get("reason"))
         return answer | {"format": "section-config", "notes": notes}
 
@@ -283,9 +289,7 @@ class Handler(BaseHTTPRequestHandler):
             message = "multipaths belongs to the structured configuration"
             return {"problems": [{"code": "section", "key": "overrides", "message": message, "severity": "error"}]}
         if "bogus" in body:
-            place = {"line": 1, "column": body.index("bogus") + 1}
-            message = f"line 1, column {place['column']}: unknown keyword bogus"
-            return {"problems": [{"code": "unknown", "key": "overrides", "message": message, "severity": "warning", **place}]}
+            return {"problems": [_located("unknown keyword bogus", 1, body.index("bogus") + 1)]}
         return {"problems": []}
 
     # other routes---------------------------------------------------------------------------------------------

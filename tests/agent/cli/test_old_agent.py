@@ -1,5 +1,7 @@
 """The one message for an agent that is older than the command line."""
 
+import json
+
 import pytest
 
 from agent import __version__
@@ -51,3 +53,10 @@ def test_a_missing_field_is_blamed_only_on_an_older_agent(run, fake_agent, monke
 )
 def test_the_words_of_released_agents_for_an_unknown_request(status, code, message, expected):
     assert ApiError(status, message, code=code, problems=[]).is_unknown_request == expected
+
+
+def test_a_later_agent_marks_an_unknown_request_in_any_words():
+    document = {"code": "malformed", "detail": "other words"}
+    for parameters, expected in (({"unknown": "query"}, True), ({}, False), (["unknown"], False)):
+        body = json.dumps(document | {"parameters": parameters}).encode()
+        assert ApiError.from_response(400, "application/problem+json", body).is_unknown_request == expected

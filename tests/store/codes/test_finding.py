@@ -24,7 +24,8 @@ def test_a_finding_defaults_to_the_table_entry_unless_overridden() -> None:
 def test_a_validation_result_has_a_position_only_in_a_text() -> None:
     plain = {"code": "bad-value", "key": "defaults", "option": "prio", "message": "m", "hint": "", "steps": [], "severity": "error"}
     assert finding_at("bad-value", "defaults", "m", "prio").problem_json() == plain
-    assert finding_at("bad-value", "defaults", "m", "prio", line=2, column=5).problem_json() == {**plain, "line": 2, "column": 5}
+    position = {"line": 2, "column": 5, "message": "line 2, column 5: m", "unlocated_message": "m"}
+    assert finding_at("bad-value", "defaults", "m", "prio").at(2, 5).problem_json() == plain | position
 
 
 def test_a_note_is_decoded_with_the_defaults_from_the_table() -> None:

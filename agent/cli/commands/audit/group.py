@@ -16,6 +16,7 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, write_options
+from store.codes.advice import Advice
 from store.errors import PathmeshError, UsageError, abbreviate_list
 
 if TYPE_CHECKING:
@@ -109,7 +110,7 @@ def _cluster_report(console: Console, refresh: bool | None, *, strict: bool, inv
     try:
         report: AuditReportJson = console.get("/v1/audit", {"refresh": None if refresh is None else str(int(refresh)), **options})
     except AgentUnreachable as error:
-        error.hint = ". ".join(filter(None, (error.hint, "To check this host without an agent, run `pathmesh audit --local`")))
+        error.hint = Advice.of(error.advice, "To check this host without an agent, run `pathmesh audit --local`")
         raise
     for number in range(1, MAX_WAITS):
         if "refresh" not in report or not (waiting := report["refresh"]["waiting"]):

@@ -16,6 +16,7 @@ from agent.responses.audit import (
 )
 from agent.responses.problems import ListedProblemJson
 from store.errors import abbreviate_list, amount
+from store.wording import uncapitalized
 
 CANNOT_SEE = "What the audit cannot see"
 STEP, IF_INTENDED, IF_IT_RETURNS = "step", "if intended", "if it returns"
@@ -157,7 +158,7 @@ def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[t
     has_agent = report["cluster"] is not None  # only an agent knows the start, and accepts the ID
     texts += [("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}")] if has_agent else []
     texts += [(STEP, problem["hint"])] if problem["hint"] else []
-    texts = [(label[:1].lower() + label[1:], text) for label, text in texts]
+    texts = [(uncapitalized(label), text) for label, text in texts]
     return [*texts, ("ID", problem["id"])] if has_agent else texts
 
 

@@ -4,8 +4,6 @@ import { attr, button, h, syncChildren, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
 import { commandView, messageView } from "./command.js";
 
-/** The position prefix of messages for the command line. The editor shows the position separately. */
-const POSITION_PREFIX = /^line \d+(, column \d+)?: /;
 const SEVERITY_RANK = { error: 0, warning: 1, info: 2 };
 
 /** The editor. Findings are `{severity, message, hint, line, column}`. A line that is 0 or missing refers to the whole text. */
@@ -61,8 +59,8 @@ export class TextEditor {
     this.#syncScroll();
   }
 
-  #item({ severity, message, hint, line, column }) {
-    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(line ? message.replace(POSITION_PREFIX, "") : message), hint ? commandView(hint, { class: "hint" }, { about: message }) : null];
+  #item({ severity, message, unlocated_message: unlocated, hint, line, column }) {
+    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(unlocated ?? message), hint ? commandView(hint, { class: "hint" }, { about: message }) : null];
     const lineButton = line ? button(t("configuration.line", { line }), () => this.goTo(line, column), { class: "small quiet" }) : null;
     return h("li", { class: "finding", "data-severity": severity }, lineButton, h("span", {}, description));
   }
