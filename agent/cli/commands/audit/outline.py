@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.cluster.diagnosis.grouped.text import impact_entries
 from agent.features.audit.report.answer_phrases import with_phrases
 from agent.responses.audit import (
     AuditCheckJson,
@@ -151,7 +151,7 @@ def _problems(report: AuditReportJson) -> Iterator[FindingSection]:
 
 def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[tuple[str, str]]:
     """Return the labelled texts of a problem. The check that has found it may know its consequence."""
-    texts = [(label, names) for label, _, names in (line.partition(": ") for line in impact_lines(problem, _MAX_LISTED_GUESTS))]
+    texts = impact_entries(problem, _MAX_LISTED_GUESTS)
     warnings = (warning for check in report["checks"] if check["code"] == problem["code"] for warning in check["warnings"])
     consequences = dict.fromkeys(warning["consequence"] for warning in warnings if problem["id"] in warning["problems"])
     texts += [("Consequence", consequence) for consequence in consequences]

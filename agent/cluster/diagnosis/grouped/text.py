@@ -13,10 +13,12 @@ if TYPE_CHECKING:
 
 
 def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
-    """Return lines such as `Guests: VM 101 (web1) on n1 and 9 more` and `Storage: vmdata`. There is none for something unaffected.
+    """Return lines such as `Guests: VM 101 (web1) on n1 and 9 more` and `Storage: vmdata`."""
+    return [f"{label}: {names}" for label, names in impact_entries(problem, max_listed)]
 
-    The guests without a disk have a line of their own.
-    """
+
+def impact_entries(problem: "ProblemImpactJson", max_listed: int) -> list[tuple[str, str]]:
+    """Return a label and names for each affected kind of object. The guests without a disk have an entry of their own."""
     guests, unknown = problem["guests"], problem["guests_unknown"]
     total, without_disk = len(guests) + problem["more_guests"], problem["guests_without_disk"]
     lines = []
@@ -26,11 +28,12 @@ def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
         others = [guest for guest in guests if guest["harm"] != "no-disk"]
         lines.append(_guest_line(_describe_others(problem, total - without_disk), others, total - without_disk, max_listed))
     if unknown and lines:
-        lines[-1] += f"; others may be affected on {abbreviate_list(unknown, max_listed)}"
+        label, names = lines[-1]
+        lines[-1] = label, f"{names}; others may be affected on {abbreviate_list(unknown, max_listed)}"
     elif unknown and problem["storages"]:  # otherwise nothing suggests that guests use these LUNs
-        lines.append(f"Guests: unknown on {abbreviate_list(unknown, max_listed)}")
+        lines.append(("Guests", f"unknown on {abbreviate_list(unknown, max_listed)}"))
     if storages := problem["storages"]:
-        lines.append(f"{'Storage' if len(storages) == 1 else 'Storages'}: {abbreviate_list(storages, max_listed)}")
+        lines.append(("Storage" if len(storages) == 1 else "Storages", abbreviate_list(storages, max_listed)))
     return lines
 
 
@@ -54,10 +57,10 @@ def _describe_others(problem: "ProblemImpactJson", count: int) -> str:
     return " with fewer paths" if problem["guests_with_fewer_paths"] == count else " also affected"
 
 
-def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, max_listed: int) -> str:
+def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, max_listed: int) -> tuple[str, str]:
     names = [f"{guest_label(guest)} on {guest['node']}" for guest in guests[:max_listed]]
     more = f" and {count - len(names)} more" if count > len(names) else ""
-    return f"{'Guest' if count == 1 else 'Guests'}{harm}: {', '.join(names) + more if names else count}"
+    return f"{'Guest' if count == 1 else 'Guests'}{harm}", ", ".join(names) + more if names else str(count)
 
 
 def with_section(message: str, key: str, option: str) -> Sentence:
