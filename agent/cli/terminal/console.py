@@ -281,8 +281,8 @@ class Console:
         text = self.pastable(text)
         self.message(with_priority("error", text) if is_journal() else text)
         problems = error.problems if isinstance(error, ApiError) else _text_problems(error)
-        for problem in problems:
-            if problem.get("message") != problems[0].get("message"):  # the error's own message is that of the first
+        for problem in problems[1:]:  # the error's own message is that of the first
+            if any(problem.get(field) != problems[0].get(field) for field in ("line", "message")):
                 self.problem(problem)
 
 

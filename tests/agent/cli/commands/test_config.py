@@ -337,3 +337,9 @@ def test_diff_exits_as_diff_does_if_asked(run: Run, configured: Any, tmp_path: P
         assert [run("config", "diff", "-", "--exit-code", "-o", output, input=text).exit_code for text in texts] == [0, 1, 2, 2]
     assert run("config", "diff", "-", "--exit-code", "--socket", str(tmp_path / "none"), input=texts[0]).exit_code == 3
     assert run("config", "diff", "-", "--exit-code", "--digest", "0" * 8, input=texts[0]).exit_code == 4
+
+
+def test_the_same_error_in_another_line_is_shown_too(run: Run, configured: Any) -> None:
+    result = run("config", "apply", "-", input="junk\n\njunk\n")
+    [further] = [line for line in result.stderr.splitlines() if line.startswith("error")]
+    assert result.exit_code == 1 and further.startswith("error: standard input:3: 'junk' is neither")
