@@ -19,6 +19,8 @@ PACKAGES = ("agent", "apply", "gossip", "store")
 STORED_DATA_READERS = {
     "agent/cli/errors.py:_released_unknown_request": "the previous release's refusal of an unknown route, parameter or field",
     "agent/features/audit/acceptances/released_faults.py:released_faults": "acceptances that stored a sentence",
+    "agent/features/incidents/change_words.py:read_change": "incidents store a change as one line",
+    "agent/features/incidents/old_names.py:without_misleading_names": "incidents store their steps as sentences, with the maps' names",
 }
 """The functions that may read words, because a record or a node of the previous release has the fact in no other form."""
 

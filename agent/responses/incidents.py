@@ -3,6 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import GuestsJson
+from store.codes.finding_json import StepJson
 
 
 class IncidentSubjectJson(TypedDict):
@@ -122,11 +123,13 @@ class IncidentStepJson(TypedDict):
     """One step of an incident.
 
     `kind` is `began`, `changed`, `worst`, `recovered`, `ended` (without a recovery), `relapsed`, `unobserved`, `change` or `task`.
+    Of a `change`, `labelled_by` is its author if it has set the labels of ports, and otherwise empty.
     """
 
     at: str
     kind: str
     message: str
+    labelled_by: NotRequired[str]
 
 
 class StoppedIoJson(TypedDict):
@@ -143,7 +146,7 @@ class IncidentDetailJson(IncidentJson):
     """An incident with its course, and the changes and tasks shortly `before` it. `node` has recorded it.
 
     `reason` says why the paths were down, if they had one known reason, and `reason_code` is its code.
-    While the incident lasts, `hint` is the next step that follows from the current reason.
+    While the incident lasts, `hint` is the next step that follows from the current reason, and `steps` are its parts.
     `follow_up` has the steps that remain after I/O has failed or waited for long. They name the guests to check.
     """
 
@@ -151,6 +154,7 @@ class IncidentDetailJson(IncidentJson):
     reason: str | None
     reason_code: str | None
     hint: str | None
+    steps: NotRequired[list[StepJson]]
     before: list[IncidentStepJson]
     course: list[IncidentStepJson]
     omitted_steps: int

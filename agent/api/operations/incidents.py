@@ -14,6 +14,7 @@ from agent.features.incidents.query import Query, list_incidents, show_incident,
 from agent.features.incidents.reasons import next_step
 from agent.node import Node
 from agent.responses.incidents import IncidentDetailJson, IncidentsJson, IncidentSummaryJson
+from store.codes.advice import steps_json
 from store.errors import UsageError
 
 FILTERS = tuple(map(QueryParam, ("lun", "node", "guest", "part")))
@@ -51,7 +52,8 @@ async def get_incident_summary(node: Node, request: Request) -> JsonResponse[Inc
 async def get_incident(node: Node, request: Request) -> JsonResponse[IncidentDetailJson]:
     incident = await show_incident(node.incidents, request.path_params["id"].lower())
     if incident["end"] is None:
-        incident["hint"] = next_step(incident, problem_list(await node.problems.current()).problems)
+        advice = next_step(incident, problem_list(await node.problems.current()).problems)
+        incident["hint"], incident["steps"] = advice.text or None, steps_json(advice)
     if incident.get("follow_up"):
         incident["follow_up"] = safe_steps(incident, problem_list(await node.problems.current()).problems)
     return json_response(incident)

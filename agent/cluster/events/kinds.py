@@ -240,7 +240,9 @@ EVENT_KINDS: Mapping[str, EventKind] = {
         log_level=logging.INFO,
     ),
     "alarm": EventKind(
-        AGENT, "The agent had a problem in its background work. Repeats within a minute are omitted. Field: `code`.", "problem"
+        AGENT,
+        "The agent had a problem in its background work. Repeats within a minute are omitted. Fields: `code`, `parameters`.",
+        "problem",
     ),
     "agent-started": EventKind(
         AGENT,

@@ -145,7 +145,7 @@ class EventProducer:
         self._recent_alarms = {logged: at for logged, at in self._recent_alarms.items() if now - at < ALARM_REPEAT_SECONDS}
         if key not in self._recent_alarms and len(self._recent_alarms) < limit("events_at_once"):
             self._recent_alarms[key] = now
-            self._events.append("alarm", alarm.message, code=alarm.code)
+            self._events.append("alarm", alarm.message, code=alarm.code, parameters=dict(alarm.parameters))
 
     async def run(self) -> None:
         """Compare rows after changes and write the event log, until cancelled."""

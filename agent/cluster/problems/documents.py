@@ -29,6 +29,7 @@ from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.path_reasons import Reason
 from apply.health.classify import USABLE
 from apply.host.identity.transports import is_nvme
+from store.codes.advice import steps_json
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import RollUp
@@ -73,7 +74,8 @@ def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJs
     """Return a problem in full."""
     symptoms = [item.json() for item in problem.symptoms]
     summary = problem_json(problem, source)
-    summary["hint"] = problem.next_step_in_details
+    advice = problem.advice_in_details
+    summary["hint"], summary["steps"] = advice.text, steps_json(advice)
     return {**summary, "symptoms": symptoms, "paths": _paths_json(problem, source), "requested": None}
 
 

@@ -15,6 +15,7 @@ from agent.features.alerts.problem_tracker import AlertFinding, PathSummary
 from agent.features.alerts.remarks import remarks
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import subject_line
+from store.codes.advice import as_advice, steps_json
 from store.codes.entry import Severity
 from store.codes.finding import Subject
 from store.codes.finding import finding as make_finding
@@ -127,9 +128,9 @@ def _reason_step(outage: Outage, origin: Origin) -> ReasonStep | None:
 
 def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
     counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
-    text = {"message": outage.headline, "hint": outage.finding().hint}
-    if step := _reason_step(outage, origin):
-        text = {"message": outage.for_reason(step.reason).headline, "hint": step.text}
+    step = _reason_step(outage, origin)
+    advice = as_advice(step.text if step else outage.finding().advice)
+    text = {"message": outage.for_reason(step.reason if step else "").headline, "hint": advice.text, "steps": steps_json(advice)}
     return {"id": outage.id, "parts": list(outage.parts), **text, **counts, "affects": origin.affected_by(outage.id)}
 
 

@@ -114,8 +114,8 @@ def _fewest_paths(message: AlertMessage) -> str:
 def _hint(problem: AlertMessage) -> str:
     """Return the next step, or a pointer to it if it would be cut, or if a command in it would be altered and so not work when pasted."""
     text = f"Next step: {problem['hint'] or GENERAL_HINT}"
-    is_whole = _paragraph(text) == neutralize(text)
-    if is_whole and all(f'"{command}"' in _paragraph(text) for command in commands_in(text)):
+    is_whole = len(neutralize(text).encode()) <= _MAX_PARAGRAPH_BYTES
+    if is_whole and all(neutralize(f"`{command}`") == f'"{command}"' for command in commands_in(text)):
         return text
     return f"Next step: Run `{shell_command('pathmesh', 'status', problem['id'])}`"
 

@@ -1,15 +1,20 @@
 """The changes before an incident, in words instead of configuration keys. This module does no I/O.
 
-An incident stores the line of each change as the event log has it (`edit_line`). The keys are replaced when it is read, so that the
-records of older versions are readable too.
+An incident stores each change as a line in the form of `edit_line`, with the names that its LUNs had then. The other keys are replaced
+when it is read, so that the records of older versions are readable too.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from agent.cluster.san.graph import San
+from agent.cluster.san.labels import LABEL_PREFIX
 from apply.host.identity.transports import PREFIX_PATTERN
+from store.document import TASK_PREFIXES, WWID_PREFIX
+from store.errors import format_author
 
+_MAX_KEYS = 3
 _LINE = re.compile(
     r"(?P<author>\S+) (?P<verb>changed|(?:started|ended) maintenance for) (?P<keys>.+?)(?P<suffix>(?: and \d+ more)?(?: \(late\))?)"
 )
@@ -44,17 +49,33 @@ _PREFIXES = {
 """The words for each kind of key. The first matching prefix applies."""
 
 
-def change_in_words(line: str, san: San, lun_name: Callable[[str], str]) -> str:
-    """Return the line of a change with the current names of its subjects. The admin's reason and unknown keys stay as they are."""
+def stored_line(event: Mapping[str, Any], lun_name: Callable[[str], str]) -> str:
+    """Return the line that an incident keeps of a change's or a task's event."""
+    keys = event.get("keys", ()) if "edit" in event else ()
+    if not any(key.startswith(WWID_PREFIX) for key in keys) or any(key.startswith(TASK_PREFIXES) for key in keys):
+        return str(event["message"])
+    names = [lun_name(key.removeprefix(WWID_PREFIX)) if key.startswith(WWID_PREFIX) else key for key in keys[:_MAX_KEYS]]
+    more = len(keys) - len(names) + event.get("more_keys", 0)
+    suffix = (f" and {more} more" if more else "") + (" (late)" if event["kind"] == "late-edit" else "")
+    action = f"{format_author(event['author'], event.get('person'))} changed {', '.join(names)}{suffix}"
+    return f"{action}: {event['reason']}" if event.get("reason") else action
+
+
+def read_change(line: str, san: San, lun_name: Callable[[str], str]) -> tuple[str, str]:
+    """Return a stored line with the current names of its subjects, and its author if it begins with the labels of a port.
+
+    The admin's reason and unknown keys stay as they are.
+    """
     action, _, reason = line.partition(": ")
     if (match := _LINE.fullmatch(action)) is None:
-        return line
+        return line, ""
     if match["verb"] == "changed":
         subjects = ", ".join(_key_in_words(key, san, lun_name) for key in match["keys"].split(", "))
     else:
         subjects = _part_title(match["keys"], san)
     words = f"{match['author']} {match['verb']} {subjects}{match['suffix']}"
-    return f"{words}: {reason}" if reason and not _DEFAULT_LABEL_REASON.match(reason) else words
+    labelled_by = match["author"] if match["keys"].startswith(LABEL_PREFIX) else ""
+    return f"{words}: {reason}" if reason and not _DEFAULT_LABEL_REASON.match(reason) else words, labelled_by
 
 
 def _key_in_words(key: str, san: San, lun_name: Callable[[str], str]) -> str:

@@ -19,7 +19,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.guests import running_guests
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.incidents.change_words import change_in_words
+from agent.features.incidents.change_words import read_change
 from agent.features.incidents.model import ANY, Filters, GapReason, Incident, Unobserved
 from agent.features.incidents.old_names import without_misleading_names
 from agent.features.incidents.part_terms import lasting_terms
@@ -125,7 +125,7 @@ async def show_incident(recorder: IncidentRecorder, incident_id: str) -> Inciden
     if changes := [step for step in detail["before"] if step["kind"] == "change"]:
         san, names = await recorder.view.prepare_san(), display_names(recorder.view)
         for step in changes:
-            step["message"] = change_in_words(step["message"], san, names.short)
+            step["message"], step["labelled_by"] = read_change(step["message"], san, names.short)
     return detail
 
 

@@ -13,6 +13,7 @@ from agent.features.incidents.faults import SeenFault
 from agent.features.incidents.model import ACCESS
 from agent.responses.incidents import IncidentDetailJson
 from apply.cells.path_reasons import Reason
+from store.codes.advice import NO_ADVICE, Advice
 
 
 class KnownReason(NamedTuple):
@@ -47,7 +48,7 @@ def current_reason(faults: Sequence[SeenFault], reasons: Reasons, failed_links: 
     return KnownReason(step.fact, step.reason, len(links), frozenset(item.entry.reason for item in known), luns)
 
 
-def next_step(incident: IncidentDetailJson, problems: Iterable[Problem]) -> str | None:
+def next_step(incident: IncidentDetailJson, problems: Iterable[Problem]) -> Advice:
     """Return the next step of the current problem of an ongoing incident, if a reason has chosen it."""
     luns = {lun["id"] for lun in incident["luns"]}
     for problem in problems:
@@ -57,5 +58,5 @@ def next_step(incident: IncidentDetailJson, problems: Iterable[Problem]) -> str 
             is_same = incident["subject"]["kind"] not in ("part", "node")
             is_same &= any(not luns.isdisjoint(problem.places.get(node, ())) for node in incident["nodes"])
         if is_same and problem.reason_step is not None:
-            return problem.next_step
-    return None
+            return problem.advice
+    return NO_ADVICE

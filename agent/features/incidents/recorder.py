@@ -6,7 +6,6 @@ next start reports it as unobserved.
 
 import asyncio
 import math
-import re
 import secrets
 import time
 from collections import deque
@@ -26,12 +25,12 @@ from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.incidents.archive import Archive
+from agent.features.incidents.change_words import stored_line
 from agent.features.incidents.model import GapReason, Incident, TrackerState, Unobserved
 from agent.features.incidents.observation import Observation
 from agent.features.incidents.tracker import Tracker
 from gossip.runner import boottime_ms
 from store.database.pending_calls import PendingCalls
-from store.document import WWID_PREFIX
 from store.errors import UnavailableError
 from store.limits import limit
 from store.threads import WorkerThread
@@ -146,17 +145,13 @@ class IncidentRecorder:
         downtime = max(0.0, uptime - stopped_at) if state.boot_id else 0.0
         for event in self._events.after(self._cursor):
             if kind := _CHANGE_KINDS.get(event.kind):
-                self._changes.append((event.at, kind, self._with_lun_names(str(msgspec.json.decode(event.body).get("message")))))
+                self._changes.append((event.at, kind, stored_line(msgspec.json.decode(event.body), display_names(self.view).short)))
         self._cursor = self._events.newest
         tracker.update(seen, now, after_gap=not self._is_observing, downtime=downtime)
         state.boot_id, state.uptime = boot_id(), uptime
         self._ticked, self._is_observing, self._has_observed = uptime, True, True
         if tracker.has_news or tracker.finished or tracker.gaps.settled or self._saved_gaps != set(tracker.gaps.recent()):
             self._debouncer.trigger()
-
-    def _with_lun_names(self, message: str) -> str:
-        names = display_names(self.view)
-        return re.sub(rf"{WWID_PREFIX}([^\s,:]+)", lambda key: names.short(key[1]), message)
 
     def _follow_clock(self, now: float, uptime: float) -> None:
         """Move the times of this run after a step of the wall clock. Time must not run backwards even by less than a step."""

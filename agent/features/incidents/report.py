@@ -136,6 +136,7 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
         "reason": incident.reason or None,
         "reason_code": (incident.reason and incident.reason_code) or None,
         "hint": None,
+        "steps": [],
         "before": steps_json(incident.before),
         "course": steps_json(course),
         "omitted_steps": incident.omitted_steps,

@@ -110,7 +110,9 @@ async def test_a_second_cause_sends_another_alert(san: San) -> None:
     await san.report(ports(A0))
     assert len(await san.alerts(3)) == 1
     await san.report(ports(A0, B1))
-    assert [len(alert["causes"]) for alert in await san.alerts(300)] == [2]
+    [alert] = await san.alerts(300)
+    assert len(alert["causes"]) == 2
+    assert all(cause["hint"] == ". ".join(step["text"] for step in cause["steps"]) for cause in alert["causes"])
 
 
 async def test_maintenance_silences_only_what_the_part_explains(san: San) -> None:

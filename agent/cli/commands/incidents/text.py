@@ -1,6 +1,5 @@
 """The tables and texts of incidents, in local time."""
 
-import re
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
 
 _HEADER = ("ID", "START", "DURATION", "WHAT", "LUNS", "FEWEST PATHS", "GUESTS")
 _OPTIONAL_COLUMNS = ("FEWEST PATHS", "LUNS")
-_LABEL_CHANGE = re.compile(r"(\S+) changed the labels of port ")
 _MIN_FOLDED = 3
 _FULL_TIME = "%Y-%m-%d %H:%M:%S"
 _WEEKDAY_SECONDS = 6 * 86400
@@ -109,17 +107,12 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
 
 def _with_folded_labels(steps: "Sequence[IncidentStepJson]") -> "Iterator[IncidentStepJson]":
     """Yield the steps with one in place of each series of labels. A label changes no host, so it is rarely the cause."""
-    for author, group in groupby(steps, _author_of_label):
+    for author, group in groupby(steps, lambda step: step.get("labelled_by")):
         series = list(group)
         if author and len(series) >= _MIN_FOLDED:
             yield {**series[-1], "message": f"{author} made {len(series)} changes of labels (see -v)"}
         else:
             yield from series
-
-
-def _author_of_label(step: "IncidentStepJson") -> str:
-    match = _LABEL_CHANGE.match(step["message"])
-    return match[1] if match and step["kind"] == "change" else ""
 
 
 def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:

@@ -106,9 +106,9 @@ class Problem(ProblemExtent):
         return self._advice(self.reason_step.text if self.reason_step else "")
 
     @property
-    def next_step_in_details(self) -> str:
-        """The `next_step` for `pathmesh status ID`, which must not advise running that command."""
-        return self._advice(self.reason_step.text_in_details if self.reason_step else "").text
+    def advice_in_details(self) -> Advice:
+        """The `advice` for `pathmesh status ID`, which must not advise running that command."""
+        return self._advice(self.reason_step.text_in_details if self.reason_step else "")
 
     def _advice(self, of_reason: str) -> Advice:
         advice = self._advice_for_any_host(of_reason)

@@ -1,7 +1,7 @@
 """The JSON and text forms of an edit: its changes to each key, their current state, and the concurrent edits."""
 
 import heapq
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, maintenance_reason
 from agent.cluster.view.history.edit_states import key_state, overall_state
@@ -82,7 +82,7 @@ def explain_winner(registers: RegisterMap, key: str) -> str:
 
 def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
     """Summarize an edit in one line: its author, action and reason."""
-    action, reason = f"changed {_abbreviate_keys(sorted(edit.changes))}", edit.reason
+    action, reason = f"changed {abbreviate_list(sorted(edit.changes), 3)}", edit.reason
     key, value = next(iter(edit.changes.items()))
     if len(edit.changes) == 1 and key.startswith((MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX)):
         name = key.removeprefix(MAINTENANCE_PREFIX).removeprefix(SAN_MAINTENANCE_PREFIX)
@@ -91,10 +91,6 @@ def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
     elif any(key.startswith(TASK_PREFIXES) for key in edit.changes):
         action = describe_task_changes(edit.changes) or action
     return f"{author} {action}{' (late)' if late else ''}{': ' if reason else ''}{reason}"
-
-
-def _abbreviate_keys(keys: Sequence[str]) -> str:
-    return abbreviate_list(keys, 3)
 
 
 def is_late(replica: Replica, edit: Edit) -> bool:

@@ -344,8 +344,8 @@ async def test_a_repeated_alarm_is_rate_limited(memory_cluster: Any, monkeypatch
     logged = recorder.of("alarm")
     assert [(e["code"], e["message"]) for e in logged] == [("bad-peer", "peer n2 sent garbage"), ("bad-peer", "peer n3 sent garbage")]
     monkeypatch.setattr("agent.cluster.events.producer.ALARM_REPEAT_SECONDS", 0.0)
-    recorder.producer.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
-    assert len(recorder.of("alarm")) == 1
+    recorder.producer.on_alarm(Finding("bad-peer", "peer n2 sent garbage", parameters=(("peer", "n2"),)))
+    assert [event["parameters"] for event in recorder.of("alarm")] == [{"peer": "n2"}]
     monkeypatch.undo()
     for n in range(500):
         recorder.producer.on_alarm(Finding("flood", str(n)))

@@ -49,7 +49,7 @@ def test_a_refined_reason_is_the_same_problem_alert_and_incident():
         assert len(sent) == alerted
         [incident] = night.incidents()
         detail = night.cluster.get(f"/v1/incidents/{incident['id']}")
-        assert detail["hint"] == refined["hint"]
+        assert (detail["hint"], detail["steps"]) == (refined["hint"], refined["steps"])
 
         night.restore()
         assert night.cluster.get("/v1/status")["problems"] == []
