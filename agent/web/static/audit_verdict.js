@@ -33,7 +33,8 @@ export function auditVerdict(report) {
   const hasOnlyLimits = report.verdict === "not-checked" && incomplete.length === 0;
   let verdict = hasOnlyLimits || (report.verdict === "passed" && (!isSound || report.summary.accepted)) ? "no-warnings" : report.verdict;
   if (verdict === "not-checked" && Object.keys(report.answers.reboot.doubts).length > 0) verdict = "reboot-in-doubt";
-  const words = t(`audit.verdict.${verdict}`, { n: open.length || incomplete.length });
+  const key = verdict === "nothing-to-check" ? "shared.nothing-to-audit" : `audit.verdict.${verdict}`;
+  const words = t(key, { n: open.length || incomplete.length });
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
   return { words, style: report.verdict === "passed" && isSound ? "healthy" : "unknown" };
 }

@@ -30,6 +30,7 @@ OWN_LABELS = {
     "problem.omitted": "the end of a list that the page has cut",
     "multipath.none-add": "a button",
     "configuration.maps-released": "a heading",
+    "audit.help": "the question below the title of a panel",
     "san.stop.yes": "the heading of an answer, which only resembles the summary of its route",
     "conflicts.trial": "explains the page's buttons",
     "conflicts.trials-ended": "explains the page's buttons",
@@ -122,7 +123,6 @@ def python_strings() -> Iterator[str]:
 def test_the_page_repeats_no_sentence_of_the_agent() -> None:
     written = {phrase for text in python_strings() for phrase in phrases(text)}
     repeats = {key for key, text in own_texts().items() if any(phrases(form) & written for form in forms(text).values())}
-    repeats = {key for key in repeats if not key.startswith("audit.")}
     assert repeats == OWN_LABELS.keys(), "show the agent's text, or list the sentence in `agent_texts`"
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from agent.base.shared_texts import SharedText
 from agent.cluster.diagnosis.grouped.text import impact_entries
 from agent.features.audit.report.answer_phrases import with_phrases
 from agent.responses.audit import (
@@ -85,7 +86,7 @@ def verdict(report: AuditReportJson) -> str:
     if blocking_checks(report):
         return "The reboot could not be checked completely."
     if verdict_of(report) == "nothing-to-check":
-        return "Nothing to check. No LUN, multipath map or iSCSI session was found."
+        return SharedText.NOTHING_TO_AUDIT
     if unchecked := sum(map(_is_incomplete, report["checks"])):
         # A doubt can be grave, such as an entry of fstab that may stop the boot, so the verdict must not begin with a reassurance.
         opening = "The reboot is in doubt:" if report["answers"]["reboot"]["doubts"] else "No warnings, but"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from itertools import chain
 
+from agent.base.shared_texts import SharedText
 from agent.cli.commands.audit import layers, outline
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
@@ -133,7 +134,7 @@ def _advice_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     for unused in report["unused_acceptances"]:
         yield printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}")
     if not report["refreshed"]:
-        yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
+        yield f"{SharedText.OLD_FACTS}. To read them again, run `pathmesh audit --refresh`."
     if report["cluster"] is None:
         return
     faults = outline.faults(report, accepted=False)

@@ -10,6 +10,7 @@ import { abbreviate, describeProblem, nextStep, stepOptions } from "../problems/
 import { formatTime, language, t, tOr } from "../strings.js";
 import { command, commandView, messageView } from "../widgets/command.js";
 
+const HELP = `${t("audit.help")} ${t("shared.old-facts")}`;
 /** The state whose icon and colour each status uses. */
 const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy", returns: "healthy", "does-not-return": "degraded" };
 /** No event announces new facts. */
@@ -35,7 +36,7 @@ class Audit {
     root.classList.add("audit");
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
     this.refresh = button(t("audit.refresh"), () => this.#refresh(), { class: "primary" });
-    this.help = h("p", { class: "muted prose" }, t("audit.help"));
+    this.help = h("p", { class: "muted prose" }, HELP);
     this.list = h("ul", { class: "card audit-checks", "aria-label": t("nav.audit"), hidden: true });
     this.answers = h("div", { class: "card audit-answers", hidden: true });
     this.stacks = h("ul", { class: "card audit-checks" });
@@ -70,7 +71,7 @@ class Audit {
       this.#paint(report);
       text(this.help, t("audit.refreshed", { time: formatTime(new Date()) }));
     } catch (error) {
-      text(this.help, t("audit.help"));
+      text(this.help, HELP);
       this.#app.showError(error);
     }
   }
