@@ -30,6 +30,11 @@ def problem(number: int, severity: str = "warning", **fields: Any) -> dict[str, 
     } | fields
 
 
+def step(text: str, role: str = "first", nodes: tuple[str, ...] = ()) -> dict[str, Any]:
+    """Return a typed step of a hint."""
+    return {"role": role, "text": text, "commands": [], "nodes": list(nodes)}
+
+
 def show_problems(page: Page, problems: list[dict[str, Any]], **fields: Any) -> None:
     """Reload the page with these problems in place of the agent's."""
     body = {"generated": "2026-01-05T10:04:00Z", "cluster_state": "degraded", "problems": problems, "causes": []} | fields

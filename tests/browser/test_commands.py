@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
 from tests.browser.navigation import open_panel
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, show_problems, step
 
 SHOW = """async ([message, options]) => {
   const { commandView } = await import("/static/widgets/command.js");
@@ -31,6 +31,8 @@ def test_only_the_agents_commands_can_be_copied(cluster: Cluster, visit: Any, ac
         ("Edit /a/`ls x`, and run `dmesg`", {}, "Edit /a/`ls x`, and run dmesg", ["dmesg"]),
         ("Edit /a `ls x, and run `/bin/ls -l`", {}, "Edit /a `ls x, and run /bin/ls -l", ["/bin/ls -l"]),
         (f"Run `{RETIRE}`", {"copy": False}, f"Run {RETIRE}", []),
+        (f"Run `{RETIRE}` or `lvs`", {"steps": [step(f"Run `{RETIRE}`", "quoted")]}, f"Run {RETIRE} or lvs", ["lvs"]),
+        (f"Run `{RETIRE}`", {"steps": [step(f"Run `{RETIRE}`")]}, f"Run {RETIRE}", [RETIRE]),
         (f"Run `{quoting}`", {}, f"Run {quoting}", [quoting]),
     ):
         assert page.evaluate(SHOW, [message, options]) == [shown, commands]

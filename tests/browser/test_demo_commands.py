@@ -7,12 +7,13 @@ import pytest
 
 from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.web.page import page_files
+from tests.browser.problems import step
 
 HINT = "Run `systemctl stop pathmesh && pathmesh node take-over` or `pathmesh status`, then `pathmesh demo restore`. pathmesh is a name"
 REMOTE_HINT = "Run `pathmesh audit --local` on n3"
-SHOW = """async ([hint, copy]) => {
+SHOW = """async ([hint, copy, steps]) => {
   const { commandView } = await import("/static/widgets/command.js");
-  return [...commandView(hint, {}, { copy }).childNodes].map((child) => child.textContent).join("`");
+  return [...commandView(hint, {}, { copy, steps }).childNodes].map((child) => child.textContent).join("`");
 }"""
 
 
@@ -38,3 +39,6 @@ def test_commands_reach_the_agent_that_serves_the_page(browser: Any, monkeypatch
         assert page.evaluate(SHOW, [HINT, True]) == page.evaluate(SHOW, [HINT, False]) == expected
         remote = f"Run `pathmesh {'demo on n3 ' if option else ''}audit --local` on n3"
         assert page.evaluate(SHOW, [REMOTE_HINT, True]) == page.evaluate(SHOW, [REMOTE_HINT, False]) == remote
+        steps = [step("Read `pathmesh status`"), step("Try `pathmesh apply` there", nodes=("n2",))]
+        local = f"Read `pathmesh {option}status`. Try `pathmesh {'demo on n2 ' if option else ''}apply` there"
+        assert page.evaluate(SHOW, ["Read `pathmesh status`. Try `pathmesh apply` there", True, steps]) == local

@@ -15,7 +15,7 @@ export function problemViews({ problems, causes }, guest, parts) {
   const own = (guest.problems ?? problems).filter((problem) => guest.findings.some((finding) => concerns(problem, finding, guest.node)));
   const isCovered = (finding) => own.some((problem) => concerns(problem, finding, guest.node) && severityRank(problem) <= severityRank(finding));
   const entries = [
-    ...own.map((problem) => ({ severity: problem.severity, title: describeProblem(problem, causes.find(({ id }) => id === problem.cause), parts), step: nextStep(problem) })),
+    ...own.map((problem) => ({ severity: problem.severity, title: describeProblem(problem, causes.find(({ id }) => id === problem.cause), parts), step: nextStep(problem), steps: problem.steps })),
     ...guest.findings.filter((finding) => !isCovered(finding)).map(findingEntry),
   ];
   const details = guest.findings.filter((finding) => isCovered(finding) && !own.some(({ message }) => message === finding.message)).map(findingEntry);
@@ -33,15 +33,15 @@ function concerns(problem, finding, node) {
   return problem.ids.some((id) => finding.ids.includes(id));
 }
 
-function findingEntry({ severity, code, message, hint }) {
+function findingEntry({ severity, code, message, hint, steps }) {
   const title = language === "en" ? { words: message, localized: false, original: "" } : { words: codeText(code), localized: true, original: message };
-  return { severity, title, step: { words: hint, localized: false } };
+  return { severity, title, step: { words: hint, localized: false }, steps };
 }
 
-function entryView({ severity, title, step }, guest) {
+function entryView({ severity, title, step, steps }, guest) {
   const state = SEVERITY_STATES[severity] ?? "unknown";
   const wordsView = ({ words, localized }) => messageView(words, { lang: localized ? null : "en" });
-  const stepView = commandView(step.words, { lang: step.localized ? null : "en" }, { about: title.original || title.words, literals: [guest.name] });
+  const stepView = commandView(step.words, { lang: step.localized ? null : "en" }, { about: title.original || title.words, steps, literals: [guest.name] });
   return h("li", { "data-state": state }, stateIcon(state), h("div", {},
     h("strong", {}, h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), wordsView(title)),
     Boolean(title.original) && h("p", { class: "muted" }, wordsView({ words: title.original, localized: false })),

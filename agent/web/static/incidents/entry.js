@@ -7,6 +7,7 @@ import { guestList, impactText } from "../multipath/guests.js";
 import { nextStep } from "../problems/text.js";
 import { reasonName } from "../san/reasons.js";
 import { formatAge, formatTime, t } from "../strings.js";
+import { withFullStop } from "../typography.js";
 import { command, commandView } from "../widgets/command.js";
 import { durationText, incidentStyle } from "./labels.js";
 
@@ -89,11 +90,11 @@ function reasonView(app, { reason, reason_code: code, hint }) {
   if (!reason && !hint) return null;
   const problem = app.headlines.problems.find((candidate) => candidate.hint === hint);
   const { words, localized } = problem ? nextStep(problem) : { words: hint ?? reason, localized: false };
-  const sentence = words.endsWith(".") ? words : `${words}.`;
+  const sentence = withFullStop(words);
   const lang = localized ? null : "en";
   return h("div", { class: "incident-reason" },
     h("h2", {}, code ? t("incidents.why.named", { reason: reasonName(code) }) : t("incidents.why")),
-    h("p", {}, hint ? commandView(sentence, { lang }, { about: reason }) : isolated(sentence, { lang })));
+    h("p", {}, hint ? commandView(sentence, { lang }, { about: reason, steps: problem?.steps }) : isolated(sentence, { lang })));
 }
 
 function subjectLink(app, { kind, id, name }) {

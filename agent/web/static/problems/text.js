@@ -3,6 +3,7 @@
 import { attr } from "../dom.js";
 import { translateCause } from "../san/causes.js";
 import { codeText, formatAge, formatTime, language, t, tOr } from "../strings.js";
+import { capitalizedDescription, capitalizedMessage, endedHint } from "../typography.js";
 import { commandText, messageText } from "../widgets/command.js";
 
 /** The state whose icon and colour each severity uses, the worst first. */
@@ -10,10 +11,6 @@ export const SEVERITY_STATES = { error: "failed", warning: "degraded", info: "pe
 const MAX_NAMES = 4;
 /** A problem that may have begun earlier has no duration until it has been observed for this long. */
 const MIN_INEXACT_SECONDS = 10;
-/** The first word of a sentence that begins with a program, a setting or a file, whose spelling must not change. */
-const TECHNICAL_WORD = /^(multipathd?|iscsid|udev|pvresize|fstab)\b|^\S*[-_./]\w/;
-/** The first words of the agent's messages that are no names. Any other message may begin with the name of a node or a LUN. */
-const PLAIN_WORD = /^(the|this|an?|another|all|no|conflicting|changes|some|several|two) (?!(on|and) )/;
 
 /**
  * Return the title as `{words, localized, original}`. `parts` are those of the SAN, if they have been loaded.
@@ -22,7 +19,7 @@ const PLAIN_WORD = /^(the|this|an?|another|all|no|conflicting|changes|some|sever
  */
 export function describeProblem(problem, cause, parts) {
   const title = language === "en" ? null : translate(problem, cause, parts);
-  if (title === null) return { words: PLAIN_WORD.test(problem.message) ? capitalized(problem.message) : problem.message, localized: false, original: "" };
+  if (title === null) return { words: capitalizedMessage(problem.message), localized: false, original: "" };
   const isComplete = cause !== undefined && problem.severity !== "error";
   return { words: title, localized: true, original: isComplete ? "" : problem.message };
 }
@@ -35,19 +32,16 @@ function translate(problem, cause, parts) {
 
 function codeTitle({ code, names, count, nodes }) {
   const where = [abbreviate(names, count), nodes.length > 0 && t("search.on", { nodes: abbreviate(nodes) })].filter(Boolean).join(" ");
-  const description = codeText(code);
-  const title = TECHNICAL_WORD.test(description) ? description : capitalized(description);
+  const title = capitalizedDescription(codeText(code));
   return where ? `${title}: ${where}.` : `${title}.`;
 }
-
-const capitalized = (words) => words.charAt(0).toUpperCase() + words.slice(1);
 
 /** Return the next step as `{words, localized}`. Only known steps have a translation, because another one may advise against them. */
 export function nextStep({ hint, standard_step: step, reason_step: ofReason }) {
   let translation = null;
   if (language !== "en" && ofReason) translation = translateReason(ofReason);
   else if (language !== "en" && step !== null) translation = tOr(`problem.next.${step}`, null);
-  return { words: translation ?? (/[.`]$/.test(hint) ? hint : `${hint}.`), localized: translation !== null };
+  return { words: translation ?? endedHint(hint), localized: translation !== null };
 }
 
 function translateReason({ key, values, candidates, has_others: hasOthers }) {
@@ -63,9 +57,9 @@ export function durationText({ since, since_before: mayBeOlder }, now) {
   return t(mayBeOlder ? "problem.since-before" : "problem.since", { since: formatTime(since), duration: formatAge(seconds) });
 }
 
-/** Return the options of `commandText` for a problem's step: the users' texts that it may repeat. */
-export function stepOptions({ message, names = [], guests, storages }) {
-  return { about: message, literals: [...names, ...storages, ...guests.map(({ name }) => name)] };
+/** Return the options of `commandText` for a problem's step: its typed steps, and the users' texts that it may repeat. */
+export function stepOptions({ message, steps, names = [], guests, storages }) {
+  return { about: message, steps, literals: [...names, ...storages, ...guests.map(({ name }) => name)] };
 }
 
 /** Show a result of `describeProblem`. */

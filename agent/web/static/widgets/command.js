@@ -12,7 +12,10 @@ import { attr, fill, h, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
 import { copyText } from "./copy_button.js";
 
-/** A program with an argument, or a program that is useful without one. Settings such as `no_path_retry queue` are not worth copying. */
+/**
+ * A program with an argument, or a program that is useful without one. Settings such as `no_path_retry queue` are not worth copying.
+ * Typed steps list only the commands of Pathmesh, so they cannot replace this syntax.
+ */
 const COMMAND = /^(?!find_multipaths |failback |prio )[a-z][a-z\d-]*(?:[._][a-z]+fs)? [^={]|^\/\S+ -|^(?:dmesg|iscsi-iname|lsblk|lvs|pvs|vgs)$/;
 
 /** A setting with an underscore in its name, and perhaps its value. */
@@ -24,13 +27,14 @@ const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*")(?!\w)|(?<![^\s(])`([^` ][^`]*)(?<![ (]
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
 
-/**
- * Return a command as it must be typed. On the page of a demo, a pasted command would otherwise reach the host's real agent.
- * The text `after` the command may name the node on which to run it.
- */
-function pastable(line, after = "") {
-  if (!document.documentElement.hasAttribute("data-demo")) return line;
-  const node = /^ \(?on (n\d+)\b/.exec(after)?.[1];
+const isDemo = () => document.documentElement.hasAttribute("data-demo");
+
+/** Return the node of a demo that the text `after` a command names. Some steps have their node only in their text. */
+const namedDemoNode = (after) => (isDemo() ? /^ \(?on (n\d+)\b/.exec(after)?.[1] : undefined);
+
+/** Return a command as it must be typed to run on `node`. On the page of a demo, it would otherwise reach the host's real agent. */
+function pastable(line, node) {
+  if (!isDemo()) return line;
   return line.replace(/(^|&& |\| )pathmesh (?!--demo |demo\b)/g, node ? `$1pathmesh demo on ${node} ` : "$1pathmesh --demo ");
 }
 
@@ -62,12 +66,13 @@ function replaceSpans(words, literals, render) {
 
 const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
 
-function stepChildren(step, { about, literals = [], copy = true }) {
-  return replaceSpans(step, literals, (quoted, after) => {
+function stepChildren(words, { about, steps = [], literals = [], copy = true }) {
+  return replaceSpans(words, literals, (quoted, after) => {
     if (SETTING.test(quoted)) return quotedView(quoted);
     if (about?.includes(`\`${quoted}\``)) return null;
-    const line = pastable(quoted, after);
-    return copy && COMMAND.test(quoted) ? command(line) : quotedView(line);
+    const step = steps.find(({ text }) => text.includes(`\`${quoted}\``));
+    const line = pastable(quoted, namedDemoNode(after) ?? step?.nodes[0]);
+    return copy && step?.role !== "quoted" && COMMAND.test(quoted) ? command(line) : quotedView(line);
   });
 }
 
@@ -102,7 +107,8 @@ export function messageText(element, message, hint) {
  * Show a step in `element`, with the parts between backticks as code. A part that is a command gets a copy button.
  *
  * A step can repeat a name. A part therefore stays text if it is also in the message `about`, in one of the `literals`, or in quotation
- * marks. Pass `copy: false` inside a link, a button or a summary, which must not contain a button.
+ * marks. Pass `copy: false` inside a link, a button or a summary, which must not contain a button. Pass the typed `steps` if the response
+ * has them: they give each command its node, and a step with the role `quoted` has no button, because any of its commands may lose data.
  */
 export function commandText(element, step, options = {}) {
   show(element, { message: "", step: step ?? "", options });

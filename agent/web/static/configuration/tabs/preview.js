@@ -51,10 +51,10 @@ function nodeFilesView(diff, brief) {
   return collapsed ? h("details", {}, h("summary", {}, t("configuration.files-change")), filesView(diff, 4)) : filesView(diff, 4);
 }
 
-/** Render the reason for a rejected dry run. The message is omitted if it repeats one of the listed problems. */
+/** Render the reason for a rejected dry run. If it lists problems, its own message and hint are those of the first one. */
 function rejectionView({ message, hint, problems }) {
-  const isRepeated = problems.some((problem) => message.startsWith(problem.message));
-  return [isRepeated ? null : h("p", { class: "fault" }, messageView(message)), isRepeated || !hint ? null : h("p", {}, commandView(hint, {}, { about: message })), findingsView(problems)];
+  if (problems.length > 0) return [findingsView(problems)];
+  return [h("p", { class: "fault" }, messageView(message)), hint ? h("p", {}, commandView(hint, {}, { about: message })) : null];
 }
 
 function effectView({ preview }, brief) {
