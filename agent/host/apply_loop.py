@@ -40,7 +40,7 @@ from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import DaemonVersion
 from apply.reconcile.attempt import ApplyPreview, to_finding
 from apply.reconcile.backoff import Backoff
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.syntax.effective_value import printed_values
 from apply.syntax.reader import read_conf

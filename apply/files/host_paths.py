@@ -5,8 +5,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apply.files.friendly_names import parse_bindings
 from apply.files.render import DROP_IN_NAMES
+from apply.syntax.reader import Statement
 
+DEFAULT_BINDINGS = "/etc/multipath/bindings"
+"""The file in which multipathd stores its generated names, unless an older release is configured with another one."""
 _MAX_FILE_BYTES = 2**20
 """Several times the size of a file with the maximum number of LUNs."""
 
@@ -60,15 +64,22 @@ class HostPaths:
         """Return the text of `bindings`, or "" if it cannot be read."""
         return read_or_empty(self.bindings)
 
+    def bound_names(self, config: Statement) -> dict[str, str]:
+        """Return the names that a multipathd with this configuration has generated, by WWID. Raises OSError."""
+        configured = config.merged("defaults").get("bindings_file", "")
+        file = self.bindings if configured in ("", DEFAULT_BINDINGS) else Path(configured)
+        try:
+            return parse_bindings(file.read_text("utf-8", "surrogateescape"))
+        except FileNotFoundError:
+            return {}
+
     def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
         return {str(path): read_or_empty(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
 
     def texts_with(self, managed: Mapping[str, str]) -> dict[str, str]:
         """Return the foreign files and these managed ones, which are given by name, by path and in reading order."""
-        texts = self.foreign_files() | {str(self.conf_dir / name): text for name, text in managed.items()}
-        first = str(self.main_conf)
-        return {path: texts[path] for path in sorted(texts, key=lambda path: (path != first, path))}
+        return in_reading_order(self.foreign_files(), self.conf_dir, managed)
 
     def read_all(self) -> tuple[dict[str, str], list[str]]:
         """Return the text, by path, of every file that multipathd reads, and a message for each one that cannot be read."""
@@ -100,6 +111,12 @@ class HostPaths:
             return sorted(path for path in self.conf_dir.iterdir() if path.name.endswith(".conf"))
         except OSError:
             return []
+
+
+def in_reading_order(foreign: Mapping[str, str], conf_dir: Path, managed: Mapping[str, str]) -> dict[str, str]:
+    """Return the result of `foreign_files` together with these managed texts, which are given by name."""
+    texts = {**foreign, **{str(conf_dir / name): text for name, text in managed.items()}}
+    return {path: texts[path] for path in sorted(texts, key=lambda path: (Path(path).parent == conf_dir, path))}
 
 
 def read_or_empty(path: Path, errors: str = "surrogateescape") -> str:

@@ -153,6 +153,11 @@ def rendered_text(file: RenderedFile | None) -> str:
     return file.content.decode("utf-8", "replace") if file else ""
 
 
+def texts_of(files: Mapping[str, RenderedFile]) -> dict[str, str]:
+    """Return the text of each file."""
+    return {name: rendered_text(file) for name, file in files.items()}
+
+
 def _file(content: bytes, secret: bool) -> RenderedFile:
     return RenderedFile(content, 0o600 if secret else 0o644)
 

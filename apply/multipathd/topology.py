@@ -11,7 +11,7 @@ listed, so that callers do not mistake them for missing maps. Field names and va
 import itertools
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from operator import attrgetter
@@ -416,6 +416,10 @@ class DaemonSnapshot:
     def luns(self) -> Mapping[str, Mapping[str, str]]:
         """The effective options of each LUN's own section, by WWID."""
         return self.config.luns()
+
+    def disks_without_map(self, wwids: Iterable[str]) -> dict[str, Mapping[str, str]]:
+        """Return the path devices of those of these LUNs that have paths but no map, by WWID."""
+        return {wwid: self.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in self.lun_paths and wwid not in self.maps}
 
     def array_of(self, wwid: str) -> tuple[str, str, str]:
         """Return the vendor, product and revision of a LUN, as far as they are known."""

@@ -23,10 +23,7 @@ from apply.files.dropins import FailpointHook
 from apply.reconcile.backoff import MAX_BACKOFF_SECONDS
 from apply.reconcile.journal import AppendIntent, Journal, JournalState, OwnedLine, resolve_unconfirmed, size_before_torn_append
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.plan import ReconcilePlan
-from apply.volumes.in_use import UsageCheck
-from store.codes.finding import Finding
-from store.codes.host import PRUNE_DEFERRED, WRITE_FAILED
+from store.codes.host import WRITE_FAILED
 from store.document import keys_not_in
 from store.errors import PathmeshError
 from store.threads import run_in_thread
@@ -39,11 +36,10 @@ _TRIES = 5
 class AllowListOwnership:
     """The allow-list file together with its ownership rows."""
 
-    def __init__(self, path: Path, store: JournalStore, clock: Callable[[], float], in_use: UsageCheck, failpoint: FailpointHook) -> None:
+    def __init__(self, path: Path, store: JournalStore, clock: Callable[[], float], failpoint: FailpointHook) -> None:
         self._path = path
         self._store = store
         self._clock = clock
-        self._in_use = in_use
         self._failpoint = failpoint
 
     async def _read(self) -> AllowList:
@@ -117,26 +113,6 @@ class AllowListOwnership:
         if rows:
             await self._store.update_ownership({wwid: msgspec.structs.replace(row, name=names[wwid]) for wwid, row in rows.items()})
 
-    async def check_prunable(
-        self, plan: ReconcilePlan, owned: Mapping[str, OwnedLine], *, force: bool
-    ) -> tuple[tuple[str, ...], tuple[Finding, ...]]:
-        """Return the plan's unwanted lines that may be removed now, and an error for each of the others. A missing line needs no check."""
-        active = (await self._read()).active
-        ready = []
-        deferred = [_deferred(wwid, cause) for wwid, cause in plan.retained.items()]
-        for wwid in plan.prune:
-            reason = await self._prune_blocker(wwid, owned[wwid], force=force) if wwid in active else ""
-            if reason:
-                deferred.append(_deferred(wwid, f"in use: {reason}"))
-            else:
-                ready.append(wwid)
-        return tuple(ready), tuple(deferred)
-
-    async def _prune_blocker(self, wwid: str, row: OwnedLine, *, force: bool) -> str:
-        if row.deferred_until > self._clock() and not force:
-            return "multipathd added the WWID again"
-        return await self._in_use.reason(wwid, row.name)
-
     async def disable(self, wwids: Collection[str]) -> frozenset[str]:
         """Disable managed lines, and return the WWIDs that an unmanaged line still allows. Raises WwidsError."""
         await disable(self._path, wwids)
@@ -145,8 +121,8 @@ class AllowListOwnership:
 
     async def forget(
         self, owned: Mapping[str, OwnedLine], wwids: Collection[str], others: Collection[str]
-    ) -> tuple[tuple[str, ...], tuple[Finding, ...]]:
-        """Delete the rows of removed lines after a reconfigure. Return their WWIDs, and an error for each line that came back.
+    ) -> tuple[tuple[str, ...], list[str]]:
+        """Delete the rows of removed lines after a reconfigure. Return their WWIDs, and those of the lines that came back.
 
         multipathd rewrites the line of a map that is in use. Such a line stays managed, and its removal is retried later. `others`
         is the result of `disable`.
@@ -156,8 +132,4 @@ class AllowListOwnership:
         rows = {wwid: msgspec.structs.replace(owned[wwid], deferred_until=until) for wwid in restored}
         gone = tuple(sorted(set(wwids) - rows.keys()))
         await self._store.update_ownership(rows, gone)
-        return gone, tuple(_deferred(wwid, "in use: multipathd added the WWID again") for wwid in restored)
-
-
-def _deferred(wwid: str, cause: str) -> Finding:
-    return Finding(PRUNE_DEFERRED, f"removal of {wwid} from the allow-list is postponed: {cause}", ids=(wwid,))
+        return gone, restored

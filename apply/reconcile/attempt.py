@@ -1,16 +1,13 @@
-"""The state of one reconcile attempt, and the journal, outcome and preview that are derived from it."""
+"""The progress of executing a plan, and the journal, outcome and preview that are derived from both."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import cached_property
+from dataclasses import dataclass, field
+from typing import Final
 
 import msgspec
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState, merge_error_history
-from apply.cells.map_names import KeptName
 from apply.files.allow_list import AllowList
-from apply.files.header import with_body
-from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import (
     DROP_IN_NAMES,
     MAIN_DROP_IN,
@@ -19,70 +16,41 @@ from apply.files.render import (
     RenderedFile,
     hashes_of,
     is_managed,
-    rendered_text,
     sha256,
 )
-from apply.multipathd.topology import DaemonSnapshot
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
-from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
+from apply.reconcile.overridden import needs_restart
+from apply.reconcile.plan import Plan, Pruning
 from apply.reconcile.verify import RESTART_NOTE, VerifyResult, truncate_errors
-from apply.syntax.reader import Statement, read_conf
-from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED
-from store.document import keys_not_in
 from store.errors import PathmeshError, UnavailableError
 
 
 @dataclass
 class Attempt:
-    """One pass of `converge`: the desired state, the state found on the host, and the progress so far.
+    """One execution of a plan. Only `apply.reconcile.transaction` and its steps record progress here, and none changes the plan.
 
-    - `saved`: the files that a rollback restores.
-    - `retained_names`: the name and user of each map in use whose LUN is no longer configured, by WWID.
-    - `unmanaged_names`: the names that the managed files have preserved so far for maps that were never configured.
-    - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
-    - `lines_to_withdraw`: the deferred maps whose managed lines must leave the allow-list before a `reconfigure`.
-    - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
-    - `longer_queueing`: the note about each LUN that retains its `no_path_retry` because of a conflict, by WWID.
-    - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
+    - `pruning`: the result of the latest look at the users of the unwanted lines.
+    - `added`, `removed`: the allow-list lines that were changed.
     - `is_in_effect`: multipathd was verified with the desired files, which stay even if a setting or a LUN has an error.
-    - `sacrificed`: the maps that a forced apply may damage.
-    - `forced_with_stale_paths`: those among them whose writes may reach another disk.
-    - `renames`, `kept`: the renames that are to happen, and those that wait, by WWID. `kept` is None until they have been examined.
-    - `withheld`: the changes that wait for consent. The configuration is not in effect while there is one.
     """
 
-    desired: DesiredState
-    records: JournalState
-    plan: ReconcilePlan
-    names: Mapping[str, str]
-    saved: Mapping[str, RenderedFile]
-    force: bool
-    retained_names: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    unmanaged_names: Mapping[str, str] = field(default_factory=dict)
-    unmanaged_wwids: tuple[str, ...] = ()
+    plan: Final[Plan]
+    pruning: Pruning
+    notes: list[Finding]
     journal: Journal | None = None
-    before: DaemonSnapshot | None = None
-    queueing: Mapping[str, str] = field(default_factory=dict)
-    longer_queueing: Mapping[str, Finding] = field(default_factory=dict)
-    lines_to_withdraw: tuple[str, ...] = ()
-    restart_pid: int = 0
-    prunable: tuple[str, ...] = ()
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
-    deferred: tuple[Finding, ...] = ()
-    notes: list[Finding] = field(default_factory=list)
     changed: bool = False
-    has_foreign_settings: bool = False
     has_reconfigured: bool = False
     is_in_effect: bool = False
-    reassigned: Mapping[str, str] = field(default_factory=dict)
-    sacrificed: frozenset[str] = frozenset()
-    forced_with_stale_paths: frozenset[str] = frozenset()
-    renames: Mapping[str, Rename] = field(default_factory=dict)
-    kept: Mapping[str, KeptName] | None = None
-    withheld: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, plan: Plan) -> "Attempt":
+        """Return the attempt before its first step."""
+        return cls(plan, plan.pruning, list(plan.notes))
 
     @property
     def open_journal(self) -> Journal:
@@ -91,127 +59,62 @@ class Attempt:
         return self.journal
 
     @property
-    def snapshot(self) -> DaemonSnapshot:
-        """The daemon's state before the attempt, for the steps that run only after it was read."""
-        assert self.before is not None
-        return self.before
-
-    @property
-    def main(self) -> RenderedFile | None:
-        """The wanted main file."""
-        return self.desired.rendered.files.get(MAIN_DROP_IN)
-
-    @cached_property
-    def saved_main(self) -> MainFile:
-        """The settings of the verified main file."""
-        return read_main_file(rendered_text(self.saved.get(MAIN_DROP_IN)))
-
-    @cached_property
-    def saved_overrides(self) -> Statement:
-        """The verified overrides."""
-        return read_conf(rendered_text(self.saved.get(OVERRIDES_DROP_IN)))
-
-    @property
-    def expected_names(self) -> Mapping[str, str]:
-        """The `names` without those of the deferred maps."""
-        deferred = self.desired.deferred_maps
-        return {wwid: name for wwid, name in self.names.items() if wwid not in deferred} if deferred else self.names
-
-    @property
-    def deferred_map_errors(self) -> list[Finding]:
-        """The reasons why configured LUNs get no map now."""
-        return truncate_errors(list(self.desired.deferred_maps.values()))
-
-    @property
-    def retiring_names(self) -> dict[str, str]:
-        """The names that the wanted main file preserves for retiring LUNs, by WWID."""
-        luns = self.desired.rendered.main.luns
-        return {wwid: luns[wwid].get("alias", wwid) for wwid in self.desired.retiring if wwid in luns}
-
-    @property
-    def managed(self) -> frozenset[str]:
-        """The LUNs whose map names Pathmesh controls."""
-        return self.desired.allow_list.union(self.records.owned, self.retained_names, self.retiring_names)
-
-    @property
     def postponed(self) -> tuple[Finding, ...]:
         """The postponed removals: an error for each line, and for each retained name whose line is not already reported."""
-        reported = {error.wwid for error in self.deferred}
+        reported = {error.wwid for error in self.pruning.postponed}
         names = (
             Finding(PRUNE_DEFERRED, f"{wwid} keeps its name {name!r} while the map is in use: {use}", ids=(wwid,))
-            for wwid, (name, use) in self.retained_names.items()
+            for wwid, (name, use) in self.plan.retained_names.items()
             if wwid not in reported
         )
-        return (*self.deferred, *names)
-
-    @property
-    def to_free(self) -> frozenset[str]:
-        """The LUNs whose maps must release their names before other LUNs can get them."""
-        if self.before is None:
-            return frozenset()
-        verified = self.saved_main.luns
-        arriving = {wwid for wwid in keys_not_in(self.names, self.before.names) if wwid in self.before.lun_paths or wwid not in verified}
-        return names_to_free(self.names, self.before.names, arriving, {wwid for wwid, use in self.reassigned.items() if not use})
-
-    @property
-    def must_free_names(self) -> bool:
-        """Whether a LUN holds a name that another LUN needs. Such names are released first, even if all files are already correct.
-
-        This happens when names were swapped while the daemon was busy: it refused them and does not retry. A name that a foreign
-        file sets is never released, regardless of the managed file.
-        """
-        if self.main is None or self.before is None:
-            return False
-        names, blocks = self.before.names, self.before.luns
-        return any(self.plan.has_changes or blocks.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
-
-    @property
-    def must_reconfigure(self) -> bool:
-        """Whether the daemon must reread its files, because of this attempt's writes or those of an interrupted attempt."""
-        return self.plan.has_changes or self.records.journal is not None or bool(self.records.pruning) or self.must_free_names
-
-    @property
-    def reconfigures(self) -> bool:
-        """Whether this attempt runs `reconfigure`, because of its files or because it removes lines from the allow-list."""
-        return self.must_reconfigure or bool(self.prunable)
+        return (*self.pruning.postponed, *names)
 
 
-def main_with_freed_aliases(attempt: Attempt, main: RenderedFile) -> RenderedFile:
-    """Return the main file without the aliases that other LUNs are about to take."""
-    text = attempt.desired.rendered.main.without_aliases(attempt.to_free).text()
-    return replace(main, content=with_body(main.content, text))
+def deferred_map_errors(plan: Plan) -> list[Finding]:
+    """Return the reasons why configured LUNs get no map now."""
+    return truncate_errors(list(plan.target.deferred_maps.values()))
 
 
-def build_journal(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList, working: Mapping[str, str]) -> Journal:
+def restart_pid(plan: Plan) -> int:
+    """Return the daemon's pid if it needs a restart, or else 0. The restart is left to an admin because I/O may depend on it."""
+    if not plan.has_examined_maps:
+        return 0
+    live = plan.snapshot
+    if plan.host.saved_main.listens_to_fabric != plan.target.rendered.main.listens_to_fabric:
+        return live.pid if needs_restart(plan.target.rendered.main, live) else 0
+    return live.pid if live.pid == plan.host.records.committed.restart_pid else 0
+
+
+def build_journal(plan: Plan, present: Mapping[str, bytes], allowed: AllowList, working: Mapping[str, str]) -> Journal:
     """Build the journal to open, carrying over what still applies from an open one.
 
     `present` are the managed files on disk, and `working` the maps (WWID to name) that work now.
     """
-    old = attempt.records.journal
-    removes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.prunable)
-    changes = attempt.plan.has_changes or removes_lines or attempt.must_free_names
-    already_sent = old is not None and old.told and old.desired == attempt.desired.digest and not changes
-    leaving = attempt.sacrificed.union(attempt.prunable, attempt.desired.retiring)  # maps whose removal is deferred are still in use
+    old = plan.host.records.journal
+    removes_lines = plan.target.empty and not allowed.active.isdisjoint(plan.pruning.ready)
+    changes = plan.changes.has_changes or removes_lines or plan.must_free_names
+    already_sent = old is not None and old.told and old.desired == plan.target.digest and not changes
+    leaving = plan.decision.sacrificed.union(plan.pruning.ready, plan.target.retiring)  # maps whose removal is deferred are still in use
     worked = {**working, **(old.working if old else {})}
     return Journal(
-        attempt.desired.digest,
-        {name: _known_hashes(attempt, name, present.get(name)) for name in DROP_IN_NAMES},
-        told=already_sent or not (attempt.must_reconfigure or removes_lines),
+        plan.target.digest,
+        {name: _known_hashes(plan, name, present.get(name)) for name in DROP_IN_NAMES},
+        told=already_sent or not (plan.must_reconfigure or removes_lines),
         working={wwid: name for wwid, name in worked.items() if wwid not in leaving} if leaving else worked,
-        saved=hashes_of(attempt.saved),
+        saved=hashes_of(plan.host.saved),
     )
 
 
-def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[str, ...]:
+def _known_hashes(plan: Plan, name: str, present: bytes | None) -> tuple[str, ...]:
     """Return the most recent hashes of one file. They include the managed file on disk, however long ago it was written."""
-    hashes = [*attempt.records.known_hashes(name)]
+    hashes = [*plan.host.records.known_hashes(name)]
     if present is not None and is_managed(present, hashes):
         hashes.append(sha256(present))
-    wanted = attempt.desired.rendered.files.get(name)
+    wanted = plan.target.rendered.files.get(name)
     if wanted is not None:
         hashes.append(sha256(wanted.content))
-        if name == MAIN_DROP_IN and attempt.to_free:
-            hashes.append(sha256(main_with_freed_aliases(attempt, wanted).content))
+        if name == MAIN_DROP_IN and plan.to_free:
+            hashes.append(sha256(plan.freeing_main(wanted).content))
     return tuple(reversed([*dict.fromkeys(reversed(hashes))][:MAX_KNOWN_HASHES]))
 
 
@@ -222,14 +125,15 @@ def to_finding(error: PathmeshError) -> Finding:
 
 def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> ApplyOutcome:
     """Return the outcome after verification. A postponed removal is listed as an error but does not fail the apply."""
+    plan = attempt.plan
     notes = [*attempt.notes, *findings.notes]
-    if attempt.restart_pid:
+    if restart_pid(plan):
         notes.append(RESTART_NOTE)
     attempt.notes = list(dict.fromkeys(notes))
     attempt.is_in_effect = True
-    errors = [*findings.errors, *attempt.deferred_map_errors]
+    errors = [*findings.errors, *deferred_map_errors(plan)]
     state = ApplyState.FAILED if errors else ApplyState.IN_SYNC
-    if attempt.desired.empty and attempt.postponed and not findings.errors:
+    if plan.target.empty and attempt.postponed and not findings.errors:
         state = ApplyState.TEARDOWN
     applied = not findings.broken and not findings.overridden
     return final_outcome(attempt, state, [*errors, *attempt.postponed], now, applied=applied)
@@ -237,13 +141,14 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
 
 def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Finding], now: float, *, applied: bool = False) -> ApplyOutcome:
     """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
-    if attempt.withheld:
+    plan = attempt.plan
+    if plan.withheld:
         applied = False
         state = ApplyState.PENDING if state is ApplyState.IN_SYNC else state
-    outcome = next_outcome(attempt.desired, attempt.records, state, errors, attempt.notes, applied=applied, now=now)
-    kept = outcome.kept if attempt.kept is None else attempt.kept
+    outcome = next_outcome(plan.target, plan.host.records, state, errors, attempt.notes, applied=applied, now=now)
+    kept = dict(plan.naming.kept) if plan.has_examined_maps else outcome.kept
     if state is not ApplyState.IN_SYNC:  # a rename that was due may not have happened
-        kept = {**{wwid: item for wwid, item in outcome.kept.items() if wwid in attempt.renames}, **kept}
+        kept = {**{wwid: item for wwid, item in outcome.kept.items() if wwid in plan.naming.renames}, **kept}
     return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed, kept=kept)
 
 
@@ -307,24 +212,24 @@ class ApplyPreview:
     overrides: RenderedFile | None = None
 
 
-def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
-    """Return the preview of an attempt that has been planned and checked. `refused` are the errors of those checks."""
-    live, names, rendered = attempt.before, attempt.names, attempt.desired.rendered
+def build_preview(plan: Plan, refused: Sequence[Finding]) -> ApplyPreview:
+    """Return the preview of a plan. `refused` are the reasons why it would write nothing."""
+    live, names, rendered = plan.live, plan.names, plan.target.rendered
     present, visible = (live.names, live.lun_paths) if live is not None else ({}, {})
-    name_notes = [item.to_finding() for item in (attempt.kept or {}).values()]
+    renames = plan.naming.renames
+    name_notes = [item.to_finding() for item in plan.naming.kept.values()]
     return ApplyPreview(
-        append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
-        disable=attempt.prunable,
-        deferred=(*attempt.postponed, *attempt.deferred_map_errors, *name_notes, *attempt.longer_queueing.values()),
-        renamed={wwid: (item.old, item.new) for wwid, item in attempt.renames.items() if wwid in names and wwid in present and item.new},
-        made=tuple(wwid for wwid in sorted(attempt.expected_names) if wwid in visible and wwid not in present),
-        released=tuple(wwid for wwid in attempt.prunable if wwid in present and not attempt.desired.find_multipaths.maps_every_lun),
+        append=tuple(sorted({*plan.changes.append, *plan.unmanaged_wwids})),
+        disable=plan.pruning.ready,
+        deferred=(*Attempt.of(plan).postponed, *deferred_map_errors(plan), *name_notes, *plan.longer_queueing.values()),
+        renamed={wwid: (item.old, item.new) for wwid, item in renames.items() if wwid in names and wwid in present and item.new},
+        made=tuple(wwid for wwid in sorted(plan.expected_names) if wwid in visible and wwid not in present),
+        released=tuple(wwid for wwid in plan.pruning.ready if wwid in present and not plan.target.find_multipaths.maps_every_lun),
         refused=tuple(refused),
         daemon=live is not None,
-        kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns}
-        | attempt.retiring_names,
-        main=attempt.main if attempt.retained_names or attempt.retiring_names or attempt.kept or attempt.longer_queueing else None,
+        kept_names={wwid: name for wwid, (name, _) in plan.retained_names.items() if wwid in rendered.main.luns} | plan.retiring_names,
+        main=plan.main if plan.retained_names or plan.retiring_names or plan.naming.kept or plan.longer_queueing else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
-        unchanged_files=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
-        overrides=attempt.saved.get(OVERRIDES_DROP_IN),
+        unchanged_files=frozenset(rendered.files.keys() - plan.changes.install.keys()),
+        overrides=plan.host.saved.get(OVERRIDES_DROP_IN),
     )

@@ -53,6 +53,15 @@ class CheckerTrial(msgspec.Struct, frozen=True):
     former_settings: CheckerSettings | None
 
 
+class RejectedChecker(msgspec.Struct, frozen=True):
+    """A trial in which the map `name` lost its paths. `checker` is empty if it is unknown. The field names are stored."""
+
+    trial: CheckerTrial
+    checker: str
+    wwid: str
+    name: str
+
+
 class Journal(msgspec.Struct, frozen=True):
     """The intent record of an attempt in progress. The field names are stored.
 
@@ -110,6 +119,7 @@ class JournalState:
     """The hash of each managed file according to the ownership file on the host, which outlives the database."""
     written_for: str = ""
     """The ID of the cluster that the ownership file names, if any."""
+    rejected_checkers: tuple[RejectedChecker, ...] = ()
 
     @property
     def inherited(self) -> bool:

@@ -1,6 +1,6 @@
 """Storage for the reconciler's journal and its records of the `wwids` lines it added: the database, mirrored to a file on the host."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from sys import intern
 from typing import TypeVar
 
@@ -9,12 +9,15 @@ import msgspec
 from apply.cells.apply_outcome import ApplyOutcome
 from apply.files.ownership_file import OwnershipFile, OwnershipRecord
 from apply.memo import cache_last_call
-from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
+from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine, RejectedChecker
 from store.kv import Records
+from store.limits import limit
 from store.threads import run_in_thread, run_uninterrupted
 
 JOURNAL_KIND = "apply"
 OWNERSHIP_KIND = "apply.owned"
+CHECKERS_KIND = "apply.checkers"
+_REJECTED = "rejected"
 _JOURNAL, _OUTCOME, _COMMITTED, _PRUNING = "journal", "outcome", "committed", "pruning"
 _SEQUENCE_KEY = ""
 """A reserved key among the ownership rows. It stores the sequence number of the newest ownership file."""
@@ -50,6 +53,7 @@ class JournalStore:
             rows,
             written=mirrored.files if mirrored else {},
             written_for=(mirrored.cluster or "") if mirrored else "",
+            rejected_checkers=decode_record((await self._records.load(CHECKERS_KIND)).get(_REJECTED), tuple[RejectedChecker, ...]) or (),
         )
 
     async def sync_with_mirror(self, allowed: Collection[str], now: float) -> None:
@@ -106,6 +110,10 @@ class JournalStore:
     async def record(self, outcome: ApplyOutcome, *, pruned: bool = False) -> None:
         """Store an outcome. If `pruned` is set, also clear the pending prune."""
         await self._records.change(JOURNAL_KIND, {_OUTCOME: _encode(outcome)}, [_PRUNING] if pruned else [])
+
+    async def store_rejections(self, rejected: Sequence[RejectedChecker]) -> None:
+        """Replace the rejected checkers with the newest of these."""
+        await self._records.change(CHECKERS_KIND, {_REJECTED: msgspec.msgpack.encode(rejected[-limit("rejected_checkers") :])})
 
     async def update_ownership(self, rows: Mapping[str, OwnedLine], forget: Iterable[str] = ()) -> None:
         """Write `rows`, and delete the ownership rows in `forget`."""

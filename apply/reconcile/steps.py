@@ -1,6 +1,6 @@
 """The individual steps of a reconcile attempt: file writes, allow-list changes, and commands to multipathd and udev.
 
-The reconciler decides when each step runs and what its result means. Any step may be interrupted at any point. The next attempt
+The transaction decides when each step runs and what its result means. Any step may be interrupted at any point. The next attempt
 finds the remaining work in the journal or on disk.
 """
 
@@ -15,21 +15,25 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, rendered_text
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, texts_of
 from apply.health.classify import is_usable
-from apply.host.udev import UdevNotifier
 from apply.memo import PerKeyCache
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.config_reply import UnreadableConfig
 from apply.multipathd.control import DaemonControl, ReconfigureFailed
 from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.allow_list_ownership import AllowListOwnership
-from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
+from apply.reconcile.attempt import Attempt, build_journal
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.maps.checkers import CheckerGuard
+from apply.reconcile.maps.checkers import checker_trials
 from apply.reconcile.maps.queued_io import keeping_queued_io, queueing_lost_by_rollback
 from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
-from apply.reconcile.names.keeper import NameKeeper
+from apply.reconcile.maps.retiring import WRITTEN_BACK, check_pruning, postponed_removal
+from apply.reconcile.names.keeper import imminent_renames, last_refusals
+from apply.reconcile.names.rename_log import RenameLog
+from apply.reconcile.plan import Plan
+from apply.reconcile.prober import Prober
 from apply.reconcile.verify import VerifyResult, verify_host, verify_maps, working_maps
 from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import Statement, read_confs
@@ -40,7 +44,7 @@ from store.threads import run_in_thread, run_uninterrupted
 
 @dataclass
 class ReconcileSteps:
-    """Executes the steps on one host. `attached` and `arriving` are as in `ReconcileHost`."""
+    """Executes the steps on one host. `clock` returns unix seconds."""
 
     paths: HostPaths
     dropins: DropIns
@@ -48,12 +52,11 @@ class ReconcileSteps:
     ownership: AllowListOwnership
     daemon: DaemonControl
     map_guard: MapGuard
-    checkers: CheckerGuard
-    names: NameKeeper
-    attached: Callable[[], Collection[str]]
-    udev: UdevNotifier
+    prober: Prober
+    rename_log: RenameLog
+    host: ReconcileHost
+    clock: Callable[[], float]
     failpoint: FailpointHook
-    arriving: Callable[[], Collection[str]]
     _usable_cache: PerKeyCache[Map, bool] = field(init=False, default_factory=lambda: PerKeyCache(is_usable))
     _failed_triggers: frozenset[str] = field(init=False, default=frozenset())
     """The LUNs for whose paths the udev trigger failed."""
@@ -61,13 +64,13 @@ class ReconcileSteps:
     # -- managed files ------------------------------------------------------------------------------------------------
 
     @asynccontextmanager
-    async def stage_files(self, attempt: Attempt) -> AsyncIterator[None]:
+    async def stage_files(self, plan: Plan) -> AsyncIterator[None]:
         """Stage every file that the attempt may install or restore. Raises WriteFailed, leaving the host unchanged."""
-        files, wanted = [*attempt.plan.install.items()], attempt.desired.rendered.files
-        if not attempt.desired.empty:
-            files += [(name, file) for name, file in attempt.saved.items() if file != wanted.get(name)]
-        if attempt.main is not None and attempt.must_free_names:
-            files += [(MAIN_DROP_IN, main_with_freed_aliases(attempt, attempt.main)), (MAIN_DROP_IN, attempt.main)]
+        files, wanted = [*plan.changes.install.items()], plan.target.rendered.files
+        if not plan.target.empty:
+            files += [(name, file) for name, file in plan.host.saved.items() if file != wanted.get(name)]
+        if plan.main is not None and plan.must_free_names:
+            files += [(MAIN_DROP_IN, plan.freeing_main(plan.main)), (MAIN_DROP_IN, plan.main)]
         try:
             await run_uninterrupted(self.dropins.prepare, files)
             yield
@@ -76,12 +79,13 @@ class ReconcileSteps:
 
     async def open_journal(self, attempt: Attempt) -> None:
         """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
-        if await run_in_thread(self.dropins.backups) != attempt.saved:
-            await self.back_up(attempt.saved)
-        working = working_maps(attempt.before, self._usable_cache) if attempt.before else {}
+        plan = attempt.plan
+        if await run_in_thread(self.dropins.backups) != plan.host.saved:
+            await self.back_up(plan.host.saved)
+        working = working_maps(plan.live, self._usable_cache) if plan.live else {}
         installed = await run_in_thread(self.dropins.installed_bytes)
-        journal = build_journal(attempt, installed, await run_in_thread(read_allow_list, self.paths.wwids), working)
-        attempt.journal = msgspec.structs.replace(journal, checkers=await self.checkers.trials(attempt))
+        journal = build_journal(plan, installed, await run_in_thread(read_allow_list, self.paths.wwids), working)
+        attempt.journal = msgspec.structs.replace(journal, checkers=await run_in_thread(checker_trials, plan))
         await self.store.open(attempt.journal)
         self.failpoint("apply.reconcile.journal.written")
 
@@ -90,23 +94,24 @@ class ReconcileSteps:
 
         The names of unmanaged maps are written before any version of the main file that would take them away.
         """
-        files, main = dict(attempt.plan.install), attempt.main
+        plan = attempt.plan
+        files, main = dict(plan.changes.install), plan.main
         if next(iter(files), "") == NAMES_DROP_IN:
             await run_uninterrupted(self.dropins.install, NAMES_DROP_IN, files.pop(NAMES_DROP_IN), self.failpoint)
-        if main is not None and attempt.must_free_names:
+        if main is not None and plan.must_free_names:
             files[MAIN_DROP_IN] = main
-            await run_uninterrupted(self.dropins.install, MAIN_DROP_IN, main_with_freed_aliases(attempt, main), self.failpoint)
+            await run_uninterrupted(self.dropins.install, MAIN_DROP_IN, plan.freeing_main(main), self.failpoint)
             await self.reload(attempt)
-            await self._wait_for_freed_names(attempt)
+            await self._wait_for_freed_names(plan)
         for name, file in files.items():
             await run_uninterrupted(self.dropins.install, name, file, self.failpoint)
-        for name in attempt.plan.remove:
+        for name in plan.changes.remove:
             await run_uninterrupted(self.dropins.remove, name)
         self.failpoint("apply.installed")
 
-    async def _wait_for_freed_names(self, attempt: Attempt) -> None:
-        before = attempt.before.names if attempt.before else {}
-        waiting = attempt.to_free
+    async def _wait_for_freed_names(self, plan: Plan) -> None:
+        before = plan.live.names if plan.live else {}
+        waiting = plan.to_free
 
         def still_named(live: DaemonSnapshot) -> list[str]:
             return sorted(wwid for wwid in waiting if live.names.get(wwid) == before[wwid])
@@ -128,28 +133,29 @@ class ReconcileSteps:
         return files
 
     async def _with_retained_queueing(self, attempt: Attempt) -> Mapping[str, RenderedFile]:
-        if not attempt.has_reconfigured and attempt.records.journal is None:
-            return attempt.saved  # the daemon still has these files
+        plan = attempt.plan
+        if not attempt.has_reconfigured and plan.host.records.journal is None:
+            return plan.host.saved  # the daemon still has these files
         try:
             live = await self.daemon.read()
         except UnreadableConfig:
             live = await self.daemon.read_without_config()
         except MultipathdError:
-            return attempt.saved  # if the daemon has ended, it must not find the new files when it starts again
+            return plan.host.saved  # if the daemon has ended, it must not find the new files when it starts again
         installed = await run_in_thread(self.dropins.installed)
-        present, restored = [await run_in_thread(self._read_with, files) for files in (installed, attempt.saved)]
+        present, restored = [await run_in_thread(self._read_with, files) for files in (installed, plan.host.saved)]
         values = queueing_lost_by_rollback(live, present, restored)
         if not values:
-            return attempt.saved
-        return {**attempt.saved, OVERRIDES_DROP_IN: keeping_queued_io(attempt.saved.get(OVERRIDES_DROP_IN), values)}
+            return plan.host.saved
+        return {**plan.host.saved, OVERRIDES_DROP_IN: keeping_queued_io(plan.host.saved.get(OVERRIDES_DROP_IN), values)}
 
     def _read_with(self, managed: Mapping[str, RenderedFile]) -> Statement:
-        return read_confs(self.paths.texts_with({name: rendered_text(file) for name, file in managed.items()}).values())
+        return read_confs(self.paths.texts_with(texts_of(managed)).values())
 
     async def withdraw_names(self, attempt: Attempt) -> None:
         """Restore the verified files if multipathd has not read the new ones, so that no external `reconfigure` renames a map."""
-        if not attempt.has_reconfigured and attempt.records.journal is None:
-            await run_uninterrupted(self.dropins.restore, attempt.saved)
+        if not attempt.has_reconfigured and attempt.plan.host.records.journal is None:
+            await run_uninterrupted(self.dropins.restore, attempt.plan.host.saved)
 
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
@@ -171,14 +177,20 @@ class ReconcileSteps:
 
     async def _reconfigure(self, attempt: Attempt) -> None:
         """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
+        plan = attempt.plan
         installed = await run_in_thread(self.dropins.installed)
-        states = await self.map_guard.before(attempt)
-        present = {wwid: state.name for wwid, state in states.maps.items()}
-        if errors := await self.names.last_check(attempt, present, installed):
+        states = await self.map_guard.before(plan, attempt.pruning.ready)
+        names = {wwid: state.name for wwid, state in states.maps.items()}
+        self.rename_log.observe(names)
+        texts = await run_in_thread(self.paths.texts_with, texts_of(installed))
+        renames = await self.prober.run(imminent_renames(plan, names, texts))
+        # The last look at the maps' users. Nothing slow may come between it and the command.
+        if errors := last_refusals(plan, renames, await self.host.renames.verdicts(renames)):
             raise NamesAtRisk(errors)
-        if attempt.lines_to_withdraw:
-            await self.ownership.withdraw(attempt.lines_to_withdraw)
-            attempt.lines_to_withdraw = ()
+        if renames:
+            self.rename_log.expect_renames()
+        if plan.lines_to_withdraw and not attempt.has_reconfigured:
+            await self.ownership.withdraw(plan.lines_to_withdraw)
         attempt.has_reconfigured = True
         await self.daemon.reconfigure()
 
@@ -191,7 +203,7 @@ class ReconcileSteps:
 
         def verify(live: DaemonSnapshot) -> VerifyResult:
             # The health poll learns of new disks a moment after the kernel lists them.
-            return verify_host(replace(wanted, arriving=self.arriving()), live, self._usable_cache)
+            return verify_host(replace(wanted, arriving=self.host.arriving()), live, self._usable_cache)
 
         if untouched is not None and not (findings := verify(untouched)).errors:
             return findings
@@ -204,21 +216,22 @@ class ReconcileSteps:
 
     async def wait_for_new_checkers(self, attempt: Attempt) -> None:
         """Wait until the daemon has read checker settings that have changed. Until then, a working map proves nothing about them."""
-        before = attempt.before
+        before = attempt.plan.live
         if before is not None and attempt.has_reconfigured and any(t.former_settings for t in attempt.open_journal.checkers.values()):
             await self.daemon.poll_until(lambda live: live.config != before.config, bool)
 
     async def _wanted_state(self, attempt: Attempt) -> WantedState:
-        rendered = attempt.desired.rendered
+        plan = attempt.plan
+        rendered = plan.target.rendered
         return WantedState(
             main=rendered.main,
-            names=attempt.expected_names,
+            names=plan.expected_names,
             overrides=rendered.overrides,
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
-            attached=await run_in_thread(self.attached),
+            attached=await run_in_thread(self.host.attached),
             local_files=await run_in_thread(self.paths.foreign_files),
-            others=_preserved_names(attempt),
+            others=_preserved_names(plan) if attempt.journal else {},
             checkers=attempt.journal.checkers if attempt.journal else {},
         )
 
@@ -226,9 +239,8 @@ class ReconcileSteps:
 
     async def allow(self, attempt: Attempt) -> None:
         """Add the missing allow-list lines."""
-        attempt.added = await self.ownership.allow(
-            attempt.open_journal, attempt.desired.allowed_now, attempt.names, attempt.unmanaged_wwids
-        )
+        plan = attempt.plan
+        attempt.added = await self.ownership.allow(attempt.open_journal, plan.target.allowed_now, plan.names, plan.unmanaged_wwids)
         await self.trigger(attempt, attempt.added)
 
     async def withdraw(self, attempt: Attempt) -> None:
@@ -237,40 +249,43 @@ class ReconcileSteps:
         await self.ownership.withdraw(added)
         await self.trigger(attempt, added)
 
-    async def wait_for_udev(self, attempt: Attempt) -> None:
+    async def wait_for_udev(self, plan: Plan) -> None:
         """Wait until new and renamed maps have their links, and udev has closed the maps that it probes, which must not count as a use."""
-        await self.wait_for_links(attempt)
-        if attempt.renames or attempt.prunable:
-            await self.udev.settle()
+        await self.wait_for_links(plan)
+        if plan.naming.renames or plan.pruning.ready:
+            await self.host.udev.settle()
 
-    async def wait_for_links(self, attempt: Attempt) -> None:
+    async def wait_for_links(self, plan: Plan) -> None:
         """Wait until the maps that got their names in this attempt are in /dev/mapper, so that a script can use them after a rollout."""
-        former = attempt.before.names if attempt.before else {}
-        named = [wwid for wwid, name in attempt.names.items() if former.get(wwid) != name]
+        former = plan.live.names if plan.live else {}
+        named = [wwid for wwid, name in plan.names.items() if former.get(wwid) != name]
         if not named:
             return
         try:
             maps = (await self.daemon.read_without_config()).maps
         except MultipathdError:
             return  # the result is verified, and the health poll reports the daemon
-        await self.udev.wait_for_links({self.paths.mapper / maps[wwid].name: maps[wwid].sysfs for wwid in named if wwid in maps})
+        await self.host.udev.wait_for_links({self.paths.mapper / maps[wwid].name: maps[wwid].sysfs for wwid in named if wwid in maps})
 
     async def check_prunable(self, attempt: Attempt) -> None:
-        """Determine which unwanted lines may be removed now."""
-        attempt.prunable, attempt.deferred = await self.ownership.check_prunable(attempt.plan, attempt.records.owned, force=attempt.force)
+        """Look again at the users of the unwanted lines, immediately before their removal."""
+        allowed = await run_in_thread(read_allow_list, self.paths.wwids)
+        attempt.pruning = await self.prober.run(check_pruning(attempt.plan, allowed, self.clock()))
 
     async def forget(self, attempt: Attempt, wwids: Collection[str], others: Collection[str]) -> None:
         """Delete the rows of lines that the daemon no longer has. `others` is the result of `AllowListOwnership.disable`."""
-        attempt.removed, restored = await self.ownership.forget(attempt.records.owned, wwids, others)
-        attempt.deferred = (*attempt.deferred, *restored)
+        plan = attempt.plan
+        attempt.removed, restored = await self.ownership.forget(plan.host.records.owned, wwids, others)
+        written_back = (postponed_removal(wwid, WRITTEN_BACK) for wwid in restored)
+        attempt.pruning = attempt.pruning._replace(postponed=(*attempt.pruning.postponed, *written_back))
         await self.trigger(attempt, attempt.removed)
 
     # -- udev ---------------------------------------------------------------------------------------------------------
 
     async def trigger(self, attempt: Attempt, wwids: Collection[str]) -> None:
         """Trigger a udev change event for the paths of these LUNs. If that fails, the next attempt retries."""
-        luns = attempt.before.lun_paths if attempt.before else {}
-        error = await self.udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
+        luns = attempt.plan.live.lun_paths if attempt.plan.live else {}
+        error = await self.host.udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
         self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
         note = Finding(UDEV_NOT_TOLD, f"failed to trigger a udev rescan of the LUNs' paths: {error}")
         if error and note not in attempt.notes:
@@ -278,13 +293,13 @@ class ReconcileSteps:
 
     async def retry_triggers(self, attempt: Attempt, live: DaemonSnapshot) -> None:
         """Retry the udev triggers that failed in an earlier attempt. After a restart those LUNs are unknown, so trigger all."""
-        before = attempt.records.outcome
+        before = attempt.plan.host.records.outcome
         if self._failed_triggers or (before is not None and any(note.code == UDEV_NOT_TOLD for note in before.notes)):
             await self.trigger(attempt, self._failed_triggers or live.lun_paths)
 
 
-def _preserved_names(attempt: Attempt) -> dict[str, str]:
+def _preserved_names(plan: Plan) -> dict[str, str]:
     """Return the unmanaged maps (WWID to name) that had their preserved names when this attempt began to write."""
-    before = attempt.before.names if attempt.before and attempt.journal else {}
-    names = names_in_drop_in(attempt.desired.rendered.files) if before else {}
+    before = plan.live.names if plan.live else {}
+    names = names_in_drop_in(plan.target.rendered.files) if before else {}
     return {wwid: name for wwid, name in names.items() if before.get(wwid) == name}

@@ -1,6 +1,20 @@
-"""The execution of an attempt that passed its checks, from opening the journal to the commit or rollback.
+"""The execution of a plan as a transaction with a write-ahead journal. `apply.reconcile.steps` implements the steps.
 
-`apply.reconcile.reconciler` describes the order of the steps, and `apply.reconcile.steps` implements them.
+    stage        write every file that may be needed under a temporary name, so that a full disk is detected before any change
+    journal      record what is about to be written
+    allow        write the ownership rows, then the allow-list lines, then confirm the rows
+    install      install each file atomically, first giving a neutral name to a LUN whose name another LUN takes
+    reconfigure  look at the maps and their users once more, send `reconfigure`, and wait until the daemon is idle
+    verify       read the daemon's configuration and maps back
+    commit       close the journal with the outcome and the hashes of the verified files, then back those files up
+    prune        remove unwanted managed lines unless they are in use, and check which ones multipathd wrote back
+
+A failure before the commit restores the verified files from backup copies that were secured before the first write. Added lines
+stay because they may already have maps, unless the failure was a failed write.
+
+The journal stays open if an attempt is killed, or if the daemon could not be reconfigured after a rollback. The next attempt then
+resolves the ownership of the lines and writes whatever is missing. It also sends `reconfigure` again, unless the journal records
+that this was done.
 
 All new files are written under temporary names and synced before they are renamed into place. If the disk is full, the host therefore
 stays unchanged, and the node reports `write-failed`.
@@ -19,16 +33,17 @@ from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.config_reply import UnreadableConfig
 from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
 from apply.reconcile.allow_list_ownership import AllowListOwnership
-from apply.reconcile.attempt import Attempt, final_outcome, to_finding, verified_outcome
+from apply.reconcile.attempt import Attempt, final_outcome, restart_pid, to_finding, verified_outcome
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.activation import rollback_notes
-from apply.reconcile.maps.checkers import CheckerGuard
+from apply.reconcile.maps.checkers import new_rejections, rejection_error
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.queued_io import queued_io_at_risk, queued_io_errors
 from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
 from apply.reconcile.maps.repair import MapRepairer
+from apply.reconcile.plan import Plan
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.unmanaged_maps import allows_luns_automatically
 from apply.reconcile.verify import VerifyResult
@@ -53,7 +68,6 @@ class ApplyTransaction:
     steps: ReconcileSteps
     repairer: MapRepairer
     map_guard: MapGuard
-    checkers: CheckerGuard
     missing: MissingMaps
     in_use: UsageCheck
     clock: Callable[[], float]
@@ -65,54 +79,55 @@ class ApplyTransaction:
         The daemon may have read that file already, but it cannot reuse a name in the same pass in which another map releases it.
         `reconfigure` also runs again if that is the only way to restore a map's configured queueing.
         """
-        await self.ownership.record_names(attempt.records.owned, attempt.names)
-        findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
-        if attempt.force:
+        plan = attempt.plan
+        await self.ownership.record_names(plan.host.records.owned, plan.names)
+        findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=plan.live)
+        if plan.force:
             findings = await self._with_missing_maps(attempt, findings)
-            await self.steps.wait_for_links(attempt)
+            await self.steps.wait_for_links(plan)
         fingerprint = await run_in_thread(self.paths.fingerprint)
-        if (findings.errors and fingerprint != attempt.records.committed.fingerprint) or await self._must_restore_queueing(attempt):
-            if risks := [*await self.map_guard.check(attempt), *await self._queued_io_errors(attempt)]:
+        if (findings.errors and fingerprint != plan.host.records.committed.fingerprint) or await self._must_restore_queueing(plan):
+            if risks := [*(await self.map_guard.check(plan)).refusals, *await self._queued_io_errors(plan)]:
                 attempt.notes.extend(risks)
                 return verified_outcome(attempt, findings, self.clock())
-            await self.repairer.record_tables(attempt)
+            await self.repairer.record_tables(plan)
             await self.steps.reload(attempt)
             findings = await self.steps.read_back(attempt)
             await self.store.commit(
-                verified_outcome(attempt, findings, self.clock()), await self._committed_files(attempt, attempt.desired.rendered.files)
+                verified_outcome(attempt, findings, self.clock()), await self._committed_files(plan, plan.target.rendered.files)
             )
         return verified_outcome(attempt, findings, self.clock())
 
     async def _with_missing_maps(self, attempt: Attempt, findings: VerifyResult) -> VerifyResult:
         """Create the missing maps of configured LUNs, and return the findings after that."""
-        requested, skipped = await self.missing.create(attempt.expected_names)
+        requested, skipped = await self.missing.create(attempt.plan.expected_names)
         findings = await self.steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
         explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
         return replace(findings, luns=tuple(explained))
 
-    async def _must_restore_queueing(self, attempt: Attempt) -> bool:
+    async def _must_restore_queueing(self, plan: Plan) -> bool:
         """Return whether a map needs a `reconfigure` to get its queueing back.
 
         This applies to a map that Pathmesh's own `reconfigure` rejected, once the sizes agree, unless the managed file sets its
         queueing and the map has that value. In a forced apply, it also applies to any configured map with the wrong queueing.
         """
-        main = attempt.desired.rendered.main
-        rejected = [wwid for wwid in await self.map_guard.rejected() if wwid in attempt.snapshot.maps]
+        main = plan.target.rendered.main
+        rejected = [wwid for wwid in await self.map_guard.rejected() if wwid in plan.snapshot.maps]
         unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
-        if not unverifiable and not wrong_queueing(main, attempt.snapshot, attempt.names if attempt.force else rejected):
+        if not unverifiable and not wrong_queueing(main, plan.snapshot, plan.names if plan.force else rejected):
             return False
-        return attempt.force or not await self.map_guard.check(attempt)
+        return plan.force or not (await self.map_guard.check(plan)).refusals
 
-    async def _queued_io_errors(self, attempt: Attempt) -> list[Finding]:
+    async def _queued_io_errors(self, plan: Plan) -> list[Finding]:
         """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
-        main = attempt.desired.rendered.main
-        names = attempt.snapshot.names
-        at_risk = queued_io_at_risk(main, main, attempt.snapshot, writes=True)
+        main = plan.target.rendered.main
+        names = plan.snapshot.names
+        at_risk = queued_io_at_risk(main, main, plan.snapshot, writes=True)
         return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self.in_use.reason(wwid, names[wwid])})
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
-        async with self.steps.stage_files(attempt):
+        async with self.steps.stage_files(attempt.plan):
             try:
                 return await self._write(attempt)
             except NamesAtRisk:
@@ -121,10 +136,10 @@ class ApplyTransaction:
 
     async def _write(self, attempt: Attempt) -> ApplyOutcome:
         attempt.changed = True
-        await self.repairer.record_tables(attempt)
+        await self.repairer.record_tables(attempt.plan)
         await self.steps.open_journal(attempt)
         await self.steps.allow(attempt)
-        if attempt.desired.empty:
+        if attempt.plan.target.empty:
             return await self._tear_down(attempt)
         try:
             await self.steps.install(attempt)
@@ -142,7 +157,7 @@ class ApplyTransaction:
         except (ReconfigureFailed, MultipathdError) as error:
             return await self._roll_back(attempt, [to_finding(error)])
         if findings.broken or findings.failed_checkers:
-            rejected = await self.checkers.reject(attempt, findings.failed_checkers)
+            rejected = await self._reject_checkers(attempt, findings.failed_checkers)
             # The errors outlast the rollback, which creates the missing maps from the previous files.
             causes = [error for error in findings.errors if error.code != WWID_CREATE_FAILED]
             if rejected:
@@ -157,35 +172,45 @@ class ApplyTransaction:
         findings = await self.steps.read_back(attempt)
         return findings if findings.failed_checkers else await self._with_missing_maps(attempt, findings)
 
+    async def _reject_checkers(self, attempt: Attempt, failed: Mapping[str, str]) -> list[Finding]:
+        """Durably record the checkers with which maps have failed, given by WWID, and return an error for each array."""
+        rejections = new_rejections(attempt.open_journal, failed)
+        tried = {(item.trial.array, item.checker) for item in rejections}
+        earlier = [item for item in attempt.plan.host.records.rejected_checkers if (item.trial.array, item.checker) not in tried]
+        if rejections:
+            await self.store.store_rejections([*earlier, *rejections])
+        return [rejection_error(item, attempt.plan.host.foreign) for item in rejections]
+
     async def refuse(self, attempt: Attempt, errors: Collection[Finding]) -> ApplyOutcome:
         """End an attempt whose files must not be in effect. An interrupted attempt may have left them, so it is rolled back."""
-        if attempt.records.journal is None:
+        if attempt.plan.host.records.journal is None:
             return final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
         attempt.changed = True
-        attempt.journal = attempt.records.journal
+        attempt.journal = attempt.plan.host.records.journal
         return await self._roll_back(attempt, errors)
 
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
         """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
         attempt.changed = True
         await self.steps.open_journal(attempt)
-        others = await self.ownership.disable(attempt.prunable)
+        others = await self.ownership.disable(attempt.pruning.ready)
         await self.steps.install(attempt)
-        await self.steps.forget(attempt, attempt.prunable, others)
-        await self._commit_teardown(attempt, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self.clock()))
+        await self.steps.forget(attempt, attempt.pruning.ready, others)
+        await self._commit_teardown(attempt.plan, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self.clock()))
 
     async def _commit(self, attempt: Attempt, findings: VerifyResult) -> ApplyOutcome:
-        files = attempt.desired.rendered.files
-        await self.ownership.record_names(attempt.records.owned, attempt.names)
-        await self.steps.wait_for_udev(attempt)
+        plan = attempt.plan
+        files = plan.target.rendered.files
+        await self.ownership.record_names(plan.host.records.owned, plan.names)
+        await self.steps.wait_for_udev(plan)
         await self.steps.check_prunable(attempt)
-        ready = () if findings.overridden else attempt.prunable
+        ready = () if findings.overridden else attempt.pruning.ready
         outcome = verified_outcome(attempt, findings, self.clock())
-        await self.store.commit(outcome, await self._committed_files(attempt, files), ready)
+        await self.store.commit(outcome, await self._committed_files(plan, files), ready)
         await self.steps.back_up(files)
         if ready:
             others = await self.ownership.disable(ready)
-            if attempt.desired.find_multipaths.host_decides:
+            if plan.target.find_multipaths.host_decides:
                 others = others.union(ready)  # a line that multipathd writes again is the host's, and removing it again would never end
             await self.steps.reload(attempt)
             await self.steps.forget(attempt, ready, others)
@@ -199,18 +224,18 @@ class ApplyTransaction:
 
         A host that allows LUNs automatically writes the lines again. Those lines are unmanaged.
         """
-        others = await self.ownership.disable(attempt.prunable)
-        others = others.union(attempt.prunable) if await run_in_thread(allows_luns_automatically, self.paths) else others
+        others = await self.ownership.disable(attempt.pruning.ready)
+        others = others.union(attempt.pruning.ready) if allows_luns_automatically(await run_in_thread(self.paths.foreign_files)) else others
         await self.steps.install(attempt)
         await self.steps.reconfigure_once(attempt)
-        await self.steps.forget(attempt, attempt.prunable, others)
+        await self.steps.forget(attempt, attempt.pruning.ready, others)
         findings = await self.steps.read_back(attempt)
         self.failpoint("apply.verified")
-        return await self._commit_teardown(attempt, verified_outcome(attempt, findings, self.clock()))
+        return await self._commit_teardown(attempt.plan, verified_outcome(attempt, findings, self.clock()))
 
-    async def _commit_teardown(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
-        files = attempt.desired.rendered.files
-        await self.store.commit(outcome, await self._committed_files(attempt, files))
+    async def _commit_teardown(self, plan: Plan, outcome: ApplyOutcome) -> ApplyOutcome:
+        files = plan.target.rendered.files
+        await self.store.commit(outcome, await self._committed_files(plan, files))
         await self.steps.back_up(files)
         self.failpoint("apply.done")
         return outcome
@@ -221,7 +246,7 @@ class ApplyTransaction:
         The journal is closed only after the daemon has read the restored files. Until then it runs the bad configuration, so the
         next attempt must reconfigure it in any case.
         """
-        attempt.notes += await rollback_notes(self.map_guard.activation, attempt, self.steps.daemon.last)
+        attempt.notes += await rollback_notes(self.map_guard.activation, attempt.plan, self.steps.daemon.last)
         try:
             files = await self.steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
@@ -229,8 +254,8 @@ class ApplyTransaction:
             causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
-        await self.store.commit(outcome, await self._committed_files(attempt, files))
+        await self.store.commit(outcome, await self._committed_files(attempt.plan, files))
         return outcome
 
-    async def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
-        return CommittedFiles(hashes_of(files), await run_in_thread(self.paths.fingerprint), attempt.restart_pid)
+    async def _committed_files(self, plan: Plan, files: Mapping[str, RenderedFile]) -> CommittedFiles:
+        return CommittedFiles(hashes_of(files), await run_in_thread(self.paths.fingerprint), restart_pid(plan))

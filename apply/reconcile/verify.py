@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from apply.health.classify import PathClass, is_usable, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.overridden import awaits_restart, has_friendly_name, overridden_settings
-from apply.reconcile.plan import abbreviate_names
 from apply.reconcile.wanted_state import WantedState
 from store.codes.finding import Finding
 from store.codes.host import (

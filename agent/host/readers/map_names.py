@@ -45,15 +45,14 @@ class MapNameReader:
         return await run_in_thread(self._facts, filters, await self._generated())
 
     async def _generated(self) -> dict[str, str]:
-        paths = self._host.access.paths
-        texts = await run_in_thread(_files_without_luns, paths)
+        texts = await run_in_thread(_files_without_luns, self._host.access.paths)
         if not texts:
             return {}
         try:
             live = await self._host.snapshot()
         except PathmeshError:  # the other facts do not depend on multipathd
             return {}
-        places = await run_in_thread(generated_names, live, texts, paths)
+        places = await run_in_thread(generated_names, live, texts)
         return {sanitize(wwid): _describe(place) for wwid, place in places.items()}
 
     def _facts(self, filters: LvmFilters | None, generated: dict[str, str]) -> MapNameFacts:

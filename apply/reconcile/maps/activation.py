@@ -5,8 +5,8 @@ from collections.abc import Collection
 from apply.health.classify import is_usable
 from apply.multipathd.map_states import MapStates
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.sizes import map_title
+from apply.reconcile.plan import Plan
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.activation.guard import ActivationGuard
 from store.codes.finding import Finding
@@ -32,10 +32,10 @@ async def outage_notes(guard: ActivationGuard, live: DaemonSnapshot) -> list[Fin
     return await _notes(guard, down, "when a path of {} returns")
 
 
-async def rollback_notes(guard: ActivationGuard, attempt: Attempt, live: DaemonSnapshot | None) -> list[Finding]:
+async def rollback_notes(guard: ActivationGuard, plan: Plan, live: DaemonSnapshot | None) -> list[Finding]:
     """Return the risks of a rollback, which creates the maps that the apply has lost, and undoes its renames."""
     lost = [wwid for wwid in guard.elsewhere() if live is not None and wwid in live.lun_paths and wwid not in live.maps]
-    return await _notes(guard, {*attempt.renames, *attempt.saved_main.luns.keys() & lost}, "when the rollback restores the map of {}")
+    return await _notes(guard, {*plan.naming.renames, *plan.host.saved_main.luns.keys() & lost}, "when the rollback restores the map of {}")
 
 
 async def _notes(guard: ActivationGuard, wwids: Collection[str], event: str) -> list[Finding]:

@@ -7,7 +7,7 @@ A LUN gets its map in two ways: from the `reconfigure` after its WWID has entere
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 
 from apply.multipathd.control import DaemonControl
-from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.multipathd.topology import sanitize
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
 from apply.volumes.direct_use import STOP_USING
@@ -32,9 +32,8 @@ class MissingMaps:
         self._checks = checks
         self._node = node
 
-    async def deferred(self, wwids: Collection[str], live: DaemonSnapshot) -> dict[str, Finding]:
-        """Return an error for each of these LUNs that has paths but no map, and must not get one now, by WWID."""
-        disks = {wwid: live.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in live.lun_paths and wwid not in live.maps}
+    async def deferred(self, disks: Mapping[str, Collection[str]]) -> dict[str, Finding]:
+        """Return an error for each LUN with these path devices that must not get a map now, by WWID."""
         errors = {}
         for check in self._checks:
             remaining = {wwid: devices for wwid, devices in disks.items() if wwid not in errors}
@@ -51,10 +50,10 @@ class MissingMaps:
         devices is used directly, because writes through the map and through the device would not see each other.
         """
         live = self._daemon.last
-        missing = sorted(wwid for wwid in keys_not_in(configured, live.maps) if wwid in live.lun_paths) if live is not None else []
-        if live is None or not missing:
+        missing = live.disks_without_map(keys_not_in(configured, live.maps)) if live is not None else {}
+        if not missing:
             return False, {}
-        skipped = await self.deferred(missing, live)
+        skipped = await self.deferred(missing)
         snapshot = await self._guard.snapshot()
         requested = False
         stale = await self._guard.maps_with_stale_paths(snapshot, wanted=missing)

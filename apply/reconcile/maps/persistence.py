@@ -2,6 +2,7 @@
 
 import errno
 from collections.abc import Iterator, Mapping
+from functools import cache, partial
 from pathlib import Path
 
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, UNLIMITED
@@ -30,7 +31,7 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     statements = {file: read_conf(text).children for file, text in files.items()}
     everything = [statement for of_file in statements.values() for statement in of_file]
     merged = Statement("", None, children=everything)
-    maps = NextMaps(snapshot, files, paths)
+    maps = NextMaps(snapshot, files)
     obstacles = {wwid: NO_PARTITIONS for wwid in snapshot.maps if maps.settings(wwid).get("skip_kpartx") in ("yes", "1")}
     obstacles |= dict.fromkeys(_renamed_maps(snapshot, merged, maps, paths), RENAMED)
     if dependent := {wwid for wwid, [report] in reports.items() if needs_allow_list(mode, len(report.devnodes))}:
@@ -58,9 +59,10 @@ def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, maps: NextMaps, pa
     defaults = files.merged("defaults")
     if Path(defaults.get("config_dir") or paths.conf_dir) != paths.conf_dir:
         raise OSError(errno.ENOTSUP, "the audit does not read a custom config_dir", defaults["config_dir"])
+    bound_names = cache(partial(paths.bound_names, snapshot.config))
     for wwid, name in snapshot.names.items():
         # If multipathd has read the alias and could not use it, the same happens after a reboot.
-        if maps.name(wwid) not in (name, snapshot.luns.get(wwid, {}).get("alias")):
+        if (maps.name(wwid) or bound_names().get(wwid, "")) not in (name, snapshot.luns.get(wwid, {}).get("alias")):
             yield wwid
 
 

@@ -15,15 +15,16 @@ from dataclasses import replace
 
 from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL
 from apply.files.header import strip_header, with_header
-from apply.files.host_paths import HostPaths
 from apply.files.main_file import MainFile, lun_section_text
-from apply.files.render import RenderedFile, rendered_text
+from apply.files.render import OVERRIDES_DROP_IN, RenderedFile, rendered_text
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
-from apply.reconcile.attempt import Attempt
+from apply.reconcile import probes
 from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.names.prediction import NextMaps
+from apply.reconcile.plan import Action, Decision, Mode, Plan
+from apply.reconcile.probes import Planning
 from apply.syntax.effective_value import array_settings, printed_values
 from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
@@ -74,14 +75,48 @@ def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFil
     return replace(main, luns={**main.luns, **retained})
 
 
-def shortened_by_conflict(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
-    """Return the maps that a conflict would let fail sooner, each with the `no_path_retry` that keeps its time. This call blocks."""
-    desired = attempt.desired
+def keep_queued_io(plan: Plan, cache: PerKeyCache[Map, bool] | None = None) -> Planning[Plan]:
+    """Retain `no_path_retry` for LUNs with queued I/O. The plan waits for the maps that the managed file cannot protect.
+
+    An unused map has no queued I/O.
+    """
+    if plan.mode is Mode.DRY_RUN:
+        return plan
+    live = plan.snapshot
+    rendered = plan.target.rendered
+    old, new = (rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (plan.host.saved, rendered.files))
+    lose = overrides_drop_queueing(old, new)
+    values = queued_io_at_risk(plan.host.saved_main, rendered.main, live, writes=plan.reconfigures, overrides_lose=lose, cache=cache)
+    retained = {wwid: value for wwid, value in values.items() if plan.main is not None and wwid in rendered.main.luns}
+    result = replace(_retaining(plan, retained), queueing=retained) if retained else plan
+    unprotected = {wwid: live.names[wwid] for wwid in values.keys() - retained.keys() if result.reconfigures}
+    used = yield from probes.MAP_USERS(unprotected)
+    errors = queued_io_errors({wwid: unprotected[wwid] for wwid in used})
+    return replace(result, decision=Decision(Action.POSTPONE, tuple(errors))) if errors else result
+
+
+def keep_longer_queueing(plan: Plan) -> Planning[Plan]:
+    """Retain the queueing time of the maps in use whose queueing the winner of an open conflict would shorten."""
+    if not (plan.target.contested or plan.target.contested_defaults) or not plan.changes.has_changes:
+        return plan
+    values = _shortened_by_conflict(plan, plan.snapshot)
+    used = yield from probes.MAP_USERS({wwid: plan.snapshot.names[wwid] for wwid in values})
+    notes = {wwid: _kept_queueing_note(wwid, name, values[wwid], use) for wwid, (name, use) in used.items()}
+    return replace(_retaining(plan, {wwid: values[wwid] for wwid in used}), longer_queueing=notes) if used else plan
+
+
+def _retaining(plan: Plan, values: Mapping[str, str]) -> Plan:
+    rendered = plan.target.rendered
+    return plan.with_target(replace(plan.target, rendered=rendered.with_main(with_retained_queueing(rendered.main, values))))
+
+
+def _shortened_by_conflict(plan: Plan, live: DaemonSnapshot) -> dict[str, str]:
+    """Return the maps that a conflict would let fail sooner, each with the `no_path_retry` that keeps its time."""
+    desired = plan.target
     rendered = desired.rendered
-    texts = [{name: rendered_text(file) for name, file in files.items()} for files in (attempt.saved, rendered.files)]
-    now, later = (NextMaps(live, paths.texts_with(managed), paths) for managed in texts)
+    now, later = (NextMaps(live, plan.host.texts_with(files)) for files in (plan.host.saved, rendered.files))
     shortened = {}
-    of_host = printed_values(*read_confs(paths.foreign_files().values()).sections("defaults"))
+    of_host = printed_values(*read_confs(plan.host.foreign.values()).sections("defaults"))
     longest_interval = max((_interval({**of_host, **defaults}) for defaults in desired.contested_defaults), default=0)
     for wwid in sorted(live.maps.keys() & rendered.main.luns.keys()):
         before, after = now.settings(wwid), later.settings(wwid)
@@ -89,7 +124,7 @@ def shortened_by_conflict(attempt: Attempt, live: DaemonSnapshot, paths: HostPat
         if wwid not in desired.contested:  # its count is an admin's decision, so only the interval is in doubt
             seconds = min(seconds, _count(after) * longest_interval) if longest_interval else 0
         # multipathd does not show the built-in value that applies once the array's line has left the overrides.
-        had_line = _OPTION in array_settings(attempt.saved_overrides, *live.array_of(wwid))
+        had_line = _OPTION in array_settings(plan.host.saved_overrides, *live.array_of(wwid))
         has_line = _OPTION in array_settings(rendered.overrides, *live.array_of(wwid))
         is_unknown = had_line and not has_line and _OPTION not in {*rendered.main.luns[wwid], *rendered.main.overrides}
         if seconds > (0 if is_unknown else _count(after) * _interval(after)):
@@ -97,8 +132,7 @@ def shortened_by_conflict(attempt: Attempt, live: DaemonSnapshot, paths: HostPat
     return shortened
 
 
-def kept_queueing_note(wwid: str, name: str, value: str, use: str) -> Finding:
-    """Return the note about a map of `shortened_by_conflict` that keeps its time."""
+def _kept_queueing_note(wwid: str, name: str, value: str, use: str) -> Finding:
     message = (
         f"the map {name} keeps its queueing time with no-path-retry {value} until the conflict is resolved, because it is in use: {use}"
     )

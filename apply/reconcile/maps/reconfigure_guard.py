@@ -19,12 +19,12 @@ from apply.multipathd.client import DaemonTimeout
 from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.map_states import MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps.activation import growth_errors
 from apply.reconcile.maps.disabled_queueing import NotQueueing, is_queueing_off, must_disable_again, queueing_settings, record_not_queueing
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
+from apply.reconcile.plan import Action, Decision, Plan
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.in_use import UsageCheck
@@ -108,26 +108,30 @@ class MapGuard:
         """Whether multipathd became idle after the last `reconfigure` of this process."""
         self._unqueued: frozenset[str] = frozenset()
         """The dead LUNs whose queueing was off before the last `reconfigure`. It stays off even if their setting has changed."""
+        self._forced_with_stale_paths: set[str] = set()
+        """The maps whose writes may reach another disk, because the present attempt was forced."""
 
-    async def check(self, attempt: Attempt) -> list[Finding]:
-        """Return why the attempt must not run `reconfigure` now. Raises MultipathdError."""
+    async def check(self, plan: Plan) -> Decision:
+        """Return whether the plan may run `reconfigure` now. Raises MultipathdError."""
         snapshot = await self.snapshot()
-        errors = await self._risks(attempt, snapshot, maps_at_risk(snapshot, self._node))
-        return errors or await growth_errors(self.activation, snapshot)
+        errors, sacrificed = await self._risks(plan, plan.pruning.ready, snapshot, maps_at_risk(snapshot, self._node))
+        refusals = errors or await growth_errors(self.activation, snapshot)
+        return Decision(Action.POSTPONE, tuple(refusals)) if refusals else Decision(sacrificed=sacrificed)
 
-    async def before(self, attempt: Attempt) -> MapStates:
+    async def before(self, plan: Plan, pruned: Collection[str]) -> MapStates:
         """Record and return the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
-        self._unqueued &= attempt.desired.dead
+        self._unqueued &= plan.target.dead
         try:
             await self._repeat_disabling()
             snapshot = await self.snapshot()
             at_risk = maps_at_risk(snapshot, self._node)
-            if errors := await self._risks(attempt, snapshot, at_risk):
+            errors, _ = await self._risks(plan, pruned, snapshot, at_risk)
+            if errors:
                 raise MapsAtRisk(errors)
             off = await self._maps_not_queueing(snapshot)
         except DaemonTimeout as error:
             raise ReconfigurePending(f"`reconfigure` was not sent to multipathd: {error.message}") from error
-        self._unqueued = frozenset(wwid for wwid in attempt.desired.dead if wwid in snapshot.maps and is_queueing_off(snapshot.maps[wwid]))
+        self._unqueued = frozenset(wwid for wwid in plan.target.dead if wwid in snapshot.maps and is_queueing_off(snapshot.maps[wwid]))
         rejected = tuple(sorted(wwid for wwid in at_risk if sizes_differ(snapshot.paths[wwid])))
         await self._store(LastReconfigure(self._clock(), off, rejected))
         if self._first is None or not self._is_recent(self._first[0]):
@@ -141,9 +145,9 @@ class MapGuard:
         with contextlib.suppress(PathmeshError):
             await self._repeat_disabling()
 
-    async def finish(self, attempt: Attempt) -> list[Finding]:
+    async def finish(self, plan: Plan) -> list[Finding]:
         """Return notes about the side effects of the attempt. If multipathd is unreachable, a later attempt reports them."""
-        self._unqueued &= attempt.desired.dead
+        self._unqueued &= plan.target.dead
         if self._first is None or not self._completed:
             return []
         try:
@@ -154,10 +158,11 @@ class MapGuard:
         except PathmeshError:
             return []
         (at, before), self._first = self._first, None
-        return truncate_errors(side_effects(attempt, before, after)) if self._is_recent(at) else []
+        return truncate_errors(side_effects(plan, before, after, self._forced_with_stale_paths)) if self._is_recent(at) else []
 
     async def resume(self) -> None:
         """Make the repairs that a crash, a timeout or a delay has prevented. Raises ReconfigurePending or MultipathdError."""
+        self._forced_with_stale_paths.clear()
         if (await self._load()).not_queueing:
             await self._daemon.wait_idle()
             await self._repeat_disabling()
@@ -186,20 +191,17 @@ class MapGuard:
                 suspects.append(wwid)
         return await self._stale_paths(suspects, dead) if suspects and self._stale_paths is not None else {}
 
-    async def _risks(self, attempt: Attempt, snapshot: MapStates, at_risk: Mapping[str, Finding]) -> list[Finding]:
-        errors = []
-        for wwid, error in sorted(at_risk.items()):
-            removed = wwid in attempt.prunable and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)
-            if attempt.desired.may_harm:
-                attempt.sacrificed |= {wwid}
-            elif not removed:
-                errors.append(error)
-        stale = await self.maps_with_stale_paths(snapshot, attempt.desired.dead, attempt.names)
-        if not attempt.desired.may_harm:
-            return truncate_errors([*errors, *dict.fromkeys(stale.values())])
-        attempt.sacrificed = attempt.sacrificed.union(stale)
-        attempt.forced_with_stale_paths = attempt.forced_with_stale_paths.union(stale)
-        return truncate_errors(errors)
+    async def _risks(
+        self, plan: Plan, pruned: Collection[str], snapshot: MapStates, at_risk: Mapping[str, Finding]
+    ) -> tuple[list[Finding], frozenset[str]]:
+        """Return why `reconfigure` must wait, and the maps that a forced apply may damage instead."""
+        removed = [wwid for wwid in sorted(at_risk) if wwid in pruned and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)]
+        stale = await self.maps_with_stale_paths(snapshot, plan.target.dead, plan.names)
+        if plan.target.may_harm:
+            self._forced_with_stale_paths.update(stale)
+            return [], frozenset({*at_risk, *stale})
+        errors = [error for wwid, error in sorted(at_risk.items()) if wwid not in removed]
+        return truncate_errors([*errors, *dict.fromkeys(stale.values())]), frozenset()
 
     async def _repeat_disabling(self) -> None:
         maps = (await self._daemon.read_map_states()).maps if self._unqueued else {}

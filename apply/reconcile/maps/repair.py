@@ -23,7 +23,6 @@ from apply.host.path_facts import PathFacts
 from apply.memo import PerKeyCache
 from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.activation import outage_notes
@@ -31,6 +30,7 @@ from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
+from apply.reconcile.plan import Plan
 from apply.volumes.names.model import Obstacle
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED
@@ -76,38 +76,38 @@ class MapRepairer:
         """The WWIDs of the maps that need attention as soon as all their paths are usable."""
         return self._waiting.union(wwid for wwid, repair in (self._pending or {}).items() if not repair.is_abandoned)
 
-    async def record_tables(self, attempt: Attempt) -> None:
+    async def record_tables(self, plan: Plan) -> None:
         """Durably record the map tables that the upcoming `reconfigure` may degrade."""
         pending = await self._load()
-        views = await self._views(attempt.snapshot)
+        views = await self._views(plan.snapshot)
         self._before = self._before or views
         in_order = self._in_order_cache(views)
         degraded = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}
-        await self._store(repair_rules.before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
+        await self._store(repair_rules.before_reconfigure(pending, degraded, _regrouped(plan, degraded)))
 
-    async def repair(self, attempt: Attempt) -> tuple[list[Finding], frozenset[str]]:
+    async def repair(self, plan: Plan) -> tuple[list[Finding], frozenset[str]]:
         """Perform the due repairs. Return notes about the configured maps that still drift, and their WWIDs.
 
         The daemon is queried only if a repair is pending, or if no snapshot since the last `reconfigure` has shown all maps in
         order. A failure here does not fail the apply and is retried later.
         """
-        if attempt.before is None:
+        if plan.live is None:
             return [], frozenset()
-        self._waiting = frozenset(attempt.queueing)
+        self._waiting = frozenset(plan.queueing)
         try:
-            pending, live = await self._load(), self._daemon.last or attempt.before
-            if self._before is not None and not (pending or attempt.force) and await self._is_unharmed(attempt.before, live):
+            pending, live = await self._load(), self._daemon.last or plan.live
+            if self._before is not None and not (pending or plan.force) and await self._is_unharmed(plan.live, live):
                 self._before = None
-            if pending or self._before is not None or attempt.force:
+            if pending or self._before is not None or plan.force:
                 live = await self._daemon.read()
                 uncompared = any(entry.before is not None and entry.left is None for entry in pending.values())
-                if self._before is not None or attempt.force or uncompared:
-                    await self._compare(attempt, live)
+                if self._before is not None or plan.force or uncompared:
+                    await self._compare(plan, live)
                 live = await self._run_due_repairs(live)
         except PathmeshError:
-            live = self._daemon.last or attempt.before
-        drift = find_drift(attempt.desired.rendered.main, live) | self._abandoned_repairs(live)
-        drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in attempt.queueing if wwid in live.names})
+            live = self._daemon.last or plan.live
+        drift = find_drift(plan.target.rendered.main, live) | self._abandoned_repairs(live)
+        drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in plan.queueing if wwid in live.names})
         self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
         risks = await self._guard.activation.risks(drift)
         notes = [_drift_note(wwid, live.names[wwid], text, risks.get(wwid)) for wwid, text in sorted(drift.items())]
@@ -142,11 +142,11 @@ class MapRepairer:
         )
         return named and all(self._in_order_cache(views).values())
 
-    async def _compare(self, attempt: Attempt, live: DaemonSnapshot) -> None:
+    async def _compare(self, plan: Plan, live: DaemonSnapshot) -> None:
         """Compare the maps before and after the `reconfigure`, and record the repairs that they need."""
         pending, before, views = await self._load(), self._before or {}, await self._views(live)
         both = changed_keys(before, views) & before.keys() & views.keys()
-        renamed = {wwid for wwid in both if wwid in attempt.names and live.names[wwid] != before[wwid].map.name}
+        renamed = {wwid for wwid in both if wwid in plan.names and live.names[wwid] != before[wwid].map.name}
         if renamed and (await self._daemon.version() or (0, 0, 0)) >= RENAME_RELOADS_SINCE:
             renamed.clear()
         changed, in_order = {}, self._in_order_cache(views)
@@ -158,7 +158,7 @@ class MapRepairer:
             repair = repair_rules.after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
             if wwid in renamed:
                 repair = PendingRepair(lags=True)
-            if wwid in attempt.desired.allow_list and has_stale_queueing(view.map) and not _is_meant_to_queue(attempt, live, wwid):
+            if wwid in plan.target.allow_list and has_stale_queueing(view.map) and not _is_meant_to_queue(plan, live, wwid):
                 repair = msgspec.structs.replace(repair, ends_queueing=True)
             changed[wwid] = repair
         await self._store(changed)
@@ -234,9 +234,9 @@ class MapRepairer:
         self._pending = {wwid: repair for wwid, repair in {**pending, **updates}.items() if repair != PendingRepair()}
 
 
-def _is_meant_to_queue(attempt: Attempt, live: DaemonSnapshot, wwid: str) -> bool:
+def _is_meant_to_queue(plan: Plan, live: DaemonSnapshot, wwid: str) -> bool:
     """Return whether the configuration lets a map queue. multipathd forgets that for a map whose new table the kernel has rejected."""
-    own = attempt.desired.rendered.main.luns.get(wwid, {}).get("no_path_retry")
+    own = plan.target.rendered.main.luns.get(wwid, {}).get("no_path_retry")
     setting = own or queueing_settings(live.config, {wwid: live.maps[wwid].device})[wwid]
     return setting == "queue" or (setting.isdecimal() and int(setting) > 0)
 
@@ -260,11 +260,11 @@ def _is_in_order(view: MapView) -> bool:
     return repair_rules.all_paths_usable(view) and not has_stale_queueing(view.map)
 
 
-def _regrouped(attempt: Attempt, wwids: Iterable[str]) -> Collection[str]:
+def _regrouped(plan: Plan, wwids: Iterable[str]) -> Collection[str]:
     """Return the maps for which the new files change the path grouping rule."""
-    if OVERRIDES_DROP_IN in (*attempt.plan.install, *attempt.plan.remove):
+    if OVERRIDES_DROP_IN in (*plan.changes.install, *plan.changes.remove):
         return list(wwids)
-    before, after = attempt.saved_main, attempt.desired.rendered.main
+    before, after = plan.host.saved_main, plan.target.rendered.main
     return [wwid for wwid in wwids if _grouping(before, wwid) != _grouping(after, wwid)]
 
 

@@ -1,4 +1,4 @@
-"""Preservation of the settings of LUNs that are no longer configured, but whose maps are in use or left to a task.
+"""Preservation of the settings and lines of LUNs that are no longer configured, but whose maps are in use or left to a task.
 
 The edit that creates the task also removes the LUN from the configuration. Until the task has checked this host, the map may be in use
 or have queued I/O, so it keeps its name and its options. The edit alone then changes no file and needs no `reconfigure`.
@@ -8,11 +8,59 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from apply.config import recheck_wwid
+from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import read_main_file
-from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, rendered_text
-from apply.reconcile.plan import DesiredState, wanted_names
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, keeping_overrides, rendered_text
+from apply.reconcile import probes
+from apply.reconcile.desired import DesiredState, leaving_names, wanted_names
+from apply.reconcile.plan import Plan, Pruning, UsedMaps
+from apply.reconcile.probes import Planning
 from apply.syntax.reader import read_conf
+from apply.volumes.names.model import Rename
+from store.codes.finding import Finding
+from store.codes.host import PRUNE_DEFERRED
+
+WRITTEN_BACK = "in use: multipathd added the WWID again"
+
+
+def with_leaving_luns(
+    desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str]
+) -> Planning[tuple[DesiredState, UsedMaps]]:
+    """Return the desired state with the removed LUNs whose map names must stay, and the name and user of each such map.
+
+    `verified` are the files that were last in effect. Their overrides stay if the stored ones have errors. `owned` are the LUNs whose
+    allow-list lines are managed.
+    """
+    leaving = leaving_names(desired, verified, owned) if desired.rendering else {}
+    used = yield from probes.MAP_USERS(leaving)
+    removals = [Rename(wwid, name, "", is_quick=True) for wwid, name in leaving.items() if wwid not in used]
+    verdicts = yield from probes.RENAME_VERDICTS(removals)
+    # A retired LUN never returns, so a guest gains nothing from its name.
+    released = {wwid for wwid in desired.retired if wwid in verdicts and verdicts[wwid].is_for_guests}
+    obstacles = {wwid: verdict.obstacle for wwid, verdict in verdicts.items() if verdict.obstacle and wwid not in released}
+    staying = {**used, **{wwid: (leaving[wwid], obstacle) for wwid, obstacle in obstacles.items()}}
+    rendered = desired.rendering({wwid: leaving[wwid] for wwid in staying}) if desired.rendering and staying else desired.rendered
+    valid = keeping_overrides(rendered, verified.get(OVERRIDES_DROP_IN))
+    target = replace(desired, rendered=valid, retained={**obstacles, **desired.retained})
+    if staying and desired.may_remove:  # otherwise the LUN may only be missing from a restored database, and the plan must wait
+        return with_saved_sections(target, verified, staying), staying
+    return target, staying
+
+
+def check_pruning(plan: Plan, allowed: AllowList, now: float) -> Planning[Pruning]:
+    """Return which of the plan's unwanted lines may be removed now. A missing line needs no check."""
+    rows = {wwid: plan.host.records.owned[wwid] for wwid in plan.changes.prune if wwid in allowed.active}
+    causes = {wwid: WRITTEN_BACK for wwid, row in rows.items() if row.deferred_until > now and not plan.force}
+    used = yield from probes.MAP_USERS({wwid: row.name for wwid, row in rows.items() if wwid not in causes})
+    causes |= {wwid: f"in use: {use}" for wwid, (_, use) in used.items()}
+    postponed = (postponed_removal(wwid, cause) for wwid, cause in (*plan.changes.retained.items(), *sorted(causes.items())))
+    return Pruning(tuple(wwid for wwid in plan.changes.prune if wwid not in causes), tuple(postponed))
+
+
+def postponed_removal(wwid: str, cause: str) -> Finding:
+    """Return the error about an unwanted line that stays."""
+    return Finding(PRUNE_DEFERRED, f"removal of {wwid} from the allow-list is postponed: {cause}", ids=(wwid,))
 
 
 def with_retiring_luns(desired: DesiredState, verified: Mapping[str, RenderedFile]) -> DesiredState:

@@ -3,16 +3,16 @@
 Path groups are not compared here: `apply.reconcile.maps.repair_rules` repairs them, and reports those that it cannot repair.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from typing import NamedTuple
 
 from apply.cells.apply_outcome import ApplyError
 from apply.files.render import OVERRIDES_DROP_IN, rendered_text
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot
-from apply.reconcile.attempt import Attempt
+from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.maps.sizes import map_title
-from apply.reconcile.plan import abbreviate_names
+from apply.reconcile.plan import Plan
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
@@ -27,10 +27,10 @@ class SideEffect(NamedTuple):
     former_queueing: str = ""
 
 
-def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[Finding]:
+def side_effects(plan: Plan, before: MapStates, after: MapStates, forced_with_stale_paths: Set[str] = frozenset()) -> list[Finding]:
     """Return a note for each unrequested difference between the two snapshots."""
     notes = []
-    for wwid in sorted(attempt.forced_with_stale_paths & before.maps.keys()):
+    for wwid in sorted(forced_with_stale_paths & before.maps.keys()):
         message = f"a forced apply may have sent writes of {map_title(wwid, before.maps[wwid])} to another disk through a stale path"
         notes.append(Finding(MAP_HARMED, message, "Check the data of any disk that has received this LUN's number", ids=(wwid,)))
     changed = changed_keys(before.maps, after.maps) | changed_keys(before.paths, after.paths)
@@ -38,23 +38,23 @@ def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[
         old, new = before.maps[wwid], after.maps.get(wwid)
         old_paths, new_paths = before.paths.get(wwid, {}), after.paths.get(wwid, {})
         if new is None:
-            changes = [SideEffect(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(attempt, wwid) else []
+            changes = [SideEffect(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(plan, wwid) else []
         else:
-            changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
+            changes = [*_map_changes(plan, wwid, old, new), *_path_changes(old_paths, new_paths)]
         for change in changes:
             message = f"side effect of an apply on {map_title(wwid, old)}: {change.text}"
             notes.append(Finding(change.code, message, ids=(wwid,), former_queueing=change.former_queueing))
     for wwid in sorted(after.maps.keys() - before.maps.keys()):
         # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
-        if wwid in before.paths and wwid not in attempt.names and not (attempt.desired.empty or _is_leaving(attempt, wwid)):
+        if wwid in before.paths and wwid not in plan.names and not (plan.target.empty or _is_leaving(plan, wwid)):
             message = f"side effect of an apply on {map_title(wwid, after.maps[wwid])}: multipathd created the map, which was missing"
             notes.append(Finding(MAP_CHANGED, message, ids=(wwid,)))
     return notes
 
 
-def _is_leaving(attempt: Attempt, wwid: str) -> bool:
-    was_configured = wwid in attempt.records.owned or wwid in attempt.saved_main.luns
-    return (was_configured and wwid not in attempt.desired.allow_list) or wwid in attempt.desired.retiring
+def _is_leaving(plan: Plan, wwid: str) -> bool:
+    was_configured = wwid in plan.host.records.owned or wwid in plan.host.saved_main.luns
+    return (was_configured and wwid not in plan.target.allow_list) or wwid in plan.target.retiring
 
 
 def is_undone(note: ApplyError, live: DaemonSnapshot | None) -> bool:
@@ -65,30 +65,30 @@ def is_undone(note: ApplyError, live: DaemonSnapshot | None) -> bool:
     return mpath is not None and mpath.queueing == note.former_queueing
 
 
-def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> Iterator[SideEffect]:
+def _map_changes(plan: Plan, wwid: str, old: MapState, new: MapState) -> Iterator[SideEffect]:
     if 0 < new.size < old.size:
         yield SideEffect(MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes")
     elif new.size > old.size > 0:
         yield SideEffect(MAP_CHANGED, "the map grew to the size of its LUN")
-    if new.name != old.name and not (attempt.desired.empty or wwid in attempt.names or _is_leaving(attempt, wwid)):
+    if new.name != old.name and not (plan.target.empty or wwid in plan.names or _is_leaving(plan, wwid)):
         yield SideEffect(MAP_CHANGED, f"the map was renamed to {new.name}")
     if new.read_only != old.read_only:
         yield SideEffect(MAP_HARMED, "the map became read-only") if new.read_only else SideEffect(MAP_CHANGED, "the map became writable")
-    if not _edits_queueing(attempt, wwid) and not _restores_queueing(attempt, wwid, old, new):
+    if not _edits_queueing(plan, wwid) and not _restores_queueing(plan, wwid, old, new):
         yield from _queueing_changes(old, new)
 
 
-def _edits_queueing(attempt: Attempt, wwid: str) -> bool:
-    texts = [rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (attempt.saved, attempt.desired.rendered.files)]
+def _edits_queueing(plan: Plan, wwid: str) -> bool:
+    texts = [rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (plan.host.saved, plan.target.rendered.files)]
     if texts[0] != texts[1] and any(word in text for text in texts for word in ("no_path_retry", QUEUE_FEATURE)):
         return True
-    old, new = attempt.saved_main.options_of(wwid), attempt.desired.rendered.main.options_of(wwid)
+    old, new = plan.host.saved_main.options_of(wwid), plan.target.rendered.main.options_of(wwid)
     return any(old.get(keyword) != new.get(keyword) for keyword in ("no_path_retry", "features"))
 
 
-def _restores_queueing(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> bool:
+def _restores_queueing(plan: Plan, wwid: str, old: MapState, new: MapState) -> bool:
     """Return whether a map has got the queueing that is configured for its LUN, without overruling an admin who had disabled it."""
-    wanted = attempt.desired.rendered.main.luns.get(wwid, {}).get("no_path_retry")
+    wanted = plan.target.rendered.main.luns.get(wwid, {}).get("no_path_retry")
     return old.queueing != "off" and new.queueing == {"queue": "on", "fail": "off"}.get(wanted or "", f"{wanted} chk")
 
 

@@ -8,7 +8,7 @@ therefore does not delay an apply. The removal of an unused map does not wait fo
 from collections.abc import Iterable, Mapping
 
 from apply.multipathd.map_states import MapState, MapStates, PathState
-from apply.reconcile.plan import abbreviate_names
+from apply.reconcile.desired import abbreviate_names
 from store.codes.advice import Advice, Role, Step
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK

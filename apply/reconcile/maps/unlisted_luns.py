@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from apply.files.find_multipaths import FindMultipaths
 from apply.files.render import FIND_MULTIPATHS
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.plan import DesiredState, abbreviate_names
+from apply.reconcile.desired import DesiredState, abbreviate_names
 from store.codes.finding import Finding
 from store.codes.host import FIND_MULTIPATHS_HOST, FIND_MULTIPATHS_PINNED
 from store.document import keys_not_in

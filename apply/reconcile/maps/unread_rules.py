@@ -8,27 +8,29 @@ from collections.abc import Iterator, Mapping
 from apply.config.checks.blacklist import FilterRule, PathFilter
 from apply.config.host_facts import ReportedLun
 from apply.files.generated import correction_hint
-from apply.files.host_paths import HostPaths
 from apply.files.render import rendered_text
 from apply.health.identify_paths import scsi_protocols
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.attempt import Attempt
+from apply.reconcile import probes
+from apply.reconcile.plan import Plan
+from apply.reconcile.probes import Planning
 from apply.reconcile.verify import truncate_errors
 from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.reader import read_conf
-from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import FOREIGN_MAP_AFFECTED
 from store.shell import in_sentence
-from store.threads import run_in_thread
 
 
-async def unread_rule_errors(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck) -> list[Finding]:
+def unread_rule_errors(plan: Plan) -> Planning[list[Finding]]:
     """Return an error for each configured or used map whose paths a rule would all hide."""
+    live = plan.snapshot
+    hidden = _hidden_maps(plan, live)
+    used = yield from probes.MAP_USERS({wwid: live.names[wwid] for wwid in sorted(hidden) if wwid not in plan.names})
     errors = []
-    for wwid, (path, rule) in sorted((await run_in_thread(_hidden_maps, attempt, live, paths)).items()):
+    for wwid, (path, rule) in sorted(hidden.items()):
         name = live.names[wwid]
-        if wwid in attempt.names or await in_use.reason(wwid, name):
+        if wwid in plan.names or wwid in used:
             place = f"{path}, line {rule.statement.line}"
             message = f"the map {name} would lose all its paths to a blacklist rule that multipathd has not read yet: {place}"
             step = correction_hint(path) or f"Narrow the rule in {in_sentence(path)}, or add an exception"
@@ -38,14 +40,14 @@ async def unread_rule_errors(attempt: Attempt, live: DaemonSnapshot, paths: Host
     return truncate_errors(errors)
 
 
-def _hidden_maps(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, tuple[str, FilterRule]]:
-    """Return the file and the rule that hide each map, by WWID. This call blocks."""
+def _hidden_maps(plan: Plan, live: DaemonSnapshot) -> dict[str, tuple[str, FilterRule]]:
+    """Return the file and the rule that hide each map, by WWID."""
     loaded = PathFilter(live.config.children).rule_keys
-    own = {path: read_conf(text).children for path, text in paths.foreign_files().items()}
+    own = {path: read_conf(text).children for path, text in plan.host.foreign.items()}
     unread = {path: statements for path, statements in own.items() if not PathFilter(statements).rule_keys <= loaded}
     if not unread:
         return {}
-    managed = [read_incrementally(rendered_text(file)).children for file in attempt.desired.rendered.files.values()]
+    managed = [read_incrementally(rendered_text(file)).children for file in plan.target.rendered.files.values()]
     everything = [statement for statements in (*own.values(), *managed) for statement in statements]
     filters = {path: PathFilter(statements, everything) for path, statements in unread.items()}
     hidden = {}

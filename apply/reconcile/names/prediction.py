@@ -2,11 +2,8 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from functools import cached_property
-from pathlib import Path
 
-from apply.files.friendly_names import parse_bindings, uses_friendly_names
-from apply.files.host_paths import HostPaths
+from apply.files.friendly_names import uses_friendly_names
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.setting_origins import Place, SettingOrigins
 from apply.syntax.effective_value import next_array_settings
@@ -14,9 +11,9 @@ from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.reader import Statement, read_confs
 
 
-def generated_names(live: DaemonSnapshot, texts: Mapping[str, str], paths: HostPaths) -> dict[str, Place | None]:
+def generated_names(live: DaemonSnapshot, texts: Mapping[str, str]) -> dict[str, Place | None]:
     """Return the host's LUNs whose names multipathd would generate with these files, each with the line that causes it."""
-    maps = NextMaps(live, texts, paths)
+    maps = NextMaps(live, texts)
     wwids = sorted(filter(maps.has_generated_name, {*live.maps, *live.lun_paths}))
     if not wwids:
         return {}
@@ -27,9 +24,8 @@ def generated_names(live: DaemonSnapshot, texts: Mapping[str, str], paths: HostP
 class NextMaps:
     """The effect of a set of files on the maps of a snapshot. `texts` has the files by path, in reading order."""
 
-    def __init__(self, live: DaemonSnapshot, texts: Mapping[str, str], paths: HostPaths) -> None:
+    def __init__(self, live: DaemonSnapshot, texts: Mapping[str, str]) -> None:
         self._live = live
-        self._paths = paths
         roots = [read_incrementally(text) for text in texts.values()]
         self._files = Statement("", None, children=[section for root in roots for section in root.children])
         self._luns_by_file = [root.luns() for root in roots]
@@ -51,20 +47,11 @@ class NextMaps:
         return not settings.get("alias") and uses_friendly_names(settings)
 
     def name(self, wwid: str) -> str:
-        """Return the name of a LUN's map, or an empty string if multipathd would generate a new one. Raises OSError."""
+        """Return the name of a LUN's map, or an empty string if multipathd generates it (see `HostPaths.bound_names`)."""
         for luns in reversed(self._luns_by_file):
             if alias := luns.get(wwid, {}).get("alias"):
                 return alias
         if uses_friendly_names(self.settings(wwid)):
-            return self._bindings.get(wwid, "")
+            return ""
         present = self._live.names.get(wwid, "")
         return present if "\\x" in present else wwid  # device-mapper escapes the unusual characters of a WWID
-
-    @cached_property
-    def _bindings(self) -> dict[str, str]:
-        configured = self._live.config.merged("defaults").get("bindings_file", "")
-        file = self._paths.bindings if configured in ("", "/etc/multipath/bindings") else Path(configured)
-        try:
-            return parse_bindings(file.read_text("utf-8", "surrogateescape"))
-        except FileNotFoundError:
-            return {}

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from apply.files.header import strip_header
 from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, rendered_text
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from apply.syntax.reader import read_conf
 from store.codes.finding import Finding
 from store.codes.host import PRUNE_DEFERRED

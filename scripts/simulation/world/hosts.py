@@ -1,6 +1,6 @@
 """A model of how an agent configures its host: additions apply immediately, and removals only once the node is up to date.
 
-On a real host, `apply.reconcile.plan` does this. Here the host's files are a mapping from section to options, so that an observer
+On a real host, `apply.reconcile.planner` does this. Here the host's files are a mapping from section to options, so that an observer
 can see each removal.
 """
 

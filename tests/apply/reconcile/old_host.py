@@ -11,8 +11,8 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.attempt import ApplyPreview
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.host import ReconcileHost
-from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.names.model import Obstacle, RenameVerdict

@@ -29,7 +29,7 @@ class AllowListHost:
         self.path.write_text(f"{self.path.read_text()}/{wwid}/\n")
 
     async def allow(self, *wwids):
-        ownership = AllowListOwnership(self.path, JournalStore(self.records), lambda: 0.0, None, self._run_hook)
+        ownership = AllowListOwnership(self.path, JournalStore(self.records), lambda: 0.0, self._run_hook)
         return await ownership.allow(Journal("digest", {}), wwids, {})
 
     async def owned(self):

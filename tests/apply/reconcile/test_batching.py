@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.allow_list import WWIDS_FILE_HEADER
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from tests.apply.reconcile.restartable_host import HAND, IMPATIENT, A, B, C, Crash, RestartableHost, desired, dying_at
 
 LunSettings = tuple[str | None, str | None]

@@ -29,9 +29,9 @@ from apply.multipathd.client import (
     NotInstalled,
 )
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
 from scripts.cluster.patience import patient

@@ -18,7 +18,7 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.header import with_body
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile
 from apply.multipathd.control import DaemonTiming
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from scripts.memory_records import MemoryRecords
 from store.failpoints import FAILPOINTS
 from tests.apply.reconcile.restartable_host import HAND, IMPATIENT, TIMING, A, B, C, Crash, D, E, RestartableHost, desired, dying_at

@@ -12,20 +12,20 @@ from hypothesis import strategies as st
 from apply.config.model import Lun, Model
 from apply.files.allow_list import AllowList
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, render_diff, render_drop_ins, sha256
-from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
-from apply.reconcile.plan import (
+from apply.reconcile.desired import (
+    Changes,
     DesiredState,
     PlanHold,
-    ReconcilePlan,
     abbreviate_names,
+    find_changes,
     ignore_header_changes,
     leaving_names,
-    make_plan,
     names_to_free,
     rollback_files,
     wanted_names,
     with_unrecorded_files,
 )
+from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
 
 
 def a_model(*luns: Lun, overrides: str = "", **defaults: str) -> Model:
@@ -47,12 +47,10 @@ def journal_state(present: dict[str, bytes], *owned: str) -> JournalState:
     return JournalState(committed=committed, owned={wwid: OwnedLine(0.0, "d", True) for wwid in owned})
 
 
-def plan(
-    before: Model, after: Model, *owned: str, may_remove: bool = True, allowed: bytes = b"", kept: Mapping[str, str] = {}
-) -> ReconcilePlan:
+def plan(before: Model, after: Model, *owned: str, may_remove: bool = True, allowed: bytes = b"", kept: Mapping[str, str] = {}) -> Changes:
     present = files(before)
     wanted = desired(after, may_remove=may_remove, kept=kept)
-    return make_plan(wanted, present, AllowList(allowed), journal_state(present, *owned))
+    return find_changes(wanted, present, AllowList(allowed), journal_state(present, *owned))
 
 
 A, B = Lun("361", alias="a"), Lun("362", alias="b")
@@ -72,10 +70,10 @@ def test_retaining_only_the_alias_counts_as_removing_the_other_options() -> None
     before = a_model(Lun("361", alias="a", options={"no_path_retry": "18"}), B)
     kept = render_drop_ins(a_model(B), digest="d", tools_version=(0, 9, 4), retained={"361": "a"})
     wanted = replace(desired(a_model(B), may_remove=False), rendered=kept)
-    assert make_plan(wanted, files(before), AllowList(b""), journal_state(files(before))).hold is PlanHold.IGNORANT
+    assert find_changes(wanted, files(before), AllowList(b""), journal_state(files(before))).hold is PlanHold.IGNORANT
     bare = {name: file.content for name, file in kept.files.items()}
-    assert make_plan(wanted, bare, AllowList(b""), journal_state(bare)).hold is PlanHold.NOTHING
-    assert make_plan(desired(a_model(B), may_remove=False), bare, AllowList(b""), journal_state(bare)).hold is PlanHold.IGNORANT
+    assert find_changes(wanted, bare, AllowList(b""), journal_state(bare)).hold is PlanHold.NOTHING
+    assert find_changes(desired(a_model(B), may_remove=False), bare, AllowList(b""), journal_state(bare)).hold is PlanHold.IGNORANT
 
 
 def test_a_first_installation() -> None:
@@ -94,9 +92,9 @@ def test_a_file_is_not_rewritten_if_only_its_header_would_change() -> None:
     remembered = journal_state(present, "361")
     wanted = ignore_header_changes(desired(model, "d2"), present, remembered)
     assert {name: file.content for name, file in wanted.rendered.files.items()} == present
-    assert not make_plan(wanted, present, allowed, remembered).has_changes
+    assert not find_changes(wanted, present, allowed, remembered).has_changes
     other = ignore_header_changes(desired(a_model(A, overrides="blacklist {\n\tdevnode x\n}\n"), "d3"), present, remembered)
-    assert list(make_plan(other, present, allowed, remembered).install) == [OVERRIDES_DROP_IN]
+    assert list(find_changes(other, present, allowed, remembered).install) == [OVERRIDES_DROP_IN]
 
 
 def test_an_edited_header_makes_the_file_foreign() -> None:
@@ -105,7 +103,7 @@ def test_an_edited_header_makes_the_file_foreign() -> None:
     edited = {MAIN_DROP_IN: ours[MAIN_DROP_IN].replace(b"# schema", b"# mine")}
     for digest in ("d1", "d2"):
         wanted = ignore_header_changes(desired(model, digest), edited, journal_state(ours, "361"))
-        assert make_plan(wanted, edited, AllowList(b"/361/\n"), journal_state(ours, "361")).hold is PlanHold.FOREIGN
+        assert find_changes(wanted, edited, AllowList(b"/361/\n"), journal_state(ours, "361")).hold is PlanHold.FOREIGN
 
 
 def test_foreign_lines_are_neither_added_nor_pruned() -> None:
@@ -121,20 +119,20 @@ def test_pruning_and_conflicts() -> None:
 def test_an_edited_file_is_left_alone() -> None:
     present = files(a_model(A))
     edited = {MAIN_DROP_IN: present[MAIN_DROP_IN] + b"# my note\n"}
-    found = make_plan(desired(a_model(A)), edited, AllowList(b""), journal_state(present))
+    found = find_changes(desired(a_model(A)), edited, AllowList(b""), journal_state(present))
     assert (found.hold, found.foreign) == (PlanHold.FOREIGN, (MAIN_DROP_IN,))
-    unknown = make_plan(desired(a_model(B)), present, AllowList(b""), JournalState())
+    unknown = find_changes(desired(a_model(B)), present, AllowList(b""), JournalState())
     assert unknown.hold is PlanHold.FOREIGN
-    to_remove = make_plan(desired(NOTHING), edited, AllowList(b""), journal_state(present))
+    to_remove = find_changes(desired(NOTHING), edited, AllowList(b""), journal_state(present))
     assert to_remove.foreign == (MAIN_DROP_IN,)
-    same_bytes = make_plan(desired(a_model(A)), present, AllowList(b"/361/\n"), JournalState())
+    same_bytes = find_changes(desired(a_model(A)), present, AllowList(b"/361/\n"), JournalState())
     assert same_bytes.hold is PlanHold.NOTHING
 
 
 def test_the_hashes_of_an_open_journal_make_a_file_managed() -> None:
     present = files(a_model(A))
     journal = Journal("d", {MAIN_DROP_IN: (sha256(present[MAIN_DROP_IN]),)})
-    assert make_plan(desired(a_model(B)), present, AllowList(b""), JournalState(journal=journal)).hold is PlanHold.NOTHING
+    assert find_changes(desired(a_model(B)), present, AllowList(b""), JournalState(journal=journal)).hold is PlanHold.NOTHING
 
 
 @pytest.mark.parametrize(
@@ -246,11 +244,13 @@ def test_a_file_unknown_to_the_records_survives_a_rollback_of_their_journal() ->
     verified = desired(a_model(A)).rendered.files
     old = JournalState(journal=Journal("d", {}, saved={}))
     known = with_unrecorded_files(old, verified, verified)
-    assert make_plan(desired(a_model(B)), files(a_model(A)), AllowList(b""), known).hold is not PlanHold.FOREIGN
+    assert find_changes(desired(a_model(B)), files(a_model(A)), AllowList(b""), known).hold is not PlanHold.FOREIGN
     assert rollback_files(known, verified, verified) == verified
     other = desired(a_model(Lun("361", alias="c")), may_remove=False)
-    assert make_plan(other, files(a_model(A)), AllowList(b""), known).hold is PlanHold.IGNORANT, "the file is newer than what is known here"
-    assert make_plan(replace(other, may_remove=True), files(a_model(A)), AllowList(b""), known).hold is PlanHold.NOTHING
+    assert find_changes(other, files(a_model(A)), AllowList(b""), known).hold is PlanHold.IGNORANT, (
+        "the file is newer than what is known here"
+    )
+    assert find_changes(replace(other, may_remove=True), files(a_model(A)), AllowList(b""), known).hold is PlanHold.NOTHING
     assert with_unrecorded_files(old, {}, verified) == known, "the checksum also identifies the file"
     bare = {name: replace(file, content=re.sub(rb"# sha256 .*\n", b"", file.content)) for name, file in verified.items()}
     assert with_unrecorded_files(old, {}, bare) is old, "as an older version wrote it"

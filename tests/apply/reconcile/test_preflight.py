@@ -2,17 +2,15 @@
 
 from collections.abc import Mapping
 
-import pytest
-
 from apply.config.model import Lun, Model
 from apply.files.render import Rendered, render_drop_ins
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology, parse_paths
-from apply.reconcile.plan import DesiredState
-from apply.reconcile.preflight import hidden_by_overrides, with_names_in_use
+from apply.reconcile import probes
+from apply.reconcile.desired import DesiredState
+from apply.reconcile.maps.retiring import with_leaving_luns
+from apply.reconcile.preflight import hidden_by_overrides
 from apply.syntax.reader import EMPTY_CONF, read_conf
-from apply.volumes.names.model import NullRenameCheck
-
-pytestmark = pytest.mark.anyio
+from tests.apply.reconcile.planning import answered
 
 
 class FakeInUse:
@@ -21,9 +19,13 @@ class FakeInUse:
     def __init__(self, **uses: str) -> None:
         self.uses, self.asked = uses, dict[str, str]()
 
-    async def reason(self, wwid: str, name: str = "") -> str:
-        self.asked[wwid] = name
-        return self.uses.get(wwid, "")
+    def __call__(self, names):
+        self.asked |= names
+        return {wwid: (name, self.uses[wwid]) for wwid, name in names.items() if wwid in self.uses}
+
+
+def with_names_in_use(wanted, verified, owned, guard):
+    return answered(with_leaving_luns(wanted, verified, owned), {probes.MAP_USERS: guard})
 
 
 def desired(*luns: Lun) -> DesiredState:
@@ -38,20 +40,20 @@ def desired(*luns: Lun) -> DesiredState:
 A, B, C = Lun("w1", "a"), Lun("w2", "b"), Lun("w3")
 
 
-async def test_only_aliases_in_use_are_retained() -> None:
+def test_only_aliases_in_use_are_retained() -> None:
     guard = FakeInUse(w1="swap", w3="mounted on /srv")
     verified = desired(A, B, C).rendered.files
-    found, names = await with_names_in_use(desired(B), verified, {"w3"}, guard, NullRenameCheck())
+    found, names = with_names_in_use(desired(B), verified, {"w3"}, guard)
     assert (guard.asked, names) == ({"w1": "a", "w3": "w3"}, {"w1": ("a", "swap"), "w3": ("w3", "mounted on /srv")})
     assert found.rendered.main.luns == {"w1": {"wwid": "w1", "alias": "a"}, "w2": {"wwid": "w2", "alias": "b"}, "w3": {"wwid": "w3"}}
-    again = await with_names_in_use(desired(B), found.rendered.files, {"w3"}, guard, NullRenameCheck())
+    again = with_names_in_use(desired(B), found.rendered.files, {"w3"}, guard)
     assert again[0].rendered == found.rendered, "retained aliases remain retained"
 
 
-async def test_unused_and_configured_luns_are_not_retained() -> None:
+def test_unused_and_configured_luns_are_not_retained() -> None:
     verified = desired(A, B).rendered.files
     for wanted, guard in ((desired(B), FakeInUse(w2="swap")), (desired(A, B), FakeInUse(w1="swap")), (desired(), FakeInUse())):
-        assert await with_names_in_use(wanted, verified, (), guard, NullRenameCheck()) == (wanted, {})
+        assert with_names_in_use(wanted, verified, (), guard) == (wanted, {})
 
 
 def hidden(rules: str, found: Map, listed: str = "") -> list[str]:

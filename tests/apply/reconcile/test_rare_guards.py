@@ -12,6 +12,7 @@ from apply.multipathd.client import DaemonDown, DaemonTimeout
 from apply.multipathd.control import DaemonControl, DaemonTiming, ReconfigureFailed, ReconfigurePending
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
+from apply.reconcile import probes
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import Journal, JournalState
@@ -19,9 +20,9 @@ from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.retiring import with_retiring_luns
 from apply.reconcile.maps.side_effects import side_effects
-from apply.reconcile.names.keeper import NameKeeper
-from apply.reconcile.plan import PlanHold, ReconcilePlan
-from apply.reconcile.preflight import legacy_refusal, preflight_errors
+from apply.reconcile.names.keeper import next_names
+from apply.reconcile.preflight import is_refused_since_first_release, preflight_errors
+from apply.reconcile.prober import bound_names
 from apply.reconcile.reconciler import Reconciler
 from apply.reconcile.steps import ReconcileSteps
 from apply.syntax.reader import read_conf
@@ -29,6 +30,7 @@ from store.codes.finding import Finding
 from store.codes.host import FOREIGN_MAP_AFFECTED, MAP_AT_RISK
 from store.errors import MonitorModeError, UnavailableError
 from store.kv import MemoryRecords
+from tests.apply.reconcile.planning import answered, observed, planned
 from tests.apply.reconcile.restartable_host import A, B, desired
 
 pytestmark = pytest.mark.anyio
@@ -70,10 +72,8 @@ def snapshot(names, defaults=""):
     return DaemonSnapshot(7, read_conf(f"defaults {{\n{defaults}\n}}\n"), Topology(maps), paths)
 
 
-def new_attempt(*luns, **progress):
-    plan = ReconcilePlan({}, (), (), (), {}, (), PlanHold.NOTHING)
-    names = {lun.wwid: lun.alias for lun in luns}
-    return dataclasses.replace(Attempt(desired(*luns), JournalState(), plan, names, {}, force=False), **progress)
+def new_plan(*luns, host=None, live=None):
+    return planned(desired(*luns), host or observed(), live=live)
 
 
 def steps_with(**parts):
@@ -110,23 +110,23 @@ async def test_the_reconciler_of_a_read_only_host_does_not_begin(paths, tmp_path
         ("find_multipaths greedy", ["removed"]),
     ],
 )
-async def test_an_unmanaged_map_that_the_files_do_not_preserve_forbids_the_write(paths, defaults, fates):
+def test_an_unmanaged_map_that_the_files_do_not_preserve_forbids_the_write(defaults, fates):
     live = snapshot({A: "data", B: "mpathb"}, defaults)
-    errors = await preflight_errors(new_attempt(DATA), live, paths, None, accept_renames=False)
+    errors = answered(preflight_errors(new_plan(DATA, live=live)))
     assert len(errors) == len(fates)
     for error, fate in zip(errors, fates, strict=True):
         assert error.code == "foreign-map-affected" and fate in error.message and "mpathb" in error.message
 
 
 def test_no_name_is_predicted_from_a_bindings_file_that_cannot_be_read(paths):
-    keeper = NameKeeper(paths, None, None, None, lambda: 0.0, accept_renames=False)
+    answers = {probes.BINDINGS: lambda live: bound_names(paths, live)}
     paths.conf_dir.mkdir(parents=True)
     (paths.conf_dir / "local.conf").write_text("defaults {\nuser_friendly_names yes\n}\n")
     live = snapshot({A: "mpatha"})
-    assert keeper._next_names(live, {}, live.names) == {A: ""}, "without the file, the next name is unknown"
+    assert answered(next_names(live, paths.foreign_files(), live.names), answers) == {A: ""}, "without the file, the next name is unknown"
     paths.bindings.mkdir()
     with pytest.raises(UnavailableError) as refused:
-        keeper._next_names(live, {}, live.names)
+        answered(next_names(live, paths.foreign_files(), live.names), answers)
     assert refused.value.code == "foreign-map-affected"
 
 
@@ -138,10 +138,8 @@ def test_a_retiring_lun_that_the_verified_files_lack_changes_nothing():
 
 @pytest.mark.parametrize(("code", "still_applies"), [(FOREIGN_MAP_AFFECTED, True), (MAP_AT_RISK, False)])
 def test_only_a_refusal_for_names_outlasts_the_upgrade_from_the_first_release(code, still_applies):
-    attempt = new_attempt(DATA)
-    failed = ApplyOutcome(ApplyState.FAILED, attempt.desired.digest, errors=(ApplyError(code, "refused"),), keeps_names=False)
-    attempt.records = JournalState(outcome=failed)
-    assert (legacy_refusal(attempt) is not None) == still_applies
+    failed = ApplyOutcome(ApplyState.FAILED, desired(DATA).digest, errors=(ApplyError(code, "refused"),), keeps_names=False)
+    assert is_refused_since_first_release(new_plan(DATA, host=observed(records=JournalState(outcome=failed)))) == still_applies
 
 
 # -- the files and the reconfigure ----------------------------------------------------------------------------------------
@@ -149,20 +147,22 @@ def test_only_a_refusal_for_names_outlasts_the_upgrade_from_the_first_release(co
 
 async def test_a_daemon_that_is_too_slow_for_the_last_check_postpones_the_reconfigure():
     with pytest.raises(ReconfigurePending):
-        await map_guard(ScriptedDaemon(error=DaemonTimeout("no reply"))).before(new_attempt(DATA))
+        await map_guard(ScriptedDaemon(error=DaemonTimeout("no reply"))).before(new_plan(DATA), ())
 
 
 async def test_an_alias_moves_to_another_lun_only_after_its_map_has_released_it():
-    attempt = new_attempt(DATA, Lun(B, "other"), before=snapshot({A: "other", B: "data"}))
-    await steps_with(daemon=ScriptedDaemon(snapshot({A: A, B: B})))._wait_for_freed_names(attempt)
+    plan = new_plan(DATA, Lun(B, "other"), live=snapshot({A: "other", B: "data"}))
+    await steps_with(daemon=ScriptedDaemon(snapshot({A: A, B: B})))._wait_for_freed_names(plan)
     with pytest.raises(ReconfigureFailed):
-        await steps_with(daemon=ScriptedDaemon(attempt.before))._wait_for_freed_names(attempt)
+        await steps_with(daemon=ScriptedDaemon(plan.live))._wait_for_freed_names(plan)
 
 
 async def test_a_rollback_restores_the_files_although_the_daemon_has_ended():
     restored = []
     steps = steps_with(daemon=ScriptedDaemon(error=DaemonDown("gone")), dropins=SimpleNamespace(restore=restored.append))
-    attempt = new_attempt(DATA, saved=desired(Lun(A, "former")).rendered.files, has_reconfigured=True)
+    saved = desired(Lun(A, "former")).rendered.files
+    attempt = Attempt.of(new_plan(DATA, host=observed(installed=saved)))
+    attempt.has_reconfigured = True
 
     async def reload(_):
         raise DaemonDown("gone")
@@ -171,16 +171,18 @@ async def test_a_rollback_restores_the_files_although_the_daemon_has_ended():
     steps.reload = reload
     with pytest.raises(DaemonDown):
         await steps.restore(attempt)
-    assert restored == [attempt.saved]
+    assert restored == [saved]
 
 
 @pytest.mark.parametrize(
-    ("progress", "is_restored"),
-    [({}, True), ({"has_reconfigured": True}, False), ({"records": JournalState(Journal("interrupted", {}))}, False)],
+    ("has_reconfigured", "journal", "is_restored"),
+    [(False, None, True), (True, None, False), (False, Journal("interrupted", {}), False)],
 )
-async def test_new_names_are_withdrawn_only_if_the_daemon_cannot_have_read_them(progress, is_restored):
+async def test_new_names_are_withdrawn_only_if_the_daemon_cannot_have_read_them(has_reconfigured, journal, is_restored):
+    attempt = Attempt.of(new_plan(DATA, host=observed(records=JournalState(journal))))
+    attempt.has_reconfigured = has_reconfigured
     restored = []
-    await steps_with(dropins=SimpleNamespace(restore=restored.append)).withdraw_names(new_attempt(DATA, **progress))
+    await steps_with(dropins=SimpleNamespace(restore=restored.append)).withdraw_names(attempt)
     assert bool(restored) == is_restored
 
 
@@ -222,4 +224,4 @@ async def test_a_missing_map_is_created_only_on_paths_that_still_lead_to_its_lun
 )
 def test_a_change_of_access_or_queueing_is_reported_unless_the_paths_explain_it(before, after, codes):
     snapshots = [MapStates({A: QUEUEING_MAP._replace(**fields)}, PATHS) for fields in (before, after)]
-    assert [note.code for note in side_effects(new_attempt(DATA), *snapshots)] == codes
+    assert [note.code for note in side_effects(new_plan(DATA), *snapshots)] == codes

@@ -12,7 +12,7 @@ from apply.config.model import Lun
 from apply.files.friendly_names import aliases_in
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.preflight import check_boot_names
+from apply.reconcile.prober import check_boot_names
 from store.codes.host import FOREIGN_MAP_AFFECTED
 
 pytestmark = pytest.mark.anyio
@@ -206,11 +206,11 @@ def test_crypttab_or_an_unreadable_file_forbids_a_rename(tmp_path: Path) -> None
     renamed = {ROOT: "mpatha", OTHER: "mpathb"}
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/crypttab").write_text("secret /dev/mapper/mpatha-part1 none luks\n")
-    [error] = check_boot_names(renamed, tmp_path)
+    [error] = check_boot_names(tmp_path, renamed).values()
     assert error.wwid == ROOT and "/etc/crypttab" in error.hint
     (tmp_path / "etc/fstab").mkdir()
-    assert {error.wwid for error in check_boot_names(renamed, tmp_path)} == {ROOT, OTHER}
-    assert check_boot_names({}, tmp_path) == []
+    assert {error.wwid for error in check_boot_names(tmp_path, renamed).values()} == {ROOT, OTHER}
+    assert check_boot_names(tmp_path, {}) == {}
 
 
 async def test_renames_are_accepted_except_for_boot_devices(old_host: Any) -> None:

@@ -5,15 +5,19 @@ from typing import Any
 
 import pytest
 
+from apply.files.host_paths import HostPaths
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath as DevPath
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, PathGroup, Topology
+from apply.reconcile import probes
 from apply.reconcile.foreign_conf import check_foreign_files
-from apply.reconcile.preflight import check_name_conflicts
+from apply.reconcile.preflight import name_conflicts
+from apply.reconcile.prober import other_devices
 from apply.reconcile.unmanaged_maps import affected_maps
 from apply.reconcile.verify import MAX_APPLY_ERRORS, verify_host, working_maps
 from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import read_conf
+from tests.apply.reconcile.planning import answered
 
 STRICT = 'defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n\tpolling_interval 5\n}\n'
 MAIN = MainFile({"find_multipaths": "strict", "polling_interval": "5", "user_friendly_names": "no"})
@@ -191,8 +195,12 @@ def test_names_that_are_already_in_use(tmp_path: Path) -> None:
         (mapper / name).symlink_to(tmp_path / device)
     now = snapshot(a_map("361", "x"), a_map("362", "y"), a_map("369", "foreign"))
 
+    def conflicts(names):
+        paths = HostPaths(tmp_path, tmp_path, mapper, sysfs)
+        return answered(name_conflicts(names, now, {}), {probes.OTHER_DEVICES: lambda new: other_devices(paths, new)})
+
     def messages(names: dict[str, str]) -> list[str]:
-        return [error.message for error in check_name_conflicts(names, now, mapper, sysfs)]
+        return [error.message for error in conflicts(names)]
 
     assert messages({"361": "free", "362": "y"}) == []
     assert messages({"361": "y", "362": "x"}) == []
@@ -202,7 +210,7 @@ def test_names_that_are_already_in_use(tmp_path: Path) -> None:
     assert messages({"361": "vg-lv"}) == [f"alias 'vg-lv' of 361 is already used on this host by {mapper / 'vg-lv'} (LVM-abc)"]
 
     (mapper / "file").touch()
-    [error] = check_name_conflicts({"361": "file"}, now, mapper, sysfs)
+    [error] = conflicts({"361": "file"})
     assert "is an ordinary file" in error.message and "Move the file" in error.hint
 
 

@@ -11,8 +11,8 @@ from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.host import ReconcileHost
-from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost

@@ -9,8 +9,7 @@ from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, LunPaths, Map, PathGroup, Topology
-from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal
-from apply.reconcile.maps.checkers import RejectedChecker
+from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, RejectedChecker
 from apply.reconcile.verify import verify_maps
 from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import EMPTY_CONF

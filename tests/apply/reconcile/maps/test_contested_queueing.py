@@ -7,7 +7,7 @@ import pytest
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun, Model
 from apply.files.render import render_drop_ins
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 
 pytestmark = pytest.mark.anyio
 

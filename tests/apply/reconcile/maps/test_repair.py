@@ -14,9 +14,9 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.maps.repair import MapRepairer
-from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
 from apply.volumes.activation.guard import ActivationGuard

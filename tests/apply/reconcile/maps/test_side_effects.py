@@ -10,11 +10,10 @@ from apply.cells.apply_outcome import ApplyOutcome, merge_error_history
 from apply.config.model import build_model
 from apply.files.render import render_drop_ins
 from apply.multipathd.map_states import PathState, parse_map_line
-from apply.reconcile.attempt import Attempt
-from apply.reconcile.journal import JournalState
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.maps.side_effects import _path_changes, _queueing_changes, is_undone, side_effects
-from apply.reconcile.plan import DesiredState, PlanHold, ReconcilePlan
 from scripts.golden.host.side_effects import OUTCOME
+from tests.apply.reconcile.planning import observed, planned
 
 
 def queueing_map(queueing, active_paths):
@@ -22,10 +21,9 @@ def queueing_map(queueing, active_paths):
     return state
 
 
-def attempt_without_changes():
+def plan_without_changes():
     rendered = render_drop_ins(build_model({}, {}), digest="d1", tools_version=None)
-    plan = ReconcilePlan(install={}, remove=(), append=(), prune=(), retained={}, foreign=(), hold=PlanHold.NOTHING)
-    return Attempt(DesiredState("d1", rendered, frozenset()), JournalState(), plan, names={}, saved=rendered.files, force=True)
+    return planned(DesiredState("d1", rendered, frozenset()), observed())
 
 
 @pytest.mark.parametrize(("queueing", "codes"), [("11 chk", []), ("on", ["map-harmed"])])
@@ -51,6 +49,6 @@ def test_a_note_is_undone_when_the_former_queueing_returns(queueing, expected):
     def snapshot(value):
         return SimpleNamespace(maps={"wwid": queueing_map(value, 2)}, paths={})
 
-    findings = side_effects(attempt_without_changes(), snapshot("5 chk"), snapshot("on"))
+    findings = side_effects(plan_without_changes(), snapshot("5 chk"), snapshot("on"))
     [note] = merge_error_history(findings, (), 0.0, counted=False)
     assert is_undone(msgspec.structs.replace(note, message="other words"), snapshot(queueing)) is expected

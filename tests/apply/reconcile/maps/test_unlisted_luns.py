@@ -10,7 +10,7 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.old_host import OldHost
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from apply.config.model import Lun, Model
 from apply.files.render import OVERRIDES_DROP_IN, render_drop_ins
-from apply.reconcile.plan import DesiredState
+from apply.reconcile.desired import DesiredState
 from apply.reconcile.waiting.withheld import PresentState, without_removals
 
 A, B = "361", "362"

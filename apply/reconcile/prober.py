@@ -1,0 +1,153 @@
+"""The answers of this host to the planner's probes (`apply.reconcile.probes`)."""
+
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from apply.files.host_paths import HostPaths
+from apply.host.kernel.disks import dm_uuid
+from apply.multipathd.client import AgentOverloaded, MultipathdError
+from apply.multipathd.control import DaemonControl
+from apply.multipathd.topology import DaemonSnapshot
+from apply.reconcile import probes
+from apply.reconcile.host import ReconcileHost
+from apply.reconcile.maps.missing import MissingMaps
+from apply.reconcile.maps.reconfigure_guard import MapGuard
+from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
+from apply.reconcile.observation import Observation
+from apply.reconcile.plan import Decision, Mode, Plan, UsedMaps
+from apply.reconcile.preflight import conflict_error
+from apply.reconcile.probes import Answer, Planning, Probe
+from apply.volumes.boot.entries import read_entries
+from apply.volumes.in_use import entry_with_name
+from apply.volumes.inventory.reader import describe_unread
+from store.codes.finding import Finding
+from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
+from store.errors import PathmeshError, UnavailableError
+from store.shell import in_sentence
+from store.threads import run_in_thread
+
+
+class Prober:
+    """The answers of one host. Only `RESUMED_SNAPSHOT` may change anything, and a dry run does not ask for it."""
+
+    def __init__(self, paths: HostPaths, host: ReconcileHost, daemon: DaemonControl, guard: MapGuard, missing: MissingMaps) -> None:
+        self._in_use = host.in_use
+        self._daemon = daemon
+        self._guard = guard
+        self._readers: Mapping[Probe[Any, Any], Callable[[Any], Awaitable[Any]]] = {
+            probes.SNAPSHOT: self._snapshot,
+            probes.RESUMED_SNAPSHOT: self._resumed_snapshot,
+            probes.MAP_USERS: self._map_users,
+            probes.NEW_MAP_ERRORS: missing.deferred,
+            probes.PATH_USERS: host.renames.users_of_paths,
+            probes.BINDINGS: lambda live: run_in_thread(bound_names, paths, live),
+            probes.RENAME_VERDICTS: host.renames.verdicts,
+            probes.POSSIBLE_ACTIVATION: host.activation.of_maps,
+            probes.PROVEN_ACTIVATION: host.activation.proven,
+            probes.OTHER_DEVICES: lambda names: run_in_thread(other_devices, paths, names),
+            probes.BOOT_NAMES: lambda names: run_in_thread(check_boot_names, paths.root, names),
+            probes.REGISTERED_KEYS: self._registered_keys,
+            probes.RECONFIGURE_RISKS: self._risks,
+        }
+
+    async def run(self, planning: Planning[Answer]) -> Answer:
+        """Run the computation in worker threads, and answer each of its probes from a new reading of the host."""
+        proceed = partial(planning.send, None)
+        while True:
+            probe, value = await run_in_thread(_until_probe, proceed)
+            if probe is None:
+                return value  # type: ignore[no-any-return]
+            try:
+                proceed = partial(planning.send, await self._readers[probe](value))
+            except PathmeshError as error:
+                proceed = partial(planning.throw, overload_or(error).detached())
+
+    async def _snapshot(self, _: Observation) -> DaemonSnapshot | UnavailableError:
+        try:
+            return await self._daemon.read()
+        except MultipathdError as error:
+            return error.detached()
+
+    async def _resumed_snapshot(self, _: Observation) -> DaemonSnapshot:
+        await self._guard.resume()
+        return await self._daemon.read()
+
+    async def _map_users(self, names: Mapping[str, str]) -> UsedMaps:
+        return {wwid: (name, use) for wwid, name in names.items() if (use := await self._in_use.reason(wwid, name))}
+
+    async def _registered_keys(self, plan: Plan) -> list[Finding]:
+        wanted = plan.target.rendered
+        before = ReservationKeys(plan.host.saved_main, plan.host.saved_overrides.merged("defaults"))
+        after = ReservationKeys(wanted.main, wanted.overrides.merged("defaults"))
+        return await check_reservation_keys(before, after, plan.snapshot, self._daemon.ask)
+
+    async def _risks(self, plan: Plan) -> Decision:
+        try:
+            return await self._guard.check(plan)
+        except MultipathdError:
+            if plan.mode is not Mode.DRY_RUN:
+                raise
+            return Decision()
+
+
+def overload_or(error: PathmeshError) -> PathmeshError:
+    """Return the agent's own overload if it has caused the error, or else the error."""
+    return error.__cause__ if isinstance(error.__cause__, AgentOverloaded) else error
+
+
+def _until_probe(proceed: Callable[[], tuple[Probe[Any, Any], Any]]) -> tuple[Probe[Any, Any] | None, Any]:
+    """Return the next probe and its subject, or None and the result. StopIteration cannot leave a thread."""
+    try:
+        return proceed()
+    except StopIteration as end:
+        return None, end.value
+
+
+def bound_names(paths: HostPaths, live: DaemonSnapshot) -> dict[str, str]:
+    """Return the names that multipathd has generated, by WWID. Raises UnavailableError."""
+    try:
+        return paths.bound_names(live.config)
+    except OSError as error:
+        message = f"cannot determine which maps would be renamed: {error.filename}: {error.strerror}"
+        raise UnavailableError(message, code=FOREIGN_MAP_AFFECTED, hint="Make the file readable") from error
+
+
+def other_devices(paths: HostPaths, names: Mapping[str, str]) -> dict[str, Finding]:
+    """Return an error for each of these names (by WWID) whose entry in /dev/mapper exists and is not the LUN's map."""
+    errors = {}
+    for wwid, name in names.items():
+        node = paths.mapper / name
+        uuid = dm_uuid(paths.sysfs, node.resolve().name) if node.is_symlink() or node.exists() else None
+        if uuid in (None, f"mpath-{wwid}"):
+            continue
+        if node.is_file() and not node.is_symlink():
+            errors[wwid] = _ordinary_file_error(wwid, name, node)
+        else:
+            errors[wwid] = conflict_error(wwid, name, f"{node} ({uuid})" if uuid else str(node))
+    return errors
+
+
+def _ordinary_file_error(wwid: str, name: str, file: Path) -> Finding:
+    message = f"alias {name!r} of {wwid} cannot be used on this host, because {file} is an ordinary file"
+    hint = "A program has probably written there while the map was missing. Stop it. Move the file away, and check whether it contains data"
+    return Finding(ALIAS_CONFLICT, message, hint)
+
+
+def check_boot_names(root: Path, renamed: Mapping[str, str]) -> dict[str, Finding]:
+    """Return an error for each map that would lose a name which the boot may need. `renamed` maps WWIDs to current names."""
+    errors = {}
+    entries, unread = read_entries(root)
+    for wwid, name in sorted(renamed.items()):
+        loss = f"the map {name!r} of {wwid} would lose"
+        if entry := entry_with_name(entries, name):
+            message = f"{loss} the name that {Path(entry.file).name} uses for {entry.target}, so this host would fail to boot"
+            step = f"First change {in_sentence(entry.file)} to name the device by UUID= (see `lsblk -o NAME,UUID`)"
+        elif unread:
+            message = f"{loss} its name, and the boot may need that name: {describe_unread(unread)[0]}"
+            step = "Make the file readable"
+        else:
+            continue
+        errors[wwid] = Finding(FOREIGN_MAP_AFFECTED, message, f"{step}, or disable multipath.accept_renames", ids=(wwid,))
+    return errors

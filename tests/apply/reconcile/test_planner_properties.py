@@ -1,0 +1,107 @@
+"""Properties of the planner, over sequences of configurations on a host whose maps gain and lose users."""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from apply.config.model import Lun
+from apply.reconcile.desired import DesiredState
+from apply.reconcile.plan import Action, Mode
+from tests.apply.reconcile.planning import MOUNTED, OPEN, ModelHost, friendly_host
+from tests.apply.reconcile.restartable_host import A, B, C, desired
+
+LUNS = (A, B, C)
+thorough = settings(max_examples=5 * settings().max_examples, derandomize=True)
+
+
+class Edit(NamedTuple):
+    wanted: DesiredState
+    users: dict[str, str]
+    mode: Mode
+
+
+@st.composite
+def configurations(draw):
+    aliases = draw(st.permutations(["x", "y", "z", None]))
+    options = st.sampled_from([{}, {"no_path_retry": "5"}])
+    luns = [Lun(wwid, alias, options=draw(options)) for wwid, alias in zip(LUNS, aliases, strict=False) if draw(st.booleans())]
+    return desired(*luns, digest=draw(st.sampled_from(["d1", "d2"])), overrides=draw(st.sampled_from(["", "", "# a comment\n"])))
+
+
+@st.composite
+def edits(draw):
+    wanted = draw(configurations())
+    if draw(st.sampled_from([False, False, False, True])):
+        wanted = replace(wanted, may_remove=False, waits=True)
+    users = draw(st.dictionaries(st.sampled_from(LUNS), st.sampled_from([MOUNTED, OPEN])))
+    return Edit(wanted, users, draw(st.sampled_from([Mode.NORMAL, Mode.FORCED])))
+
+
+hosts = st.builds(friendly_host, st.just(LUNS), st.sets(st.sampled_from(LUNS)), accept_renames=st.booleans())
+histories = st.lists(edits(), min_size=2, max_size=5)
+
+
+def applies(host, history):
+    """Yield the host before each edit, the edit and its plan."""
+    for edit in history:
+        host = replace(host, users={wwid: user for wwid, user in edit.users.items() if wwid in host.maps})
+        plan = host.plan(edit.wanted, edit.mode)
+        yield host, edit, plan
+        host = host.after(plan)
+
+
+def is_empty(plan):
+    return plan.decision.action is Action.VERIFY and not (plan.changes.has_changes or plan.pruning.ready or plan.naming.renames)
+
+
+@thorough
+@given(configurations(), st.sets(st.sampled_from(LUNS)), st.sampled_from([Mode.NORMAL, Mode.FORCED]))
+def test_the_plan_for_a_host_in_the_desired_state_is_empty(wanted, used, mode):
+    bare = ModelHost(visible=LUNS)
+    host = replace(bare.after(bare.plan(wanted)), users=dict.fromkeys(used, MOUNTED))
+    assert (host.files.installed, host.maps.keys()) == (wanted.rendered.files, wanted.allow_list)
+    reissued = replace(wanted, digest="d3")
+    assert is_empty(host.plan(reissued, mode))
+
+
+@thorough
+@given(hosts, histories)
+def test_the_plan_after_an_executed_plan_is_empty(first, history):
+    for host, edit, plan in applies(first, history):
+        if plan.decision.action is Action.WRITE:
+            again = host.after(plan).plan(edit.wanted, edit.mode)
+            # On a waiting node, the rename of a map whose name was just kept needs consent too.
+            awaits_consent = edit.wanted.waits and plan.naming.kept and again.decision.action is Action.HOLD
+            assert is_empty(again) or awaits_consent
+
+
+@thorough
+@given(hosts, histories)
+def test_no_map_in_use_is_removed_or_renamed_without_consent(first, history):
+    for host, edit, plan in applies(first, history):
+        after = host.after(plan)
+        for wwid, user in host.users.items():
+            assert wwid in after.maps
+            has_new_alias = wwid in host.files.saved_main.luns and wwid in edit.wanted.allow_list
+            has_consent = user == OPEN and (has_new_alias or host.files.accept_renames)
+            assert after.maps[wwid] == host.maps[wwid] or has_consent
+
+
+@thorough
+@given(hosts, histories)
+def test_a_waiting_node_takes_nothing_from_the_maps_that_it_manages(first, history):
+    for host, edit, plan in applies(first, history):
+        if edit.wanted.waits:
+            managed = {wwid: name for wwid, name in host.maps.items() if wwid in host.files.saved_main.luns}
+            assert managed.items() <= host.after(plan).maps.items()
+
+
+@thorough
+@given(hosts, histories)
+def test_a_dry_run_has_the_changes_and_the_refusals_of_the_apply(first, history):
+    for host, edit, _ in applies(first, history):
+        plan = host.plan(edit.wanted)
+        dry = host.plan(edit.wanted, Mode.DRY_RUN)
+        assert (dry.changes, dry.naming.renames, dry.decision.refusals) == (plan.changes, plan.naming.renames, plan.decision.refusals)
