@@ -56,7 +56,7 @@ def with_path_labels(findings: Iterable[Finding], label_paths: Callable[[str], s
     """Return the findings with labels in their messages. The parameter `paths` keeps the identities."""
     labelled = []
     for item in findings:
-        if item.template and (paths := item.parameter("paths")):
+        if item.template and not item.key and (paths := item.parameter("paths")):
             fault = item.template.format_map(dict(item.parameters, paths=label_paths(str(paths))))
             item = item.with_sentence((item.sentence or Sentence())._replace(fault=fault))
         labelled.append(item)

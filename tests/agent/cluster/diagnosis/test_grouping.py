@@ -140,3 +140,8 @@ def test_a_grouped_message_keeps_its_parts(luns, nodes, parts):
     (grouped,) = group_findings([failed("a", *nodes)._replace(ids=tuple(luns))], str, node_count=4)
     assert (grouped.sentence.names, grouped.sentence.nodes, grouped.sentence.first_name) == parts
     assert grouped.message == grouped.sentence.text
+
+
+def test_a_result_of_the_validation_keeps_its_position_beside_a_count_of_paths():
+    item = failed("a", "n1").reworded("{paths} paths", paths=2)._replace(key="overrides", message="line 3: 2 paths")
+    assert with_path_labels([item], str) == [item]

@@ -246,3 +246,16 @@ def test_a_path_whose_alua_state_allows_no_io_is_neither_left_nor_dead() -> None
     [cause] = find_causes(world.set(PathState.NO_ACCESS, target=("b0", "b1")).san())
     assert cause.json()["lacks_access"]
     assert cause.paths_left and "still has" not in cause.message and "no path left" not in cause.message
+
+
+@pytest.mark.parametrize(
+    ("failed", "without_figures", "brief"),
+    [
+        ({"target": "a0"}, "All 60 paths to array port a0 are down", "array port a0: 60 paths down"),
+        ({"node": "n2", "target": ("a0", "b0")}, "All 40 paths from n2 to controller C0 are down", ""),
+    ],
+)
+def test_a_cause_has_shorter_forms_for_a_subject(failed, without_figures, brief) -> None:
+    [cause] = find_causes(scenario().set(FAILED, **failed).san())
+    assert cause.message.startswith(f"{cause.summary.text}. ")
+    assert (cause.summary.without_figures, cause.summary.brief.text) == (without_figures, brief or without_figures)
