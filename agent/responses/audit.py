@@ -4,6 +4,7 @@ from typing import Literal, NotRequired, TypedDict
 
 from agent.responses.problems import ListedProblemJson
 from agent.responses.san import SanJson
+from store.codes.finding_json import StepJson
 
 CheckStatus = Literal["warning", "not-checked", "accepted", "passed"]
 AuditVerdict = Literal["warning", "not-checked", "nothing-to-check", "passed"]
@@ -34,9 +35,30 @@ class AuditFoldJson(AuditPlaceJson):
     steps: list[str]
     ids: list[str]
     accept_command: str
+    accept_step: NotRequired[StepJson]
 
 
-class AuditWarningJson(AuditPlaceJson):
+class AuditCureJson(TypedDict):
+    """What to do. `cure` is rendered from the `steps`."""
+
+    cure: str
+    steps: NotRequired[list[StepJson]]
+
+
+class AuditEntryJson(TypedDict):
+    """The further fields of a warning or a gap. `accept_step` accepts it, if that is possible.
+
+    Its text is rendered from the `parameters`. `subject` is the parameter that names its object.
+    """
+
+    parameters: NotRequired[dict[str, str | int]]
+    subject: NotRequired[str]
+    accept_step: NotRequired[StepJson]
+    fold: NotRequired[AuditFoldJson]
+    is_repeat: NotRequired[bool]
+
+
+class AuditWarningJson(AuditPlaceJson, AuditCureJson, AuditEntryJson):
     """A warning. `title` names the fault, and `broken` is whether it has an effect now.
 
     `accept_command` accepts it by its `id`, and is empty if that would be refused. `problems` are the IDs of the problems that it repeats.
@@ -45,7 +67,6 @@ class AuditWarningJson(AuditPlaceJson):
     id: str
     evidence: str
     consequence: str
-    cure: str
     accept_command: str
     accepted: AuditReasonJson | None
     title: str
@@ -53,8 +74,6 @@ class AuditWarningJson(AuditPlaceJson):
     severity: str
     broken: bool
     problems: list[str]
-    fold: NotRequired[AuditFoldJson]
-    is_repeat: NotRequired[bool]
 
 
 class AuditDoubtJson(TypedDict):
@@ -65,7 +84,7 @@ class AuditDoubtJson(TypedDict):
     command: str
 
 
-class AuditGapJson(AuditPlaceJson):
+class AuditGapJson(AuditPlaceJson, AuditEntryJson):
     """The reason why something was not checked. `cure` would settle it, and `accept` has the layers for which an admin can vouch.
 
     `problems` has the IDs of the report's problems that cause it. With `is_limit`, this kind of audit can never settle it, and it
@@ -74,12 +93,11 @@ class AuditGapJson(AuditPlaceJson):
 
     reason: str
     cure: NotRequired[str]
+    steps: NotRequired[list[StepJson]]
     accept: NotRequired[list[AuditDoubtJson]]
     needs_cluster: NotRequired[bool]
     problems: NotRequired[list[str]]
     is_limit: NotRequired[bool]
-    fold: NotRequired[AuditFoldJson]
-    is_repeat: NotRequired[bool]
 
 
 class AuditNoteJson(AuditPlaceJson):
@@ -186,7 +204,7 @@ class AuditStrictJson(TypedDict):
     not_checked: list[str]
 
 
-class AuditLayerJson(TypedDict):
+class AuditLayerJson(AuditCureJson):
     """`count` equal layers, of which `names` has the first. `result` is `returns`, `does-not-return` or `not-checked`.
 
     Unless they return, `code` is the check that reports them, and `cure` is their cure or would settle them.
@@ -197,7 +215,6 @@ class AuditLayerJson(TypedDict):
     count: int
     result: str
     evidence: str
-    cure: str
     code: str
     accepted: bool
 

@@ -10,7 +10,7 @@ FILE_FACTS = FileFacts(_FAULTS, _FAULTS, _FAULTS, ["cannot read a file"], "multi
 OWNER_FACTS = FileFacts(owners={"/etc/fstab": "Ansible"})
 WARNING = Warn("n2", "a path has failed", luns=["36001405a"], key="path-failed", broken=True)
 PREFIX = Warn("n1", "another prefix", key="address 10.0.1.11", faults="other-prefix")
-LOST_ADDRESS = PREFIX._replace(evidence="no address", faults="address-missing")
+LOST_ADDRESS = PREFIX._replace(text="no address", faults="address-missing")
 LAYER_FACTS = LayerFacts(
     [LayerGroup("address", ["10.0.1.11"])], [Verdict("does-not-return", "the fault", "the cure", faults="other-prefix")]
 )

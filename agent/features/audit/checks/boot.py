@@ -8,7 +8,7 @@ from agent.features.audit.checks.core.objects import ISCSI_MAPS, MAPS, SESSIONS
 from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.checks.failover.physical_links import single_interfaces
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn, about, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
@@ -60,8 +60,8 @@ def _maps(evidence: AuditEvidence) -> Iterator[Result]:
             yield Warn(node, problem, cure, group.luns, "partitions", consequence="After a reboot, the map has no partitions")
         elif group.obstacle:
             cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
-            problem = f"the map is in use, but the rule at {group.obstacle} blacklists at least one of its paths"
-            yield Warn(node, problem, cure, group.luns, "blacklist")
+            text = stating("the map is in use, but the rule at {rule} blacklists at least one of its paths", rule=group.obstacle)
+            yield Warn(node, text, cure, group.luns, "blacklist")
 
 
 def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
@@ -80,8 +80,8 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
                 "If the group has thin, cached or RAID volumes, or the host has mounted one, shut down the guest and unmount them. "
                 f"Then run `{remove}`, which deletes no data, and check that `pvs` no longer lists the disk"
             )
-            problem = f"volume group {group.name} is active, but is inside a guest's disk ({', '.join(group.disks)})"
-            yield Warn(node, problem, cure, group.luns, group.name)
+            problem = "volume group {group} is active, but is inside a guest's disk ({disks})"
+            yield Warn(node, about(problem, group=group.name, disks=", ".join(group.disks)), cure, group.luns, group.name)
 
 
 def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
@@ -95,7 +95,9 @@ def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
                 yield from _autoactivation_warnings(node, group, first_node.setdefault(group.name, node))
             else:
                 cure = "List only the host's own volumes in `auto_activation_volume_list` in /etc/lvm/lvm.conf"
-                yield Warn(node, f"autoactivation is on for volumes of the shared group {group.name}", cure, key=group.name)
+                yield Warn(
+                    node, about("autoactivation is on for volumes of the shared group {group}", group=group.name), cure, key=group.name
+                )
 
 
 def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iterator[Warn]:
@@ -106,12 +108,13 @@ def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iter
     if group.guest_volumes:
         # The group's flag would also affect the other volumes, such as a root file system.
         cure = f"To turn it off, {advice(group.guest_volumes if group.other_volumes else ())}"
-        yield Warn(node, f"autoactivation is on for guests' volumes in the shared group {group.name}", cure, key=group.name)
+        yield Warn(
+            node, about("autoactivation is on for guests' volumes in the shared group {group}", group=group.name), cure, key=group.name
+        )
     if group.other_volumes:
-        names = ", ".join(group.other_volumes)
-        problem = f"autoactivation is on for volumes in the shared group {group.name} that belong to no guest: {names}"
+        problem = "autoactivation is on for volumes in the shared group {group} that belong to no guest: {volumes}"
         cure = f"If a host needs one of them at boot, accept this warning. Otherwise {advice(group.other_volumes)}"
-        yield Warn(node, problem, cure, key=f"{group.name}/others")
+        yield Warn(node, stating(problem, group=group.name, volumes=", ".join(group.other_volumes)), cure, key=f"{group.name}/others")
 
 
 CHECKS: tuple[Check, ...] = (

@@ -9,7 +9,7 @@ from agent.features.audit.checks.examined import examined
 from agent.features.audit.layers.next_boot import OTHER_INIT, describe_stop
 from agent.features.audit.layers.wires import RESTORE_CHAP
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import NotChecked, Note, Result, Statement, Warn, about, extended, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, OTHER_LOGINS, PROXMOX, BootFacts, Login, Logins, RecordFault, Service, Start
 from apply.cells.audit.layers import session_name
@@ -33,7 +33,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
             if daemon.start is Start.UNKNOWN:
                 yield NotChecked(
                     node,
-                    f"the host has no systemd unit {daemon.unit}",
+                    about("the host has no systemd unit {unit}", unit=daemon.unit),
                     layer=daemon.unit,
                     settle=OTHER_INIT,
                     can_accept=True,
@@ -57,7 +57,9 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
 def service_warning(node: str, service: Service, role: str = "") -> Warn:
     """Return the warning of a service that stays stopped. `role` follows its name."""
     problem, cure = describe_stop(service)
-    return Warn(node, f"{service.unit}{role} {problem}", cure, key=service.unit, faults=service.start.value)
+    return Warn(
+        node, about("{unit}" + role + " {state}", unit=service.unit, state=problem), cure, key=service.unit, faults=service.start.value
+    )
 
 
 def sessions(evidence: AuditEvidence) -> Iterator[Result]:
@@ -99,16 +101,16 @@ class _NodeLogins:
                 yield _late_for_guests(node, logins, target, facts)
             elif logins.owner == LIBVIRT and not is_configured and target.lower() in self._configured_targets:
                 name = _describe(logins, target)
-                problem = f"libvirt does not log in to {name} if Pathmesh has logged in at another portal first"
+                problem = about("libvirt does not log in to {session} if Pathmesh has logged in at another portal first", session=name)
                 yield Warn(node, problem, f"Run `{_make_automatic(logins, target)}`", key=name, faults="second-portal")
         elif logins.state is Login.NO_DEVICE:
             show = shell_command("iscsiadm", "-m", "iface", "-I", logins.interface)
-            problem = f"the interface record {logins.interface} is bound to a network interface that does not exist"
+            problem = about("the interface record {record} is bound to a network interface that does not exist", record=logins.interface)
             yield Warn(node, problem, f"Show the record with `{show}`, and correct its `{DEVICE_SETTING}`", key=logins.interface)
         elif is_configured:
             yield self._agent_login(logins, target)
         elif self._unknown:
-            reason = f"open-iscsi does not log in to all sessions at boot, and {self._unknown}"
+            reason = stating("open-iscsi does not log in to all sessions at boot, and {reason}", reason=self._unknown)
             if self._unknown in OTHER_LOGINS:
                 yield self._doubt("other-login", reason, logins, target)
             else:
@@ -118,7 +120,7 @@ class _NodeLogins:
             if facts.login_service.start is Start.UNKNOWN:
                 yield self._doubt("other-init", "the host has no systemd unit that logs in to the automatic records", logins, target)
 
-    def _doubt(self, fault: str, reason: str, logins: Logins, target: str) -> NotChecked:
+    def _doubt(self, fault: str, reason: Statement | str, logins: Logins, target: str) -> NotChecked:
         settle = "Check that the session came up by itself at the last boot"
         return NotChecked(self._node, reason, layer=_describe(logins, target), settle=settle, can_accept=True, faults=fault)
 
@@ -129,8 +131,10 @@ class _NodeLogins:
             return service_warning(node, facts.agent, ", which logs in to the configured storages,")
         cures = [text_of(warning.cure) for warning in self._obstacles(logins, target)]
         cure = ". ".join(cures) or "Enable a service that logs in to open-iscsi's automatic records"
-        if logins.guests:
-            problem = f"only Pathmesh logs in to {name}, which can be too late for the start of {', '.join(logins.guests)}"
+        if guests := ", ".join(logins.guests):
+            problem = about(
+                "only Pathmesh logs in to {session}, which can be too late for the start of {guests}", session=name, guests=guests
+            )
             return Warn(
                 node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start", faults="agent-is-late"
             )
@@ -148,7 +152,8 @@ class _NodeLogins:
 
 def _late_for_guests(node: str, logins: Logins, target: str, facts: BootFacts) -> Warn:
     name = _describe(logins, target)
-    problem = f"only the status daemon of Proxmox VE logs in to {name}, which is too late for the start of {', '.join(logins.guests)}"
+    template = "only the status daemon of Proxmox VE logs in to {session}, which is too late for the start of {guests}"
+    problem = about(template, session=name, guests=", ".join(logins.guests))
     cure = f"Run `{_make_automatic(logins, target)}`, and set node.startup to automatic in /etc/iscsi/iscsid.conf for later discoveries"
     if facts.login_service.stays_stopped:
         cure += f". {describe_stop(facts.login_service)[1]}"
@@ -170,7 +175,7 @@ def _with_owner(warning: Warn, logins: Logins, target: str, all_logins: Sequence
     for other in all_logins:
         if other.owner == LIBVIRT and other.state is Login.MANAGED and target in other.targets:
             cure += f". The pool then no longer logs in, so also run `{_make_automatic(other, target)}`"
-    return warning._replace(evidence=f"{warning.evidence}, and {why}", cure=cure)
+    return warning._replace(text=extended(warning.text, f", and {why}"), cure=cure)
 
 
 def _make_automatic(logins: Logins, target: str) -> str:
@@ -195,7 +200,7 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'update', '-n', 'node.leading_login', '-v', 'No')}`"
         return Warn(
             node,
-            f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot",
+            about("the session to {session} has node.leading_login = Yes, so open-iscsi may skip it at boot", session=name),
             cure,
             key=name,
             faults="leading-login",
@@ -203,9 +208,10 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
     update = _make_automatic(logins, target)
     if logins.state is Login.NO_RECORD:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"
-        return Warn(node, f"the session to {name} has no record", cure, key=name, faults="no-record")
+        return Warn(node, about("the session to {session} has no record", session=name), cure, key=name, faults="no-record")
     cure = f"{RESTORE_CHAP}. Then run `{update}`" if RecordFault.CHAP in logins.faults else f"Run `{update}`"
-    return Warn(node, f"the session to {name} has node.startup = {logins.state}", cure, key=name, faults="manual-record")
+    problem = about("the session to {session} has node.startup = {startup}", session=name, startup=logins.state.value)
+    return Warn(node, problem, cure, key=name, faults="manual-record")
 
 
 def records(evidence: AuditEvidence) -> Iterator[Result]:
@@ -231,7 +237,8 @@ def records(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             name = _describe(logins, target)
             cure = f"If the host should use this portal, run `{_iscsiadm(logins, target, '--login')}`. Otherwise, {otherwise}"
-            yield Warn(node, f"the record of {name} has no session, although {although}", cure, key=name, faults=logins.state.value)
+            problem = about("the record of {session} has no session, although " + although, session=name)
+            yield Warn(node, problem, cure, key=name, faults=logins.state.value)
 
 
 def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:
@@ -245,7 +252,9 @@ def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:
             if facts.initiator and TARGET_NAME.fullmatch(name):  # any other text could be a command for sed
                 restore = shell_command("sed", "-i.bak", f"s/InitiatorName *=.*/InitiatorName={name}/", _NAME_FILE)
                 cure = f"If the new name is intended, allow it on the array before you reboot. Otherwise, run `{restore}`"
-            problem = f"sessions use {name}, but {_NAME_FILE} contains {facts.initiator or 'no name'}"
+            problem = about(
+                "sessions use {name}, but {file} contains {other}", name=name, file=_NAME_FILE, other=facts.initiator or "no name"
+            )
             yield Warn(node, problem, cure, key=f"{name} {facts.initiator}")
 
 

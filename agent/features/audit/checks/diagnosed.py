@@ -6,10 +6,11 @@ from agent.cluster.view.queries.hosts_without_luns import gaps_without_luns
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
 from agent.features.audit.checks.core.objects import ATTACHMENTS, HOSTS, attached_luns
 from agent.features.audit.checks.examined import examined_luns
-from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.mounts import OMITS_EXCLUSIVE
+from store.codes.advice import Advice
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject
@@ -22,10 +23,13 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
     for problem in evidence.problems:
         if problem.severity is Severity.INFO:
             continue
-        text, cure = f"{problem.ungrouped_message or problem.message} ({problem.code})", problem.instructions()
+        text = about("{message} ({code})", code=problem.code, message=problem.ungrouped_message or problem.message)
+        # Without their nodes, equal steps let the warnings of several nodes share one ID.
+        cure = Advice.of(*(step._replace(nodes=()) for step in problem.all_steps().steps))
         luns, key = problem.ids, str(problem.code)
         if problem.about is Subject.STORAGE:
-            luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
+            luns, key = (), " ".join([key, *problem.ids])
+            text = about("storage {storages}: " + text.template, **dict(text.parameters), storages=", ".join(problem.ids))
         warning = Warn("", text, cure, luns, key, broken=True, consequence=_consequence(problem.code), cause=problem.code)
         failover, reboot = problem_effects(problem.code)
         for node in problem.nodes:

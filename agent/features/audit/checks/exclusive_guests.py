@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.features.audit.checks.examined import totals
-from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.autostart_guests import AutostartFacts, AutostartGuest
 from apply.cells.audit.current_mounts import CurrentMountFacts
@@ -47,10 +47,12 @@ def _check_guest(node: str, guest: AutostartGuest, namesakes: Sequence[_Copy], u
         running = sorted({copy.node for copy in rivals if not copy.at_boot})
         others = running or sorted({copy.node for copy in rivals})
         use = "runs" if running else "also starts at boot"
-        yield Warn(node, f"the boot starts VM {guest.name}, which {use} on {abbreviate_list(others, 3)}", luns=luns, key=guest.name)
+        text = about("the boot starts VM {guest}, which " + use + " on {others}", guest=guest.name, others=abbreviate_list(others, 3))
+        yield Warn(node, text, luns=luns, key=guest.name)
     elif doubtful := [copy.node for copy in namesakes if guest.lacks_device or copy.guest.lacks_device]:
         # On shared LVM, this is the usual state after a migration, and the boot activates the volume again.
-        text = f"the boot starts VM {guest.name}, which {doubtful[0]} has too, and one of its disks cannot be compared because it is absent"
+        template = "the boot starts VM {guest}, which {other} has too, and one of its disks cannot be compared because it is absent"
+        text = about(template, guest=guest.name, other=doubtful[0])
         yield Warn(node, text, _CHECK_DISKS, luns, guest.name, reboot=Effect.DOUBTS, faults="absent-disk")
     elif peers := [peer for peer, of_peer in unknown_peers.items() if peer != node and not of_peer.isdisjoint(luns)]:
         step = f"Check that {peers[0]} neither runs nor starts these guests"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import ExclusiveMount, MountFacts
 from store.codes.audit.mounts import MOUNT_ON_SEVERAL_NODES
@@ -27,9 +27,8 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
         entries = [mount for mount in facts.exclusive or () if mount.at_boot]
         for entry in entries:
             if peers := sorted({peer for peer, mount in by_uuid[entry.uuid] if peer != node and _conflict(entry, mount)}):
-                problem = (
-                    f"the boot mounts {entry.target}, and the same file system is mounted now or at boot on {abbreviate_list(peers, 3)}"
-                )
+                template = "the boot mounts {mount}, and the same file system is mounted now or at boot on {others}"
+                problem = about(template, mount=entry.target, others=abbreviate_list(peers, 3))
                 yield Warn(node, problem, luns=entry.luns, key=f"{entry.target} {entry.uuid}")
             elif peers := [peer for peer in silent if not luns_of[peer].isdisjoint(entry.luns)]:
                 yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report its mounts", entry.luns, settle=steps.UPGRADE)

@@ -4,9 +4,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from agent.features.audit.checks.core.objects import HOSTS, MAPS
-from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import examined_maps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn, about, extended
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
@@ -37,12 +36,11 @@ def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         for used in facts.names:
             if used.map:
                 continue
-            text = f"no map has the name {used.name}, which is used by {', '.join(used.users)}"
-            yield (
-                NotChecked(node, f"{text}; {used.doubt}", settle=step_for_doubt(used.doubt))
-                if used.doubt
-                else Warn(node, text, key=used.name)
-            )
+            text = about("no map has the name {name}, which is used by {users}", name=used.name, users=", ".join(used.users))
+            if used.doubt:
+                yield NotChecked(node, extended(text, "; {reason}", reason=used.doubt)._replace(subject=""))
+            else:
+                yield Warn(node, text, key=used.name)
         if facts.unknown:
             yield NotChecked(node, facts.unknown)
 

@@ -5,11 +5,10 @@ from collections.abc import Iterator
 
 from agent.features.audit.checks import exclusive_guests, exclusive_mounts, returned, volumes
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
-from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Note, Objects, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Note, Objects, Result, Warn, about, extended, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
     ABSENT_SOURCE,
@@ -69,10 +68,8 @@ _SETTLED_BY_ADMIN = {
 
 def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChecked:
     fault, own_step = _SETTLED_BY_ADMIN.get(reason, ("", ""))
-    settle = step or own_step or step_for_doubt(reason)
-    return NotChecked(
-        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(fault), faults=fault
-    )
+    text = about("{mount}: {reason}", mount=entry.target, reason=reason)
+    return NotChecked(node, text, entry.luns, layer=entry.target, settle=step or own_step, can_accept=bool(fault), faults=fault)
 
 
 def _path_gap(evidence: AuditEvidence, node: str, entry: MountEntry) -> NotChecked | None:
@@ -90,13 +87,11 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(MountFacts).items():
         examined = 0
         for entry in facts.entries:
-            need = (
-                f"needs {entry.depends_on}, which is mounted after the network has started" if entry.depends_on else "is on network storage"
-            )
-            subject = f"the entry for {entry.target} in {entry.file} {need}"
-            problem = f"{subject}, but lacks the option _netdev"
+            need = "needs {needed}, which is mounted after the network has started" if entry.depends_on else "is on network storage"
+            subject = about("the entry for {mount} in {file} " + need, mount=entry.target, file=entry.file, needed=entry.depends_on)
+            problem = extended(subject, ", but lacks the option _netdev")
             if entry.order_fault == EARLY_SWAP:
-                problem = f"{subject}, but this version of systemd enables swap before the network, even with the option _netdev"
+                problem = extended(subject, ", but this version of systemd enables swap before the network, even with the option _netdev")
                 cure = _edit("Move the swap area to a local disk, or add `noauto` to the entry's options")
                 yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE, faults=EARLY_SWAP)
             elif entry.order_fault == NO_NETDEV:
@@ -127,7 +122,8 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.source in without_map:
                 yield _doubt(node, entry, "see the warning name-without-map", steps.FIX_WARNING)
             elif entry.source_fault:
-                problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
+                template = "the source of {mount} in {file}, {source}, " + _describe_fault(entry)
+                problem = about(template, mount=entry.target, file=entry.file, source=entry.source)
                 cure = _CHOOSE_COPY if _may_be_on_copy(evidence, node, entry) else _source_cure(entry)
                 yield _with_rivals(Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}"), entry)
                 examined += 1
@@ -145,7 +141,7 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
         examined = 0
         for disk in facts.guest_disks:
             if disk.source_fault:
-                problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
+                problem = about("{guest} starts at boot, and its disk {disk} " + _describe_fault(disk), guest=disk.target, disk=disk.source)
                 yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}", faults=disk.source_fault)
             elif gap := _path_gap(evidence, node, disk):
                 yield gap
@@ -158,9 +154,10 @@ def _with_rivals(warning: Warn, entry: MountEntry) -> Warn:
     """Return the warning about an entry. If several lines have its mount point, no command can know which of them is meant."""
     if not entry.rival_sources:
         return warning
-    lines = f"{len(entry.rival_sources)} lines for {entry.target}, with the sources {' and '.join(entry.rival_sources)}"
+    template = "; the file has {lines} lines for {mount}, with the sources {sources}, and the boot uses only the first"
+    text = extended(warning.text, template, lines=len(entry.rival_sources), sources=" and ".join(entry.rival_sources))
     cure = "Find out which source has the current data, and keep only its line. Then repeat the audit"
-    return warning._replace(evidence=f"{warning.evidence}; the file has {lines}, and the boot uses only the first", cure=cure)
+    return warning._replace(text=text, cure=cure)
 
 
 def _describe_fault(entry: MountEntry) -> str:
@@ -207,7 +204,7 @@ def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
                 alike[lun.last_boot, not _has_other_problem(evidence, node, lun.wwid)].append(lun)
         for (last_boot, broken), luns in alike.items():
             users = abbreviate_list(sorted({user for lun in luns for user in lun.users}), 4)
-            problem = f"the {'LUN' if len(luns) == 1 else 'LUNs'} of {users} did not come back after the boot"
+            problem = stating(f"the {'LUN' if len(luns) == 1 else 'LUNs'} of {{users}} did not come back after the boot", users=users)
             wwids = [lun.wwid for lun in luns]
             yield Warn(node, problem, _RESTORE_NAMESPACE if all(map(is_namespace_wwid, wwids)) else "", wwids, key=last_boot, broken=broken)
         yield from totals(node, facts.present + sum(map(len, alike.values())), facts.unknown)

@@ -11,7 +11,7 @@ from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
 from agent.features.audit.checks.core.objects import LINKS
 from agent.features.audit.facts.paths import READ_ONCE
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.paths import (
     CARRIER_CHANGES,
@@ -85,15 +85,17 @@ def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken:
             luns.update(wwids)
     payload = link.packet_bytes - (_PING_HEADER_BYTES_IPV6 if ":" in link.peer else _PING_HEADER_BYTES_IPV4)
     ping = shell_command("ping", "-c", 3, "-M", "do", "-s", payload, "-I", link.device or link.source, link.peer)
-    text = f"the path from {link.source} to {link.portal} answers small pings, but not those of {link.packet_bytes} bytes"
+    text = "the path from {source} to {portal} answers small pings, but not those of {bytes} bytes, "
+    text += "unlike another path to the array" if is_broken else "and no path to the array passes"
+    problem = stating(text, source=link.source, portal=link.portal, bytes=link.packet_bytes)
     cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it with `{ping}`, "
     cure += "then run `pathmesh audit --refresh`"
     if is_broken:
         effect = Effect.REFUTES if luns else None
-        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), link.key, broken=bool(luns), failover=effect)
+        return Warn(node, problem, cure, sorted(luns), link.key, broken=bool(luns), failover=effect)
     # The key differs, so that accepting an array that ignores large pings never hides a path that is proven to be broken.
     consequence = "Either the array ignores large pings, or large reads and writes hang on this path"
-    return Warn(node, f"{text}, and no path to the array passes", cure, key=f"{link.key} unconfirmed", consequence=consequence)
+    return Warn(node, problem, cure, key=f"{link.key} unconfirmed", consequence=consequence)
 
 
 def _luns_by_paths(evidence: AuditEvidence, node: str) -> Iterator[tuple[list[tuple[str, str]], Sequence[str]]]:
@@ -133,8 +135,8 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
             if len(interfaces) > 1:
                 yield Examined(node, 1)
             if min(mtu, _JUMBO_MTU) != min(usual, _JUMBO_MTU):
-                text = f"{interface} has an MTU of {mtu}, but other interfaces that lead to {portal} have {usual}"
-                yield Warn(node, text, key=f"{interface}>{portal}")
+                text = "{interface} has an MTU of {mtu}, but other interfaces that lead to {portal} have {usual}"
+                yield Warn(node, stating(text, interface=interface, mtu=mtu, portal=portal, usual=usual), key=f"{interface}>{portal}")
 
 
 def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
@@ -150,7 +152,7 @@ def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
         for growth in facts.growing:
             name, cure = _COUNTERS.get(growth.kind, ("errors", _CHECK_CABLE))
             if growth.serious:
-                text = f"{growth.place} had {name} within the last hour"
+                text = stating("{place} had {errors} within the last hour", place=growth.place, errors=name)
                 yield Warn(node, text, f"{cure}. The warning ends within an hour of the repair", key=f"{growth.kind} {growth.place}")
             else:
                 yield Note(node, f"{growth.place} had a few {name} within the last hour")

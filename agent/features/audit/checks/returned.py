@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn, about
 from agent.features.audit.model.copy_warning import copy_warning
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import NOT_REPORTED
@@ -47,7 +47,8 @@ def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
                 # An acceptance is stored with the last boot that had the mount, so it does not cover a later loss.
                 key = f"{mount.target} {mount.last_boot}"
                 since = "its device vanished" if is_after_outage else "the boot"
-                yield Warn(node, f"{mount.target} has not been mounted since {since}", cure, mount.luns, key, broken=True)
+                text = about("{mount} has not been mounted since " + since, mount=mount.target)
+                yield Warn(node, text, cure, mount.luns, key, broken=True)
 
 
 def _is_reported_down(evidence: AuditEvidence, node: str, wwid: str) -> bool:

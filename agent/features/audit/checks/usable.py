@@ -7,7 +7,7 @@ from agent.features.audit.checks.core.objects import MAPS
 from agent.features.audit.checks.core.reported_doubts import is_limit, step_for_doubt
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
@@ -70,8 +70,9 @@ def _reservation_cure(luns: Sequence[str]) -> str:
 def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(UsableFacts).items():
         for failed in facts.failed_file_systems:
-            place = abbreviate_list(failed.mount_points, 2) if failed.mount_points else f"{failed.device} (in another mount namespace)"
-            text = f"the ext4 file system on {place} has had errors since it was mounted, and may have stopped"
+            place = "{mounts}" if failed.mount_points else "{device} (in another mount namespace)"
+            template = f"the ext4 file system on {place} has had errors since it was mounted, and may have stopped"
+            text = about(template, device=failed.device, mounts=abbreviate_list(failed.mount_points, 2))
             yield Warn(node, text, _file_system_cure(failed), failed.luns, failed.device, broken=True)
         for reason, luns in facts.unchecked_file_systems.items():
             yield NotChecked(node, reason, luns, settle=step_for_doubt(reason, steps.SEARCH_LOG), is_limit=is_limit(reason))

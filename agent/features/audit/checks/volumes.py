@@ -2,11 +2,10 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.checks.core.reported_doubts import step_for_doubt
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.layers.volumes import describe_obstacles
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
@@ -26,11 +25,10 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NeededGroupFacts).items():
         for group in facts.groups:
             if group.doubt:
-                yield NotChecked(
-                    node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name, settle=step_for_doubt(group.doubt)
-                )
+                text = about("volume group {group}: {reason}", group=group.name, reason=group.doubt)
+                yield NotChecked(node, text, group.luns, layer=group.name)
             elif group.hidden:
-                problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
+                problem = about("volume group {group} is active, but LVM does not find all of its devices", group=group.name)
                 yield Warn(node, problem, _visibility_cure(group, misses_links=facts.misses_links), group.luns, group.name)
         yield from totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
 
@@ -57,13 +55,13 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
             name = f"{group.name}/{volume.name}"
             doubt = group.doubt or volume.doubt
             if doubt or group.hidden:
-                reason, step = (doubt, step_for_doubt(doubt)) if doubt else ("see the warning vg-hidden", steps.FIX_WARNING)
-                yield NotChecked(node, f"logical volume {name}: {reason}", group.luns, layer=name, settle=step)
+                text = about("logical volume {volume}: {reason}", volume=name, reason=doubt or "see the warning vg-hidden")
+                yield NotChecked(node, text, group.luns, layer=name, settle="" if doubt else steps.FIX_WARNING)
                 continue
             examined += 1
             if volume.obstacles:
-                causes = describe_obstacles(volume.obstacles)
-                problem = f"the boot needs the logical volume {name}, but LVM would not activate it because of {causes}"
+                template = "the boot needs the logical volume {volume}, but LVM would not activate it because of {causes}"
+                problem = about(template, volume=name, causes=describe_obstacles(volume.obstacles))
                 yield Warn(node, problem, _activation_cure(node, group, volume), group.luns, name, faults=" ".join(volume.obstacles))
         yield from totals(node, examined, facts.unknown)
 

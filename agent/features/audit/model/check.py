@@ -9,13 +9,47 @@ from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Verdict
 from store.codes.advice import Hint
 from store.codes.entry import Code, Effect, MaybeCode
+from store.codes.finding import Parameter, Parameters
+
+
+class Statement(NamedTuple):
+    """A sentence as a template for `str.format`, and its parameters. `subject` is the parameter that names its object, if any."""
+
+    template: str
+    parameters: Parameters
+    subject: str = ""
+
+    def __str__(self) -> str:
+        return self.template.format_map(dict(self.parameters))
+
+
+def about(template: str, **parameters: Parameter) -> Statement:
+    """Return a statement whose subject is its first parameter, if the template has that. Only statements with a subject are folded."""
+    subject = next(iter(parameters))
+    return Statement(template, tuple(parameters.items()), subject if f"{{{subject}}}" in template else "")
+
+
+def stating(template: str, **parameters: Parameter) -> Statement:
+    """Return a statement without a subject. A constant can be a plain string instead."""
+    return Statement(template, tuple(parameters.items()))
+
+
+def extended(text: Statement | str, template: str, **parameters: Parameter) -> Statement:
+    """Return a statement with further words at its end."""
+    start = stating("{text}", text=text) if isinstance(text, str) else text
+    return Statement(start.template + template, (*start.parameters, *parameters.items()), start.subject)
+
+
+def parameters_of(text: Statement | str) -> Parameters:
+    """Return the parameters of a result's text."""
+    return () if isinstance(text, str) else text.parameters
 
 
 class Warn(NamedTuple):
     """A warning about one node. Warnings with equal texts are folded, so the texts should name neither the node nor the LUNs."""
 
     node: str
-    evidence: str
+    text: Statement | str
     cure: Hint = ""
     """The default is the hint of the check's code."""
     luns: Collection[str] = ()
@@ -38,18 +72,23 @@ class Warn(NamedTuple):
     The default stands for the check's code, which is enough if one key can have only one fault. It is None if the kind is unknown.
     """
 
+    @property
+    def evidence(self) -> str:
+        """The text as it is shown."""
+        return str(self.text)
+
 
 class NotChecked(NamedTuple):
     """The reason why a node, or some of its LUNs, could not be checked."""
 
     node: str
-    reason: str
+    text: Statement | str
     luns: Collection[str] = ()
     pending: bool = False
     """Whether the answer follows within minutes, and may be `broken`. Until then, no alert reports the node's problems as resolved."""
     layer: str = ""
     """The name of the one layer that it is about, if any. It must be stable, like `Warn.key`."""
-    settle: str = ""
+    settle: Hint = ""
     """The step that would settle it. For a doubt that a node has reported, the default is `step_for_doubt`."""
     can_accept: bool = False
     """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
@@ -62,10 +101,20 @@ class NotChecked(NamedTuple):
     cause: str = ""
     """The code of the reason, if it has one."""
 
+    @property
+    def reason(self) -> str:
+        """The text as it is shown."""
+        return str(self.text)
+
+    @property
+    def reported(self) -> str:
+        """The value that a node may have reported as its doubt or error: the parameter `reason`, or else the whole text."""
+        return str(dict(parameters_of(self.text)).get("reason", self.text))
+
     @staticmethod
     def of(node: str, doubt: Caveat, luns: Collection[str] = ()) -> "NotChecked":
         """Return the result for a caveat about a node."""
-        return NotChecked(node, doubt.why, luns, settle=doubt.remedy, cause=doubt.code)
+        return NotChecked(node, Statement(doubt.template, doubt.parameters), luns, settle=doubt.remedy, cause=doubt.code)
 
 
 class Note(NamedTuple):

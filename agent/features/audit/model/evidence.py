@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
+from agent.cluster.diagnosis.file_owners import FileOwners, owner_warning
 from agent.cluster.san.caveats import Caveat, caveat
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
@@ -16,7 +16,9 @@ from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.index import san_of_cells
 from agent.features.audit.model import steps
 from agent.features.audit.model.namespaces import NodeNamespaces
+from agent.responses.audit import AuditCureJson
 from apply.cells.audit.facts import FactsT, Reading, read_facts
+from store.codes.advice import Advice, steps_json
 from store.codes.finding import Finding
 from store.codes.maps import DETACHING
 from store.document import Options
@@ -109,9 +111,10 @@ class AuditEvidence:
         """The owners of the checked nodes' files."""
         return reported_owners(self.cells, self.nodes)
 
-    def with_owners(self, step: str, finding: str, nodes: Iterable[str]) -> str:
-        """Return the step for a finding on these nodes, preceded by the owner of each file that it edits."""
-        return with_owners(step, finding, nodes, self.file_owners)
+    def cure_json(self, cure: Advice, finding: str, nodes: Iterable[str]) -> AuditCureJson:
+        """Return the cure for a finding on these nodes, preceded by the owner of each file that it edits."""
+        advice = Advice.of(owner_warning(cure.text, finding, nodes, self.file_owners), cure)
+        return {"cure": advice.text, "steps": steps_json(advice)}
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

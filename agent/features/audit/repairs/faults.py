@@ -12,14 +12,13 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from agent.features.audit.acceptances.covers import CHECK_OPTION, Acceptances, digest
+from agent.features.audit.checks.core.reported_doubts import NOT_COVERED
 from agent.features.audit.checks.core.results import run_check
-from agent.features.audit.facts.usable import NATIVE_NVME
 from agent.features.audit.model.check import Check
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PASSED, STANDARD, PathFacts
 from apply.cells.audit.usable import UNKNOWN_CAUSE, UsableFacts
-from apply.volumes.usable.file_systems import NO_SIGNAL
 from store.codes.audit.boot import SESSIONS_WITHOUT_ISCSID
 from store.codes.audit.mounts import DATA_ON_OTHER_LUN, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.audit.paths import LARGE_FRAMES_LOST
@@ -76,7 +75,7 @@ def observe(check: Check, evidence: AuditEvidence) -> Observation | None:
         return Observation(warned, (), set(map(digest, _WORKING_KEYS[check.code](evidence))))
     unchecked = set(_luns_without_cause(evidence)) if check.code == IO_FAILING else set()
     for reason, places in outcome.not_checked.items():
-        if reason == NATIVE_NVME or reason.endswith(NO_SIGNAL):
+        if outcome.gaps[reason].cause == NOT_COVERED:
             continue  # these objects never get a warning, and would keep the acceptances of all others in effect
         if not all(place.luns for place in places):
             return None

@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER, Outcome
 from agent.features.audit.checks.failover.one_path import Exemptions
-from agent.features.audit.model.check import Check, Warn
-from agent.features.audit.model.evidence import AuditEvidence
+from agent.features.audit.model.check import Check, NotChecked, Warn
+from agent.features.audit.model.evidence import MAPS_UNKNOWN, AuditEvidence
 from agent.features.audit.report.inventory import has_storage, may_hide_storage
 from agent.responses.audit import AuditAnswer, AuditAnswerJson
 from store.codes.audit import peers
@@ -129,21 +129,22 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
     undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
     undecided.difference_update(evidence.skipped)  # their one reason covers all checks, and the report shows it once
     # A local audit does not wait for the checks that need a cluster, so their reason comes last.
-    reasons = sorted(dict.fromkeys(_failover_doubts(outcomes, undecided)), key=lambda reason: reason == NEEDS_CLUSTER)
+    doubts = dict(_failover_doubts(outcomes, undecided))
+    reasons = sorted(doubts, key=lambda reason: doubts[reason] == NEEDS_CLUSTER.code)
     answer["reasons"] = [evidence.label_ports(reason) for reason in reasons[:MAX_REASONS]]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
     return answer
 
 
-def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[str]:
-    """Yield the gaps and the open warnings that keep these nodes from a yes."""
+def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[tuple[str, str]]:
+    """Yield the gaps and the open warnings that keep these nodes from a yes, each with its cause."""
     for outcome in outcomes:
         if outcome.check.failover is Effect.NEEDED or outcome.check.code == peers.NODE_WITHOUT_AGENT:
-            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node))
+            yield from ((gap.reason, gap.cause) for node in sorted(nodes) for gap in _gaps(outcome, node))
         for item in outcome.warnings:
             casts_doubt = item.acceptance is None and _effect_on_failover(outcome.check, item.warning) == CANNOT_TELL
             if casts_doubt and any(nodes.intersection(place.nodes) for place in item.places):
-                yield item.warning.evidence
+                yield item.warning.evidence, item.warning.cause
 
 
 def _effect_on_failover(check: Check, warning: Warn) -> AuditAnswer:
@@ -191,7 +192,7 @@ def _hides_failover(outcome: Outcome, evidence: AuditEvidence, node: str) -> boo
     if not evidence.lacks_tools(node):
         return any(_gaps(outcome, node))
     lacks_facts = any(evidence.reading(node, facts).error for facts in outcome.check.needs)
-    has_gap = lacks_facts or any(reason != evidence.map_gaps[node].why for reason in _gaps(outcome, node))
+    has_gap = lacks_facts or any(gap.cause != MAPS_UNKNOWN for gap in _gaps(outcome, node))
     return has_gap and not outcome.check.objects.are_maps
 
 
@@ -212,11 +213,11 @@ def _unexamined_nodes(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> d
 
 
 def _first_gap(outcomes: Sequence[Outcome], node: str) -> str:
-    return next((reason for outcome in outcomes for reason in _gaps(outcome, node)), "a check could not be made")
+    return next((gap.reason for outcome in outcomes for gap in _gaps(outcome, node)), "a check could not be made")
 
 
-def _gaps(outcome: Outcome, node: str) -> Iterator[str]:
+def _gaps(outcome: Outcome, node: str) -> Iterator[NotChecked]:
     """Yield the reasons why a check was not made on a node. A gap without a place concerns all nodes."""
     for reason, places in outcome.not_checked.items():
         if not places or any(node in place.nodes for place in places):
-            yield reason
+            yield outcome.gaps[reason]

@@ -26,9 +26,7 @@ from agent.features.audit.model import steps
 from agent.features.audit.model.check import Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
-from agent.features.audit.report.explained_gaps import link_gaps
-from agent.features.audit.report.folds import fold_report
-from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
+from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, ShownProblems
 from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.loops import Host
@@ -80,10 +78,8 @@ async def audit_report_json(
     facts = await await_facts(view, host, resume or host.request_polls(), strict_node) if refresh or resume else None
     audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
     build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
-    report = await run_query(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
-    add_problems(report, audit.links, partial(listed_problem_json, source=problems))
-    link_gaps(report, audit.links.problems, audit.evidence)
-    await run_query(fold_report, report, audit.outcomes, audit.evidence)
+    shown = ShownProblems(audit.links, {problem.id: listed_problem_json(problem, source=problems) for problem in audit.links.problems})
+    report = await run_query(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san(), problems=shown))
     if facts is not None:
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
@@ -129,9 +125,11 @@ def _run_checks(evidence: AuditEvidence, status: Evidence, san: AuditJson, in_ma
     outcomes = [run_check(check, evidence, acceptances) for check in CHECKS]
     _add_san_findings(outcomes[of_san], san)
     for gap in audit_of(evidence.san).gaps:
-        outcomes[of_san] = outcomes[of_san].with_gap(gap.why, gap.remedy)
+        outcomes[of_san] = outcomes[of_san].with_gap(gap)
     if in_maintenance:  # the weaknesses of the SAN never cover such a node
-        outcomes[of_san] = outcomes[of_san].with_gap(_IN_MAINTENANCE.why, steps.AFTER_MAINTENANCE, Place((in_maintenance,), ()))
+        outcomes[of_san] = outcomes[of_san].with_gap(
+            _IN_MAINTENANCE._replace(steps=(steps.AFTER_MAINTENANCE,)), Place((in_maintenance,), ())
+        )
     return ClusterAudit(outcomes, evidence, san, ProblemLinks(problems_including(status, in_maintenance), outcomes))
 
 

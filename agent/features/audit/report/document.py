@@ -2,11 +2,12 @@
 
 import re
 import time
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 
 from agent import __version__
 from agent.base.german import german_texts
+from agent.cluster.san.caveats import caveat
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances.covers import Place
@@ -16,18 +17,20 @@ from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.answer_phrases import with_phrases
 from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
 from agent.features.audit.report.blind_spots import blind_spots_json
+from agent.features.audit.report.explained_gaps import explaining_problems
+from agent.features.audit.report.folds import Entry, accept_command, entry_fields
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
 from agent.features.audit.report.layers import layers_json
+from agent.features.audit.report.linked_problems import ProblemLinks, ShownProblems
 from agent.features.audit.report.outage import outage_json
 from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
-from store.codes.advice import text_of
+from store.codes.advice import Advice, as_advice
 from store.codes.audit.files import HOST_PROBLEM
-from store.codes.entry import Severity
+from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject, finding
 from store.codes.hints import fill_place
 from store.codes.table import CONDITIONS
 from store.errors import abbreviate_list, list_nodes
-from store.shell import shell_command
 
 NO_STORAGE = "no LUN, multipath map or iSCSI session was found"
 _MAX_LISTED_LUNS = 3
@@ -35,6 +38,7 @@ _MAX_LISTED_NODES = 6
 _MAX_LISTED_PLACES = 4
 DOUBT_TITLE = "a layer was not checked"
 _GERMAN = german_texts("check.", "check-warning.", "code.")
+_NO_PROBLEMS = ShownProblems(ProblemLinks((), ()), {})
 _LOWER_CASE_NAME = re.compile(r"(multipathd|iscsid|iSCSI|systemd|udev|libvirt|open-iscsi|fstab)\b")
 
 
@@ -47,6 +51,7 @@ def report_json(
     san: San | None = None,
     strict_node: str = "",
     with_inventory: bool = False,
+    problems: ShownProblems | None = None,
 ) -> AuditReportJson:
     """Return the report, without unused acceptances. `strict_node` is the host that is about to reboot, if any."""
     san = san or San(())
@@ -72,11 +77,13 @@ def report_json(
             "accepted": counts["accepted"],
             "not_checked": counts["not-checked"],
         },
-        "checks": [_check_json(outcome, evidence) for outcome in outcomes],
+        "checks": [_check_json(outcome, evidence, problems or _NO_PROBLEMS, has_cluster=cluster is not None) for outcome in outcomes],
         "unused_acceptances": [],
         "layers": layers_json(outcomes, evidence),
         "cannot_see": blind_spots_json(evidence, has_guests=examined["guests"] > 0),
     }
+    if problems is not None:
+        report["problems"] = list(problems.documents.values())
     if strict_node:
         report["strict"] = {"node": strict_node, "not_checked": blocking}
     if with_inventory:
@@ -91,10 +98,10 @@ def _without_pass(outcome: Outcome, evidence: AuditEvidence) -> Outcome:
         return outcome
     hidden = [node for node in evidence.map_gaps if not evidence.lacks_tools(node)]
     for node in hidden:  # they may well have LUNs
-        outcome = outcome.with_gap(evidence.map_gaps[node].why, evidence.map_gaps[node].remedy, Place((node,), ()))
+        outcome = outcome.with_gap(evidence.map_gaps[node], Place((node,), ()))
     empty = tuple(node for node in evidence.nodes if node not in hidden)
     if empty or not hidden:
-        outcome = outcome.with_gap(NO_STORAGE, "Attach the LUNs, and repeat the audit as root", Place(empty, ()))
+        outcome = outcome.with_gap(caveat("no-storage", NO_STORAGE, "Attach the LUNs, and repeat the audit as root"), Place(empty, ()))
     return outcome._replace(examined=0)
 
 
@@ -116,15 +123,22 @@ def status_of(outcome: Outcome) -> CheckStatus:
     return "accepted" if outcome.warnings else "passed"
 
 
-def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
+def _check_json(outcome: Outcome, evidence: AuditEvidence, problems: ShownProblems, *, has_cluster: bool) -> AuditCheckJson:
     check = outcome.check
+    warnings = [_warning(check, item, evidence, problems) for item in outcome.warnings]
+    doubts = defaultdict(list)
+    for doubt in outcome.doubts:
+        doubts[doubt.warning.evidence].append(doubt)
+    gaps = [_gap(outcome, reason, doubts[reason], evidence, problems) for reason in outcome.not_checked]
+    of_warnings = entry_fields(check.code, [entry for _, entry in warnings], evidence, has_cluster=has_cluster)
+    of_gaps = entry_fields(check.code, [entry for _, entry in gaps], evidence, has_cluster=has_cluster)
     return {
         "code": check.code,
         "title": check.title,
         "title_de": _GERMAN.get(f"check.{check.code}", check.title),
         "status": status_of(outcome),
-        "warnings": [warning_json(check, item, evidence) for item in outcome.warnings],
-        "not_checked": list(_gaps_json(outcome, evidence)),
+        "warnings": [{**own, **fields} for (own, _), fields in zip(warnings, of_warnings, strict=True)],
+        "not_checked": [{**own, **fields} for (own, _), fields in zip(gaps, of_gaps, strict=True)],
         "notes": [
             {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": text in outcome.details}
             for text, places in outcome.notes.items()
@@ -135,53 +149,76 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
 
 
 def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> AuditWarningJson:
-    """Return one warning with its completed texts."""
-    nodes = [node for place in item.places for node in place.nodes]
-    advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
-    # The list of problems has completed its own hints.
-    cure = text_of(item.warning.cure) if check.code == HOST_PROBLEM else advice.with_problem_ids([item.id]).instructions()
-    code = item.warning.cause if item.warning.cause in CONDITIONS else check.code  # a newer node may report an unknown code
-    entry = CONDITIONS[code]
+    """Return one warning, without regard to the problems of the status."""
+    return _warning(check, item, evidence, _NO_PROBLEMS)[0]
+
+
+def _warning(check: Check, item: FoldedWarning, evidence: AuditEvidence, problems: ShownProblems) -> tuple[AuditWarningJson, Entry]:
+    """Return one warning with its completed texts. One that repeats a problem is never folded, because it is shown as that problem."""
+    warning, place = item.warning, _place_json(item.places, evidence)
+    code = Code(warning.cause) if warning.cause in CONDITIONS else check.code  # a newer node may report an unknown code
     if item.is_doubt:
         title, key = DOUBT_TITLE, "check-warning.doubt"
     elif check.fault:
         title, key = check.fault, f"check-warning.{check.code}"
     else:
-        title, key = entry.description, f"code.{code}"
-    place = _place_json(item.places, evidence)
-    return {
+        title, key = CONDITIONS[code].description, f"code.{code}"
+    cure = problems.cure(check, item) or evidence.cure_json(_own_cure(check, item), warning.evidence, place["nodes"])
+    consequence, can_accept = problems.consequence(check, item), problems.can_accept(check, item)
+    repeated = [problem["id"] for problem in problems.repeated_by(check, item)]
+    document: AuditWarningJson = {
         "id": item.id,
         "title": _as_title(title),
         "title_de": _as_title(_GERMAN.get(key, title)),
-        "severity": (Severity.ERROR if entry.severity is Severity.ERROR else Severity.WARNING).value,
-        "broken": item.warning.broken,
-        "evidence": evidence.label_ports(item.warning.evidence),
+        "severity": (Severity.ERROR if CONDITIONS[code].severity is Severity.ERROR else Severity.WARNING).value,
+        "broken": warning.broken,
+        "evidence": evidence.label_ports(warning.evidence),
         "nodes": place["nodes"],
         "luns": place["luns"],
         "where": place["where"],
-        "consequence": item.warning.consequence or check.consequence,
-        "cure": evidence.with_owners(cure, item.warning.evidence, nodes),
-        "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
+        "consequence": consequence,
+        "cure": cure["cure"],
+        "steps": cure["steps"],
+        "accept_command": accept_command(item.id) if can_accept else "",
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
-        "problems": [],
+        "problems": repeated,
     }
+    traits = None if repeated else (code, item.is_doubt, warning.broken, consequence, item.acceptance and item.acceptance.reason)
+    return document, Entry(warning, traits, place["nodes"], place["luns"], cure["cure"], [item.id], can_accept and not item.acceptance)
 
 
-def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJson]:
-    gaps: dict[str, AuditGapJson] = {}
-    for text, places in outcome.not_checked.items():
-        place = _place_json(places, evidence)
-        gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
-        step = fill_place(outcome.steps[text], abbreviate_list(place["nodes"], _MAX_LISTED_NODES))
-        gaps[text]["cure"] = evidence.with_owners(step, text, place["nodes"])
-        if text in outcome.limits:
-            gaps[text]["is_limit"] = True
-    if NEEDS_CLUSTER in gaps:
-        gaps[NEEDS_CLUSTER]["needs_cluster"] = True
-    for doubt in outcome.doubts:
-        command = shell_command("pathmesh", "accept", doubt.id, "--reason", "TEXT")
-        gaps[doubt.warning.evidence].setdefault("accept", []).append({"node": doubt.places[0].nodes[0], "id": doubt.id, "command": command})
-    yield from gaps.values()
+def _own_cure(check: Check, item: FoldedWarning) -> Advice:
+    if check.code == HOST_PROBLEM:  # the list of problems has completed its own hints
+        return as_advice(item.warning.cure)
+    nodes = [node for place in item.places for node in place.nodes]
+    template = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
+    return template.with_problem_ids([item.id]).all_steps()
+
+
+def _gap(
+    outcome: Outcome, reason: str, doubts: Sequence[FoldedWarning], evidence: AuditEvidence, problems: ShownProblems
+) -> tuple[AuditGapJson, Entry]:
+    gap, place = outcome.gaps[reason], _place_json(outcome.not_checked[reason], evidence)
+    hosts = abbreviate_list(place["nodes"], _MAX_LISTED_NODES)
+    advice = as_advice(gap.settle).rewritten(lambda template: fill_place(template, hosts))
+    cure = evidence.cure_json(advice, reason, place["nodes"])
+    document: AuditGapJson = {
+        "reason": evidence.label_ports(reason),
+        "nodes": place["nodes"],
+        "luns": place["luns"],
+        "where": place["where"],
+    }
+    document |= {"cure": cure["cure"], "steps": cure["steps"]}
+    if gap.is_limit and Effect.NEEDED not in (outcome.check.failover, outcome.check.reboot):
+        document["is_limit"] = True
+    if gap.cause == NEEDS_CLUSTER.code:
+        document["needs_cluster"] = True
+    if doubts:
+        document["accept"] = [{"node": doubt.places[0].nodes[0], "id": doubt.id, "command": accept_command(doubt.id)} for doubt in doubts]
+    if explaining := explaining_problems(gap._replace(luns=place["luns"]), place["nodes"], problems.links.problems, evidence):
+        document["problems"] = explaining
+    ids = [doubt.id for doubt in doubts]
+    return document, Entry(gap, tuple(explaining), place["nodes"], place["luns"], cure["cure"], ids, bool(ids))
 
 
 def _as_title(description: str) -> str:

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from agent.features.audit.checks.core.layer_results import NodeLayers, code_of, is_about
-from agent.features.audit.checks.core.results import Objection, Outcome
+from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditLayerJson, AuditStackJson
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
-from store.codes.advice import text_of
+from store.codes.advice import Advice, Step, as_advice
 from store.codes.audit import boot, mounts
 from store.codes.entry import Code
 from store.codes.table import CONDITIONS
@@ -34,8 +34,8 @@ _RULES: Mapping[str, Sequence[Code]] = {
 _WORST_FIRST = (DOES_NOT_RETURN, NOT_CHECKED, RETURNS)
 _TOP_TO_BOTTOM: Mapping[str, int] = {kind: rank for rank, kind in enumerate(Kind)}
 
-_Objections = Mapping[tuple[str, Code], Sequence[Objection]]
-"""By node and check."""
+_Objections = Mapping[tuple[str, Code], Sequence[tuple[Warn | NotChecked, bool]]]
+"""`Outcome.objections` by node and check."""
 
 
 class _Judged(NamedTuple):
@@ -44,7 +44,7 @@ class _Judged(NamedTuple):
     kind: str
     result: str
     evidence: str
-    cure: str = ""
+    cure: tuple[Step, ...] = ()
     code: str = ""
     accepted: bool = False
 
@@ -66,13 +66,12 @@ class _Members:
 
 def layers_json(outcomes: Iterable[Outcome], evidence: AuditEvidence) -> list[AuditStackJson]:
     """Return the stacks of the nodes that have current facts, the worst first. Stacks that differ only in their names are folded."""
-    objections: dict[tuple[str, Code], list[Objection]] = defaultdict(list)
+    objections: dict[tuple[str, Code], list[tuple[Warn | NotChecked, bool]]] = defaultdict(list)
     for outcome in outcomes:
-        for objection in outcome.objections:
-            node = objection.result.node
+        for result, is_accepted in outcome.objections:
             # A multipathd that is not installed claims no disk, so such a gap does not block `--strict` either.
-            if isinstance(objection.result, Warn) or not (outcome.check.objects.are_maps and evidence.lacks_tools(node)):
-                objections[node, outcome.check.code].append(objection)
+            if isinstance(result, Warn) or not (outcome.check.objects.are_maps and evidence.lacks_tools(result.node)):
+                objections[result.node, outcome.check.code].append((result, is_accepted))
     stacks: dict[tuple[_Judged, ...], list[_Members]] = {}
     luns: dict[tuple[_Judged, ...], set[str]] = defaultdict(set)
     for node, facts in evidence.facts(LayerFacts).items():
@@ -136,7 +135,9 @@ def _judge(node: str, layers: NodeLayers, position: int, objections: _Objections
                 candidates.append(_from_result(group.kind, code, result if isinstance(result, NotChecked) else doubt, False))
     if candidates:
         return min(candidates, key=lambda item: (item.accepted, _WORST_FIRST.index(item.result)))
-    return _Judged(group.kind, verdict.result if verdict.result in _WORST_FIRST else NOT_CHECKED, verdict.evidence, verdict.cure)
+    return _Judged(
+        group.kind, verdict.result if verdict.result in _WORST_FIRST else NOT_CHECKED, verdict.evidence, as_advice(verdict.cure).steps
+    )
 
 
 def _may_be_about(result: Warn | NotChecked, group: LayerGroup, luns: frozenset[str]) -> bool:
@@ -147,8 +148,8 @@ def _may_be_about(result: Warn | NotChecked, group: LayerGroup, luns: frozenset[
 
 def _from_result(kind: str, code: Code, result: Warn | NotChecked, is_accepted: bool) -> _Judged:
     if isinstance(result, Warn):
-        return _Judged(kind, DOES_NOT_RETURN, result.evidence, text_of(result.cure) or CONDITIONS[code].hint, code, is_accepted)
-    return _Judged(kind, NOT_CHECKED, result.reason, result.settle, code, is_accepted)
+        return _Judged(kind, DOES_NOT_RETURN, result.evidence, as_advice(result.cure or CONDITIONS[code].advice).steps, code, is_accepted)
+    return _Judged(kind, NOT_CHECKED, result.reason, as_advice(result.settle).steps, code, is_accepted)
 
 
 def _stack_json(rows: Sequence[_Judged], members: Sequence[_Members], luns: Iterable[str], evidence: AuditEvidence) -> AuditStackJson:
@@ -159,7 +160,7 @@ def _stack_json(rows: Sequence[_Judged], members: Sequence[_Members], luns: Iter
             "count": of_row.count,
             "result": row.result,
             "evidence": row.evidence,
-            "cure": evidence.with_owners(row.cure, row.evidence, (node for node, _ in of_row.places)),
+            **evidence.cure_json(Advice.of(*row.cure), row.evidence, (node for node, _ in of_row.places)),
             "code": row.code,
             "accepted": row.accepted,
         }

@@ -11,7 +11,8 @@ The report and `pathmesh accept` use the same links, so a problem is described a
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import impact_lines
@@ -19,9 +20,10 @@ from agent.features.audit.checks.core.results import FoldedWarning, Outcome
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 from agent.features.audit.model.check import Check
 from agent.features.audit.san.setups import PATH_COUNT_CODES
-from agent.responses.audit import AuditReportJson, AuditWarningJson
+from agent.responses.audit import AuditCureJson
 from agent.responses.problems import ListedProblemJson
 from apply.cells.audit.layers import Kind
+from store.codes.advice import Step
 from store.codes.audit.boot import LAYER_NOT_PERSISTENT
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.entry import Severity
@@ -29,7 +31,7 @@ from store.codes.finding import Finding, Source, Subject
 from store.codes.maps import ANA_INACCESSIBLE, NO_OPTIMIZED, PATH_USED_DIRECTLY, PRODUCT_DIFFERS, SINGLE_FAILURE_DOMAIN
 from store.codes.mounts import MOUNT_CODES, POOL_CODES
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
-from store.shell import shell_command
+from store.wording import without_full_stop
 
 SETUP_CODES = frozenset({SINGLE_FAILURE_DOMAIN, PATH_USED_DIRECTLY, *PATH_COUNT_CODES})
 """The warnings of LUNs that the audit reports as weaknesses of the SAN."""
@@ -122,38 +124,39 @@ def needs_own_acceptance(problem: Problem) -> bool:
     return problem.severity is Severity.ERROR or problem.outage is not None or is_about_paths or is_about_disk
 
 
-def add_problems(report: AuditReportJson, links: ProblemLinks, problem_json: Callable[[Problem], ListedProblemJson]) -> None:
-    """Add the problems to a report of these outcomes, and give the warnings that repeat them their harm and their next step."""
-    documents = {problem.id: problem_json(problem) for problem in links.problems}
-    report["problems"] = list(documents.values())
-    warnings = {check["code"]: check["warnings"] for check in report["checks"]}
-    for outcome in links.outcomes:
-        check = outcome.check
-        for item, warning in zip(outcome.warnings, warnings[check.code], strict=True):
-            problems = links.problems_of(check, item)
-            if overruling := links.double_mounts_of(check, item):
-                warning["cure"], warning["accept_command"] = f"First end the double mount of problem {overruling[0].id}", ""
-            if not problems:
-                continue
-            warning["accept_command"] = _accept_command(check, item, problems)
-            # Any other check has its own evidence and cure, which the problem lacks.
-            if check.in_status or check in (DOCTOR_CHECK, SAN_CHECK):
-                warning["problems"] = [problem.id for problem in problems]
-            if check is DOCTOR_CHECK:
-                _describe_as_problems(warning, [documents[problem.id] for problem in problems])
+class ShownProblems(NamedTuple):
+    """The problems that a report lists: their links, and their JSON by ID."""
 
+    links: ProblemLinks
+    documents: Mapping[str, ListedProblemJson]
 
-def _accept_command(check: Check, item: FoldedWarning, problems: Sequence[Problem]) -> str:
-    """Return the command that accepts a warning, or "" if `pathmesh accept` would refuse its problems."""
-    if check is DOCTOR_CHECK:
-        is_refused = any(needs_own_acceptance(problem) and not problem.offers_acceptance for problem in problems)
-    else:
-        is_refused = any(map(is_unintended_error, problems))
-    return "" if is_refused else shell_command("pathmesh", "accept", item.id, "--reason", "TEXT")
+    def repeated_by(self, check: Check, item: FoldedWarning) -> list[ListedProblemJson]:
+        """Return the problems as which a warning is shown. Any other check has its own evidence and cure, which the problem lacks."""
+        is_repeat = check.in_status or check in (DOCTOR_CHECK, SAN_CHECK)
+        return [self.documents[problem.id] for problem in self.links.problems_of(check, item)] if is_repeat else []
 
+    def can_accept(self, check: Check, item: FoldedWarning) -> bool:
+        """Return whether `pathmesh accept` would accept a warning, in view of its problems."""
+        problems = self.links.problems_of(check, item)
+        if not problems:
+            return not self.links.double_mounts_of(check, item)
+        if check is DOCTOR_CHECK:
+            return not any(needs_own_acceptance(problem) and not problem.offers_acceptance for problem in problems)
+        return not any(map(is_unintended_error, problems))
 
-def _describe_as_problems(warning: AuditWarningJson, problems: Sequence[ListedProblemJson]) -> None:
-    warning["cure"] = ". ".join(dict.fromkeys(problem["hint"] for problem in problems if problem["hint"])) or warning["cure"]
-    if warning["luns"] or any(problem["ids"] for problem in problems):
-        sentences = (text for problem in problems for text in (problem["message"], *impact_lines(problem, _MAX_LISTED_GUESTS)))
-        warning["consequence"] = ". ".join(text.removesuffix(".") for text in sentences)
+    def cure(self, check: Check, item: FoldedWarning) -> AuditCureJson | None:
+        """Return the cure that takes precedence over that of a warning, if any."""
+        if overruling := self.links.double_mounts_of(check, item):
+            step = Step(f"First end the double mount of problem {overruling[0].id}")
+            return {"cure": step.text, "steps": [step.json()]}
+        problems = self.repeated_by(check, item) if check is DOCTOR_CHECK else []
+        hints = {problem["hint"]: problem.get("steps", []) for problem in problems if problem["hint"]}
+        return {"cure": ". ".join(hints), "steps": [step for steps in hints.values() for step in steps]} if hints else None
+
+    def consequence(self, check: Check, item: FoldedWarning) -> str:
+        """Return the harm of a warning. That of a diagnosed problem of LUNs is in the problem's own words."""
+        problems = self.repeated_by(check, item) if check is DOCTOR_CHECK else []
+        if problems and (any(place.luns for place in item.places) or any(problem["ids"] for problem in problems)):
+            sentences = (text for problem in problems for text in (problem["message"], *impact_lines(problem, _MAX_LISTED_GUESTS)))
+            return ". ".join(map(without_full_stop, sentences))
+        return item.warning.consequence or check.consequence

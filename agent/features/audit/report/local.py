@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from agent.base.settings.schema import Settings
+from agent.cluster.san.caveats import caveat
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances.covers import Acceptances, Place
@@ -17,8 +18,7 @@ from agent.features.audit.facts.table import SOURCES
 from agent.features.audit.model import steps
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.report.folds import fold_report
-from agent.features.audit.report.local_problems import add_local_problems, local_findings, read_reasons, status_evidence
+from agent.features.audit.report.local_problems import local_findings, local_problems, read_reasons, status_evidence
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.access import AuditAccess
@@ -90,15 +90,16 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
         of_doctor = CHECKS.index(DOCTOR_CHECK)
-        outcomes[of_doctor] = outcomes[of_doctor].with_gap(f"cannot read {abbreviate_list(direct.unread, 3)}", steps.AS_ROOT)
+        unread = caveat("report-incomplete", "cannot read {files}", steps.AS_ROOT, files=abbreviate_list(direct.unread, 3))
+        outcomes[of_doctor] = outcomes[of_doctor].with_gap(unread)
     if cells.node_facts(name).daemon == "garbage":  # it may be a release that Pathmesh does not know, so no check can vouch for the host
-        gap = (_UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh", Place((name,), ()))
-        outcomes = [item.with_gap(*gap)._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes]
+        gap = caveat("version", _UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh")
+        outcomes = [
+            item.with_gap(gap, Place((name,), ()))._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes
+        ]
     san, strict_node = evidence.san, name if strict else ""
-    report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
-    add_local_problems(report, outcomes, evidence, status)
-    fold_report(report, outcomes, evidence)
-    return report
+    build = partial(report_json, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
+    return build(outcomes, evidence, problems=local_problems(outcomes, status))
 
 
 async def _with_users(cells: list[Cell], access: AuditAccess) -> list[Cell]:

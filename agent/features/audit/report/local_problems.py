@@ -18,18 +18,17 @@ from agent.cluster.view.san.outages import build_outages
 from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.model.evidence import AuditEvidence
-from agent.features.audit.report.explained_gaps import link_gaps
-from agent.features.audit.report.linked_problems import ProblemLinks, add_problems
+from agent.features.audit.report.linked_problems import ProblemLinks, ShownProblems
 from agent.host.health.path_reasons import examined_host
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS
 from agent.host.readers.source import AuditHost
-from agent.responses.audit import AuditReportJson
 from agent.responses.problems import ListedProblemJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.path_reasons import PathReasons
 from apply.health.reasons.examiner import Examiner, Permissions
 from apply.health.reasons.history import BRIEF_SECONDS
 from apply.health.reasons.suspects import path_reasons, suspects_of
+from store.codes.advice import Hint, steps_json, text_of
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import DAEMON_DOWN
@@ -105,28 +104,28 @@ def _explain_hint(code: Code) -> str:
     return f"Run `{shell_command('pathmesh', 'explain', code)}` for the usual causes"
 
 
-def add_local_problems(report: AuditReportJson, outcomes: Sequence[Outcome], evidence: AuditEvidence, status: Evidence) -> None:
-    """Add the problems that the report's warnings repeat. They add no warning, and change neither an answer nor the verdict."""
+def local_problems(outcomes: Sequence[Outcome], status: Evidence) -> ShownProblems | None:
+    """Return the problems that the report's warnings repeat. They add no warning, and change neither an answer nor the verdict."""
     warnings = [item for outcome in outcomes if outcome.check is DOCTOR_CHECK for item in outcome.warnings]
     if not warnings:
-        return
+        return None
     links = ProblemLinks(ProblemList(status).problems, outcomes)
     repeated = {problem for item in warnings for problem in links.problems_of(DOCTOR_CHECK, item)}
     problems = [problem for problem in links.problems if problem in repeated]
-    add_problems(report, ProblemLinks(problems, outcomes), _problem_json)
-    link_gaps(report, problems, evidence)
+    return ShownProblems(ProblemLinks(problems, outcomes), {problem.id: _problem_json(problem) for problem in problems})
 
 
 def _problem_json(problem: Problem) -> ListedProblemJson:
     document = problem.json(StateSince(time.time(), before=True).json())
-    return {**document, "hint": _next_step(problem), "acceptable": False, "codes": list(problem.notable_codes)}
+    hint = _next_step(problem)
+    return {**document, "hint": text_of(hint), "steps": steps_json(hint), "acceptable": False, "codes": list(problem.notable_codes)}
 
 
-def _next_step(problem: Problem) -> str:
+def _next_step(problem: Problem) -> Hint:
     if problem.reason_step is not None:
         return problem.reason_step.text_without_agent
     if problem.outage is not None and problem.outage.parts and not problem.outage.sick:
-        return problem.outage.finding().hint
+        return problem.outage.finding().advice
     if problem.outage is None and _has_local_hint(problem.lead):
-        return problem.next_step
+        return problem.advice
     return _explain_hint(problem.notable_codes[0] if problem.notable_codes else problem.code)

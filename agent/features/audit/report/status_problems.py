@@ -16,7 +16,7 @@ from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.checks.core.results import own_results
 from agent.features.audit.checks.san_report import audit_findings, current_setups
 from agent.features.audit.checks.table import CHECKS
-from agent.features.audit.model.check import Check, NotChecked, Warn
+from agent.features.audit.model.check import Check, NotChecked, Warn, parameters_of
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.host.readers.subjects import JUST_STARTED
 from store.codes.entry import Code
@@ -78,7 +78,8 @@ def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row])
             if acceptance is not None and not check.in_status:
                 accepted |= {(check.code, warning.node, lun): acceptance.id for lun in warning.luns}
             elif acceptance is None and check.in_status and warning.broken:
-                problems += _findings(finding(check.code, warning.evidence, warning.cure, nodes=[warning.node]), warning, rows)
+                problem = finding(check.code, warning.evidence, warning.cure, nodes=[warning.node])
+                problems += _findings(problem._replace(parameters=parameters_of(warning.text)), warning, rows)
     of_nodes = group_findings((problem for problem in problems if not problem.ids), str, node_count=len(view.node_names()))
     of_luns = (problem for problem in problems if problem.ids)
     return Contribution([*of_luns, *of_nodes], Setups(accepted, set(accepted.values())), undecided_nodes=undecided)

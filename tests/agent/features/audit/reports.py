@@ -10,7 +10,6 @@ from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.document import report_json
-from agent.features.audit.report.folds import fold_report
 from apply.cells.audit.boot import BootFacts
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
@@ -49,7 +48,6 @@ def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
         stored = {f"san/accepted/{item.id}": acceptance_value(code, item.warning, item.places, "why") for code, item in items}
         outcomes = [run_check(check, evidence, Acceptances(stored)) for check in checks]
     report = report_json(outcomes, evidence, cluster="san", refreshed=True, strict_node=strict_node)
-    fold_report(report, outcomes, evidence)
     for answer in report["answers"].values():
         doubted = [node for node, own in answer["by_node"].items() if own == "cannot-tell"]
         assert list(answer["doubts"]) == doubted and all(answer["doubts"].values())

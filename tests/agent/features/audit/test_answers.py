@@ -168,7 +168,7 @@ def test_the_only_doubt_names_its_node_after_the_down_paths_of_another():
 
 def test_a_check_that_needs_a_cluster_is_the_last_reason_for_a_local_doubt():
     report = report_of(BY_CODE["node-without-agent"], giving("local-file-broken", WARNING))
-    assert report["answers"]["failover"]["reasons"] == ["x", NEEDS_CLUSTER]
+    assert report["answers"]["failover"]["reasons"] == ["x", NEEDS_CLUSTER.why]
 
 
 def test_one_path_that_nothing_uses_is_no_evidence_for_a_yes():
@@ -184,7 +184,7 @@ def test_a_doubt_about_the_reboot_has_no_reassuring_verdict(strict_node):
 def test_a_gap_without_a_place_concerns_every_node():
     evidence = evidence_of(n1=SOUND)
     outcome = run_check(giving("vg-hidden"), evidence, Acceptances({}))
-    assert [blocks_reboot(item, evidence, "n1") for item in (outcome, outcome._replace(not_checked={"x": []}))] == [False, True]
+    assert [blocks_reboot(item, evidence, "n1") for item in (outcome, outcome.with_gap(NEEDS_CLUSTER))] == [False, True]
 
 
 def test_strict_fails_for_a_node_that_was_not_examined():

@@ -66,7 +66,7 @@ def test_every_kind_of_a_warning_must_have_been_accepted(accepted, present, expe
 
 
 def test_a_new_wording_or_value_is_the_same_fault():
-    assert status(with_faults("a")._replace(evidence="another value"), stored=accepting(with_faults("a"))) == "accepted"
+    assert status(with_faults("a")._replace(text="another value"), stored=accepting(with_faults("a"))) == "accepted"
 
 
 def test_an_accepted_doubt_hides_no_other_doubt():

@@ -1,5 +1,6 @@
 """Equal verdicts are one finding for people, and stay separate for scripts."""
 
+import json
 import shlex
 
 import pytest
@@ -7,11 +8,12 @@ import pytest
 from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
-from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
 from agent.features.audit.checks.core.results import run_check
-from agent.features.audit.model.check import NotChecked, Warn
-from agent.features.audit.report import folds
+from agent.features.audit.model.check import NotChecked, Warn, about
+from agent.features.audit.report import document, folds
 from agent.features.audit.report.document import report_json
+from agent.features.audit.report.linked_problems import ProblemLinks, ShownProblems
 from apply.cells.audit.layers import Verdict
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.features.audit.blacklisting import blacklisting_cluster
@@ -21,20 +23,23 @@ from tests.agent.features.audit.reports import SOUND, giving, report_of, screen
 CODE = "layer-not-persistent"
 
 
+def layer(name, evidence, noun="map"):
+    return about("{noun} {layer}: {reason}", layer=name, noun=noun, reason=evidence)
+
+
 def fails(name, evidence="a rule hides it", cure="Narrow the rule", node="n1", **fields):
-    return Warn(node, f"map {name}: {evidence}", cure, key=f"map {name}", verdict=Verdict(evidence=evidence), **fields)
-
-
-def unfolded(*results, cluster="san"):
-    """Return the arguments of `fold_report`."""
-    evidence = evidence_of(n1=SOUND, n2=SOUND)
-    outcomes = [run_check(giving(CODE, *results), evidence, Acceptances({}))]
-    return report_json(outcomes, evidence, cluster=cluster, refreshed=True), outcomes, evidence
+    return Warn(node, layer(name, evidence), cure, key=f"map {name}", verdict=Verdict(evidence=evidence), **fields)
 
 
 def doubt(name):
     verdict = Verdict(evidence="a rule may hide it")
-    return NotChecked("n1", f"map {name}: {verdict.evidence}", layer=f"map {name}", can_accept=True, verdict=verdict)
+    return NotChecked("n1", layer(name, verdict.evidence), layer=f"map {name}", can_accept=True, verdict=verdict)
+
+
+def report_with(*results, cluster="san", stored=None, problems=None):
+    evidence = evidence_of(n1=SOUND, n2=SOUND)
+    outcomes = [run_check(giving(CODE, *results), evidence, Acceptances(stored or {}))]
+    return report_json(outcomes, evidence, cluster=cluster, refreshed=True, problems=problems)
 
 
 def folds_of(report):
@@ -59,28 +64,46 @@ def test_other_verdicts_stay_apart(other):
 
 
 @pytest.mark.parametrize(
-    "fields",
+    "judgement",
     [
-        {"problems": ["p"]},
-        {"accept_command": ""},
-        {"accepted": {"reason": "why"}, "accept_command": ""},
-        {"title": "Other"},
-        {"severity": "error"},
+        {"repeated_by": lambda *_: [{"id": "p"}]},
+        {"can_accept": lambda _self, _check, item: item.warning.key == "map a"},
     ],
 )
-def test_a_warning_that_is_judged_differently_is_not_folded(fields):
-    report, outcomes, evidence = unfolded(fails("a"), fails("b"))
-    first, second = report["checks"][0]["warnings"]
-    first.update(fields)
-    if "accepted" in fields:
-        second["accept_command"] = ""
-    folds.fold_report(report, outcomes, evidence)
-    assert folds_of(report) == []
+def test_a_warning_that_the_status_judges_differently_is_not_folded(judgement):
+    problems = type("Judging", (ShownProblems,), judgement)(ProblemLinks((), ()), {})
+    assert folds_of(report_with(fails("a"), fails("b"), problems=problems)) == []
+
+
+def test_a_warning_with_another_title_or_another_acceptance_is_not_folded():
+    assert folds_of(report_with(fails("a"), fails("b", cause="no-paths"))) == []
+    warnings, places = {"one": fails("a"), "another": fails("b")}, [Place(("n1",), ())]
+    stored = {f"san/accepted/{why}": acceptance_value(CODE, warning, places, why) for why, warning in warnings.items()}
+    report = report_with(*warnings.values(), stored=stored)
+    assert folds_of(report) == [] and report["checks"][0]["status"] == "accepted"
 
 
 def test_objects_of_different_kinds_stay_apart():
-    group = fails("b")._replace(evidence="volume group b: a rule hides it", key="volume group b")
+    group = fails("b")._replace(text=layer("b", "a rule hides it", "volume group"), key="volume group b")
     assert folds_of(report_of(giving(CODE, fails("a"), group))) == []
+
+
+def test_only_a_subject_is_folded_and_never_a_word_that_equals_the_key():
+    warnings = (Warn("n1", "iSCSI pings are off", f"Correct {target}", key="pings") for target in "ab")
+    assert folds_of(report_of(giving("slow-failover", *warnings))) == []
+
+
+def test_the_statement_the_cure_and_the_acceptance_are_data():
+    report = report_of(giving(CODE, fails("a", cure="Run `pathmesh lun show a`"), fails("b"), doubt("c")))
+    [check], [fold] = report["checks"], folds_of(report)
+    warning, gap = check["warnings"][0], check["not_checked"][0]
+    assert warning["parameters"][warning["subject"]] == "a" and gap["parameters"][gap["subject"]] == "c"
+    assert [command["name"] for step in warning["steps"] for command in step["commands"]] == ["lun show"]
+    assert [step["text"] for step in gap["steps"]] == [gap["cure"]]
+    for entry, ids in ((warning, [warning["id"]]), (gap, [gap["accept"][0]["id"]]), (fold, fold["ids"])):
+        assert entry["accept_step"]["role"] == "accept"
+        assert entry["accept_step"]["commands"] == [{"name": "accept", "arguments": [*ids, "--reason", "TEXT"], "placeholders": ["TEXT"]}]
+    assert SchemaCheck().response("GET", "/v1/audit", report) == []
 
 
 def test_a_fold_has_the_nodes_and_the_luns_of_all_its_members():
@@ -89,15 +112,13 @@ def test_a_fold_has_the_nodes_and_the_luns_of_all_its_members():
 
 
 def test_a_host_without_a_cluster_is_offered_no_acceptance():
-    report, *rest = unfolded(fails("a"), fails("b"), cluster=None)
-    folds.fold_report(report, *rest)
-    assert [fold["accept_command"] for fold in folds_of(report)] == [""]
+    report = report_with(fails("a"), fails("b"), cluster=None)
+    assert [fold["accept_command"] for fold in folds_of(report)] == [""] and "accept_step" not in json.dumps(report)
 
 
-def test_a_doubt_is_neither_folded_into_an_explained_one_nor_hidden_by_a_problem_that_is_not_shown():
-    report, *rest = unfolded(doubt("a"), doubt("b"))
-    report["checks"][0]["not_checked"][0]["problems"] = ["p"]
-    folds.fold_report(report, *rest)
+def test_a_doubt_is_neither_folded_into_an_explained_one_nor_hidden_by_a_problem_that_is_not_shown(monkeypatch):
+    monkeypatch.setattr(document, "explaining_problems", lambda gap, *_: ["p"] if gap.layer == "map a" else [])
+    report = report_with(doubt("a"), doubt("b"))
     assert folds_of(report) == [] and len(outline.gaps(report, with_explained=False)) == 2
 
 
@@ -112,14 +133,14 @@ def test_each_object_keeps_its_own_step():
     assert all("Allow m19" in form for form in (screen(report, verbose=True), report_page(report)))
 
 
-def test_the_warnings_of_a_rule_are_folded_by_their_key():
-    sessions = (Warn("n1", f"the session to {name} has no record", key=name) for name in ("iqn.a", "iqn.b"))
+def test_the_warnings_of_a_rule_are_folded_by_their_subject():
+    sessions = (Warn("n1", about("the session to {session} has no record", session=name), key=name) for name in ("iqn.a", "iqn.b"))
     [fold] = folds_of(report_of(giving("session-not-persistent", *sessions)))
     assert (fold["text"], fold["where"]) == ("the session to … has no record", "iqn.a, iqn.b on n1")
 
 
 def test_a_fold_of_interfaces_names_the_luns_of_each():
-    warnings = (Warn("n1", f"all sessions leave through eth{n}", luns=[f"36{n}"], key=f"eth{n}") for n in (1, 2))
+    warnings = (Warn("n1", about("all sessions leave through {nic}", nic=f"eth{n}"), luns=[f"36{n}"], key=f"eth{n}") for n in (1, 2))
     [fold] = folds_of(report_of(giving("single-interface", *warnings)))
     assert (fold["text"], fold["where"]) == ("all sessions leave through one interface", "eth1 (361), eth2 (362) on n1")
 

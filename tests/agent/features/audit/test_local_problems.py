@@ -11,8 +11,9 @@ from agent.cli.commands.audit.text import report_lines
 from agent.cli.terminal.console import Console
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.facts.mounts import MountReader
+from agent.features.audit.model.check import NotChecked
 from agent.features.audit.report.document import NO_STORAGE
-from agent.features.audit.report.explained_gaps import link_gaps
+from agent.features.audit.report.explained_gaps import explaining_problems
 from agent.features.audit.report.local import local_report_json
 from apply.health.reasons.examiner import Examiner
 from apply.multipathd.client import Conversation
@@ -117,14 +118,15 @@ def test_a_crashed_multipathd_explains_only_its_own_gaps(host):
 
 def test_a_gap_of_another_lun_is_not_explained():
     problem = SimpleNamespace(id="p", severity=Severity.ERROR, codes={"no-paths"}, places={"n1": ["a"]})
-    found = [
-        {"reason": NO_WORKING_PATH.why, "nodes": nodes, "luns": luns}
-        for nodes, luns in ((["n1"], ["a"]), (["n1"], ["a", "b"]), (["n1", "n2"], ["a"]))
-    ]
-    found.append({"reason": "cannot read /etc/fstab", "nodes": ["n1"], "luns": ["a"]})
     evidence = evidence_of(n1=[RUNNING], n2=[RUNNING])
-    link_gaps({"checks": [{"not_checked": found}]}, [problem], evidence)
-    assert [gap.get("problems") for gap in found] == [["p"], None, None, None]
+
+    def explained(gap, *nodes):
+        return explaining_problems(gap, nodes, [problem], evidence)
+
+    gap = NotChecked.of("", NO_WORKING_PATH, ["a"])
+    assert explained(gap, "n1") == explained(gap._replace(text="any other words"), "n1") == ["p"]
+    assert explained(gap._replace(luns=["a", "b"]), "n1") == explained(gap, "n1", "n2") == []
+    assert explained(NotChecked("", gap.reason, ["a"]), "n1") == []
 
 
 def test_the_checks_that_need_a_cluster_are_one_line(host):

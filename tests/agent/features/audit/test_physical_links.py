@@ -114,16 +114,20 @@ async def test_one_address_on_a_bond_needs_two_working_links(host, paths, expect
     assert verdict(await results(host, "bond", cell=cell)) == expected
 
 
+def as_text(warning):
+    return warning._replace(text=warning.evidence)
+
+
 async def test_the_warnings_keep_their_form_so_that_stored_acceptances_still_apply(host):
     share_subnet(host, "eth1 eth2")
     old = Warn("n1", "all sessions leave through eth1", luns=[WWID], key="eth1")
-    assert warning_in(await results(host, routes="eth1 eth1")) == old
+    assert as_text(warning_in(await results(host, routes="eth1 eth1"))) == old
     accepted = Acceptances({ACCEPTED_PREFIX + "1": acceptance_value(SINGLE_INTERFACE, old, [Place(("n1",), (WWID,))], "lab")})
     assert [acceptance for _, acceptance in accepted.split(SINGLE_INTERFACE, warning_in(await results(host)))] == [None]
 
     share_subnet(host, "")
     host.change({f"sys/class/net/{name}": text for name, text in (BOND | {"eth2/operstate": "down"}).items()})
-    assert warning_in(await results(host, "bond bond")) == Warn(
+    assert as_text(warning_in(await results(host, "bond bond"))) == Warn(
         "n1", "all sessions leave through eth1, because there is no link on eth2", "Restore the link of eth2", [WWID], "eth1"
     )
 

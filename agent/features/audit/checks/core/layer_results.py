@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from agent.features.audit.layers.nouns import words_before_name
-from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE
@@ -97,8 +97,8 @@ def _key(code: Code, group: LayerGroup) -> str:
 
 
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
-    noun = words_before_name(group.kind)
-    text = f"{' '.join([noun, *group.names[:1]]).strip()}: {verdict.evidence}"
+    noun, name = words_before_name(group.kind), "".join(group.names[:1])
+    text = about("{noun} {layer}: {reason}" if noun and name else "{noun}{layer}: {reason}", layer=name, noun=noun, reason=verdict.evidence)
     faults = verdict.faults or None
     if verdict.result == DOES_NOT_RETURN:
         return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict, faults=faults)

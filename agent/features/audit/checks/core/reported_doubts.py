@@ -1,5 +1,6 @@
-"""The steps for the doubts that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
+"""The meaning of the doubts that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
 
+from agent.features.audit.checks.core.objects import PATH_DOWN
 from agent.features.audit.facts import hidden_groups, mounts, names, needed, usable
 from agent.features.audit.model import steps
 from agent.host.readers.subjects import REREADING, STILL_READING
@@ -8,6 +9,8 @@ from apply.cells.audit.mounts import OMITS_EXCLUSIVE, STARTING
 from apply.volumes.usable import failing_io, file_systems
 from store.codes.precautions import RELEASE
 
+NOT_COVERED = "not-covered"
+"""The code of the doubts about objects that never get a warning."""
 _JUST_STARTED, _TOO_SLOW = STILL_READING
 _ACTIVATE = "Activate the device and repeat the audit, or remove the entry"
 _WITH_IO = "Repeat the audit while programs read and write the LUN"
@@ -49,7 +52,14 @@ _STEPS = {
 
 def is_limit(doubt: str) -> bool:
     """Return whether no repair can settle a doubt. Only an audit without an agent reports that it has seen no write."""
-    return doubt in (usable.NATIVE_NVME, usable.NOT_WRITTEN, failing_io.NO_COUNTERS) or doubt.endswith(file_systems.NO_SIGNAL)
+    return doubt in (usable.NOT_WRITTEN, failing_io.NO_COUNTERS) or cause_of_doubt(doubt) == NOT_COVERED
+
+
+def cause_of_doubt(doubt: str) -> str:
+    """Return the code of a doubt, if a rule depends on it. That of a file system without a signal begins with its type."""
+    if doubt == usable.NATIVE_NVME or doubt.endswith(file_systems.NO_SIGNAL):
+        return NOT_COVERED
+    return PATH_DOWN if doubt in (mounts.NO_PATH, hidden_groups.UNREADABLE, failing_io.NO_PATHS) else ""
 
 
 def step_for_doubt(doubt: str, default: str = steps.REMOVE_CAUSE) -> str:

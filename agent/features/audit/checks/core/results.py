@@ -6,16 +6,17 @@ from typing import NamedTuple, TypeVar
 
 import structlog
 
+from agent.cluster.san.caveats import Caveat, caveat
 from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, warning_id
 from agent.features.audit.checks.core.layer_results import layer_results
 from agent.features.audit.checks.core.objects import unchecked_luns
-from agent.features.audit.checks.core.reported_doubts import step_for_doubt
+from agent.features.audit.checks.core.reported_doubts import cause_of_doubt, step_for_doubt
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.entry import Effect
 
-NEEDS_CLUSTER = "this check needs the agents of a cluster"
+NEEDS_CLUSTER = caveat("needs-cluster", "this check needs the agents of a cluster", steps.USE_CLUSTER)
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
 
 log = structlog.get_logger("host")
@@ -32,13 +33,6 @@ class FoldedWarning(NamedTuple):
     """Whether it stands for a layer that is not checked."""
 
 
-class Objection(NamedTuple):
-    """A result that is no pass, before it is folded."""
-
-    result: Warn | NotChecked
-    is_accepted: bool
-
-
 class Outcome(NamedTuple):
     """The results of one check. The mappings have the places of each text."""
 
@@ -52,22 +46,20 @@ class Outcome(NamedTuple):
     """The texts of the notes that are a `DetailNote`."""
     doubts: Sequence[FoldedWarning] = ()
     """The entries of `not_checked` that an admin can accept, each for one layer on one node. An accepted one is among the `warnings`."""
-    objections: Sequence[Objection] = ()
-    """They are kept only for the checks of the next boot."""
-    steps: Mapping[str, str] = {}
-    """The step that would settle each reason in `not_checked`."""
-    limits: frozenset[str] = frozenset()
-    """The reasons in `not_checked` that are limits of the audit, and that neither answer depends on."""
+    objections: Sequence[tuple[Warn | NotChecked, bool]] = ()
+    """The results that are no pass, each with whether it is accepted. They are kept only for the checks of the next boot."""
+    gaps: Mapping[str, NotChecked] = {}
+    """One of the results that have each reason in `not_checked`."""
 
     @property
     def acceptable(self) -> list[FoldedWarning]:
         """Everything that has an ID."""
         return [*self.warnings, *self.doubts]
 
-    def with_gap(self, reason: str, step: str, *places: Place) -> "Outcome":
+    def with_gap(self, doubt: Caveat, *places: Place) -> "Outcome":
         """Return the outcome with a further reason why something was not checked. Without `places`, it concerns all nodes."""
-        not_checked = {**self.not_checked, reason: [*self.not_checked.get(reason, ()), *places]}
-        return self._replace(not_checked=not_checked, steps={**self.steps, reason: step})
+        not_checked = {**self.not_checked, doubt.why: [*self.not_checked.get(doubt.why, ()), *places]}
+        return self._replace(not_checked=not_checked, gaps={**self.gaps, doubt.why: NotChecked.of("", doubt)})
 
 
 def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
@@ -83,17 +75,16 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
         for (warning, acceptance), places in folded.items()
     ]
-    objections = [Objection(part, acceptance is not None) for part, acceptance in parts]
+    objections: list[tuple[Warn | NotChecked, bool]] = [(part, acceptance is not None) for part, acceptance in parts]
     gaps, doubts = list[NotChecked](), list[FoldedWarning]()
-    for gap in (_with_step(result) for result in results if isinstance(result, NotChecked)):
+    for gap in (_with_meaning(result) for result in results if isinstance(result, NotChecked)):
         doubt = _as_doubt(check, gap, acceptances) if gap.can_accept else None
         is_accepted = doubt is not None and doubt.acceptance is not None
-        objections.append(Objection(gap, is_accepted))
+        objections.append((gap, is_accepted))
         if doubt is not None:
             (warnings if is_accepted else doubts).append(doubt)
         if not is_accepted:
             gaps.append(gap)
-    is_needed = Effect.NEEDED in (check.failover, check.reboot)
     return Outcome(
         check,
         sorted(warnings, key=lambda item: item.acceptance is not None),
@@ -103,18 +94,18 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
         doubts,
         objections if check.reboot is Effect.NEEDED else (),
-        {gap.reason: gap.settle for gap in gaps},
-        frozenset() if is_needed else frozenset(gap.reason for gap in gaps if gap.is_limit),
+        {gap.reason: gap for gap in gaps},
     )
 
 
-def _with_step(gap: NotChecked) -> NotChecked:
-    return gap if gap.settle else gap._replace(settle=step_for_doubt(gap.reason))
+def _with_meaning(gap: NotChecked) -> NotChecked:
+    return gap._replace(settle=gap.settle or step_for_doubt(gap.reported), cause=gap.cause or cause_of_doubt(gap.reported))
 
 
 def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
     """Return a layer that is not checked in the form of a warning. Its acceptance does not cover a real warning about the layer."""
-    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}", verdict=gap.verdict, faults=gap.faults)
+    text = gap.text if gap.verdict else gap.reason
+    warning = Warn(gap.node, text, gap.settle, key=f"not checked: {gap.layer}", verdict=gap.verdict, faults=gap.faults)
     [(_, acceptance)] = acceptances.split(check.code, warning)
     places = [Place((gap.node,), tuple(sorted(gap.luns)))]
     name = acceptance.id if acceptance else warning_id(check.code, warning, places)
@@ -124,7 +115,7 @@ def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> Folded
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
     """Return the results of the check's own rules, and of the layers that it reports."""
     if not _can_run(check, evidence):
-        return [NotChecked(node, NEEDS_CLUSTER, settle=steps.USE_CLUSTER, is_limit=True) for node in evidence.nodes]
+        return [NotChecked.of(node, NEEDS_CLUSTER)._replace(is_limit=True) for node in evidence.nodes]
     try:
         results = list(check.run(evidence))
         return [*results, *layer_results(check.code, evidence, results)]

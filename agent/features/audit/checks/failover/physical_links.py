@@ -16,7 +16,7 @@ from agent.cluster.san.ports import normalize_port
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.failover.one_path import Exemptions, is_own_target
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.check import NotChecked, Result, Statement, Warn, about, extended, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import BootLunFacts
 from apply.host.identity.transports import is_in_session
@@ -73,7 +73,7 @@ def single_physical_ports(evidence: AuditEvidence) -> Iterator[Result]:
             examined.update(luns)
             if names:
                 cure = _ARP_CURE if len(names) > 1 else ""
-                yield Warn(node.name, f"all paths may use {' or '.join(names)} alone", cure, luns, " ".join(names))
+                yield Warn(node.name, _about_links("all paths may use {interface} alone", names), cure, luns, " ".join(names))
         yield from examined_luns(evidence, node.name, examined)
 
 
@@ -106,6 +106,10 @@ def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, l
     return sorted(names), None
 
 
+def _about_links(template: str, names: Sequence[str]) -> Statement:
+    return about(template, interface=names[0]) if len(names) == 1 else stating(template, interface=" or ".join(names))
+
+
 def _by_sources(luns: Collection[str], spare_sources: Mapping[str, tuple[str, ...]]) -> dict[tuple[str, ...], list[str]]:
     members = defaultdict(list)
     for lun in luns:
@@ -120,7 +124,7 @@ def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Seque
     outgoing = {facts.outgoing for facts in cabling}
     nic = outgoing.pop() if len(outgoing) == 1 else ""
     if not nic:
-        problem = f"the array may send the traffic of all sessions to {' or '.join(names)} alone"
+        problem = _about_links("the array may send the traffic of all sessions to {interface} alone", names)
         has_several_ports = len({link.host_port for link in links}) > 1
         return Warn(node, problem, _ARP_CURE if has_several_ports else "", key=" ".join(names))
     unused: set[str] = set()
@@ -129,9 +133,10 @@ def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Seque
         if (facts := exposures.cabling(spare)) is not None and nic not in (facts.sole or ()):
             unused |= exposures.physical_ports(spare)
     if unused:
-        problem = f"all paths use {nic}, because the sessions through {', '.join(sorted(unused))} provide no path to the LUN"
+        template = "all paths use {interface}, because the sessions through {unused} provide no path to the LUN"
+        problem = stating(template, interface=nic, unused=", ".join(sorted(unused)))
         return Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array")
-    problem = f"all sessions leave through {nic}"
+    problem = about("all sessions leave through {interface}", interface=nic)
     if down := ", ".join(sorted({name for facts in cabling for name in facts.down})):
-        return Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", key=nic)
+        return Warn(node, extended(problem, ", because there is no link on {down}", down=down), f"Restore the link of {down}", key=nic)
     return Warn(node, problem, key=nic)

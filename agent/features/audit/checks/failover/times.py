@@ -3,9 +3,10 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.features.audit.checks.core.objects import PATH_DOWN
 from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
@@ -51,7 +52,7 @@ def slow_failovers(evidence: AuditEvidence) -> Iterator[Result]:
 
 
 def _slow_path(node: str, path: PathTimeouts, luns: list[str]) -> Warn:
-    stall, cure = f"I/O stalls {_duration(path.stall, 'at least' if path.pings_off else 'about')} when a path fails", _SET_FAST_FAIL
+    stall, cure = _duration(path.stall, "at least" if path.pings_off else "about"), _SET_FAST_FAIL
     if path.setting == "ping_tmo":
         reason, cure = "iSCSI pings take that long to detect it", f"{_ping_cure(())}. Also keep `fast_io_fail_tmo` at 15 or less"
     elif path.setting == "dev_loss_tmo":
@@ -59,9 +60,10 @@ def _slow_path(node: str, path: PathTimeouts, luns: list[str]) -> Warn:
     elif path.setting in ("kato", "io_timeout"):
         reason, cure = "neither kato nor io_timeout is short enough", _SHORTEN_KEEP_ALIVE
     else:
-        reason = f"{path.setting} is {'off' if path.hold == UNLIMITED else path.hold}"
+        reason = f"{{setting}} is {'off' if path.hold == UNLIMITED else path.hold}"
+    text = about("I/O stalls {stall} when a path fails, because " + reason, setting=path.setting, stall=stall)
     # With the time in the key, accepting 35 s does not hide a later change to 130 s.
-    return Warn(node, f"{stall}, because {reason}", cure, luns, f"{path.setting} {path.stall}")
+    return Warn(node, text, cure, luns, f"{path.setting} {path.stall}")
 
 
 def _ping_cure(targets: Sequence[str]) -> str:
@@ -129,7 +131,7 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
         return
     for seconds, wwids in _by_queueing(luns, queueing).items():
         if seconds is None:
-            yield NotChecked(node, UNKNOWN_QUEUEING, wwids, settle=steps.WITH_ALL_PATHS)
+            yield NotChecked(node, UNKNOWN_QUEUEING, wwids, settle=steps.WITH_ALL_PATHS, cause=PATH_DOWN)
             continue
         yield DetailNote(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
         if is_known or facts.simulated:

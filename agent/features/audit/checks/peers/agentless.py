@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
-from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.config.agentless_nodes import restriction_hint
@@ -21,6 +21,6 @@ def nodes_without_agent(evidence: AuditEvidence) -> Iterator[Result]:
                 yield NotChecked(node.name, node._replace(storages=(storage,)).describe(), settle=step)
                 continue
             names = ", ".join(storage.without_agent)
-            text = f"the Proxmox VE storage {storage.id} is enabled for {names}, where no agent runs"
+            text = about("the Proxmox VE storage {storage} is enabled for {nodes}, where no agent runs", storage=storage.id, nodes=names)
             cure = f"Install Pathmesh on {names}, and run `pathmesh join -` there. {restriction_hint([storage])}"
             yield Warn(node.name, text, cure, luns=storage.luns, key=storage.id)

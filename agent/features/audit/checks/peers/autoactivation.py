@@ -22,7 +22,7 @@ from msgspec import UNSET
 from agent.features.audit.checks.core.objects import unusable_luns
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Objects, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Objects, Result, Statement, Warn, about, extended
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import AutoactivatedGroup, AutoactivationFacts, Family, ListBasis
 from apply.cells.audit.current_mounts import CurrentMountFacts
@@ -135,7 +135,9 @@ def _warnings(own: _Report, peers: Sequence[_Report]) -> Iterator[Warn]:
             cure = step
         else:
             cure = f"Skip this step on the one node that is to use it. {step}"
-        yield Warn(own.node, f"the boot activates {_title(group, family)}, {why}", cure, group.luns, f"{group.name}/{family.names[0]}")
+        yield Warn(
+            own.node, extended(_activates(group, family), ", {conflict}", conflict=why), cure, group.luns, f"{group.name}/{family.names[0]}"
+        )
 
 
 def _list_step(own: _Report, unwanted: Sequence[tuple[AutoactivatedGroup, Family]]) -> str:
@@ -150,16 +152,17 @@ def _doubts(evidence: AuditEvidence, own: _Report, sharers: Sequence[_Report], g
     for family in group.families:
         if own.has_active(group, family) or _conflict(own, sharers, group, family):
             continue
-        fact = f"the boot activates {_title(group, family)}, which is not active now"
+        fact = f"{_activates(group, family)}, which is not active now"
         if evidence.config is None:
-            yield NotChecked(own.node, f"{fact}, and {NEEDS_CLUSTER}", group.luns, settle=steps.USE_CLUSTER)
+            yield NotChecked(own.node, f"{fact}, and {NEEDS_CLUSTER.why}", group.luns, settle=steps.USE_CLUSTER)
         elif unknown := [peer.node for peer in sharers if not peer.is_complete]:
             reason = f"{fact}, and {unknown[0]} has the LUN too, but does not report its volumes"
             yield NotChecked(own.node, reason, group.luns, settle=f"Upgrade Pathmesh on {unknown[0]}, or fix its other results first")
 
 
-def _title(group: AutoactivatedGroup, family: Family) -> str:
-    return f"{'thin pool' if family.is_pool else 'snapshot'} {group.name}/{family.names[0]}"
+def _activates(group: AutoactivatedGroup, family: Family) -> Statement:
+    kind = "thin pool" if family.is_pool else "snapshot"
+    return about("the boot activates {kind} {volume}", volume=f"{group.name}/{family.names[0]}", kind=kind)
 
 
 CHECK = Check(

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Examined, NotChecked
 from agent.features.audit.model.evidence import AuditEvidence
@@ -67,7 +68,7 @@ def unchecked_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Ite
             if fields.state in _UNSETTLED:
                 yield NotChecked(node, f"the state of the map is {fields.state}", luns, settle=steps.WAIT_FOR_STATE)
             elif not is_working(situation) and (has_map(situation) or fields.state == "failed"):
-                yield NotChecked(node, "the LUN has no working path", luns, settle=steps.RESTORE_PATHS)
+                yield NotChecked.of(node, NO_WORKING_PATH, luns)
 
 
 def count_examined(evidence: AuditEvidence, checked: Mapping[str, Collection[str]], *, with_native: bool = False) -> Iterator[Examined]:

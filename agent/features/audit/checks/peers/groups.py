@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
+from agent.features.audit.checks.core.objects import PATH_DOWN
 from agent.features.audit.checks.peers.compare import (
     UP,
     count_examined,
@@ -17,7 +18,7 @@ from agent.features.audit.checks.peers.compare import (
 )
 from agent.features.audit.checks.peers.settings import settings_positions
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts
 from apply.cells.audit.peers import PeerFacts
@@ -117,7 +118,8 @@ def different_groups(evidence: AuditEvidence) -> Iterator[Result]:
         yield from (Examined(node, len(luns)) for node in layouts)
         for node, usual in outliers(layouts):
             own = layouts[node]
-            yield Warn(node, f"the paths of the highest priority are in {own}, but in {usual} on another node", luns=luns, key=own)
+            text = about("the paths of the highest priority are in {layout}, but in {usual} on another node", layout=own, usual=usual)
+            yield Warn(node, text, luns=luns, key=own)
 
 
 def _has_priorities(situation: Situation) -> bool:
@@ -129,12 +131,8 @@ def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
     yield from unchecked_maps(evidence)
     for node, situation, luns in situations(evidence):
         if is_working(situation) and not _has_priorities(situation):
-            yield NotChecked(
-                node,
-                NO_PRIORITY,
-                luns,
-                settle="Restore the path. If it is up, check the array's `prio` in `multipathd show config`",
-            )
+            step = "Restore the path. If it is up, check the array's `prio` in `multipathd show config`"
+            yield NotChecked(node, NO_PRIORITY, luns, settle=step, cause=PATH_DOWN)
 
 
 def _priorities(situation: Situation) -> frozenset[int]:

@@ -8,7 +8,7 @@ from msgspec import UNSET
 
 from agent.features.audit.checks.peers.compare import has_map, unchecked_maps, values_by_node, working_luns
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.names import NameFacts
 from apply.cells.audit.peers import PeerFacts
@@ -56,7 +56,7 @@ def ambiguous_names(evidence: AuditEvidence) -> Iterator[Result]:
             rivals = [other for other in others if wwid in other.sees and other.is_held == own.is_held]
             reliance = {node.relies_on(name) for node in (own, *rivals)} if rivals else set()
             if True in reliance:
-                yield Warn(own.node, f"the name {name} means different LUNs on these nodes", luns=[wwid], key=name)
+                yield Warn(own.node, about("the name {name} means different LUNs on these nodes", name=name), luns=[wwid], key=name)
             elif None in reliance:
                 examined.discard(wwid)
                 yield NotChecked(

@@ -11,7 +11,7 @@ from agent.features.audit.checks.core.results import NEEDS_CLUSTER
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
 from agent.features.audit.checks.peers.namespaces import MAP_IT, UNMASK, absent_paths, missing_namespaces, subsystems_of
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail
@@ -20,7 +20,6 @@ from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.options.wwid import is_namespace_wwid
 from store.codes.maps import BLACKLISTED, NOT_VISIBLE
 from store.codes.storages import PROXMOX_LUN_LOST
-from store.errors import amount
 from store.health.cells import NVME_SUBSYSTEM, STORAGE
 
 _NO_MAP = "the LUN has no map on this node"
@@ -101,7 +100,7 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         several_paths = {wwid for wwid, paths in without_map.path_counts(node).items() if paths > 1}
         yield from _notes_without_map(node, several_paths, affected, without_map)
         if evidence.config is None and (others := sorted(several_paths.difference(affected))):
-            yield NotChecked(node, NEEDS_CLUSTER, others, settle=steps.USE_CLUSTER)
+            yield NotChecked.of(node, NEEDS_CLUSTER, others)
 
 
 def _notes_without_map(node: str, several_paths: set[str], warned_of: Sequence[str], without_map: UnmappedLuns) -> Iterator[Note]:
@@ -149,7 +148,9 @@ def _path_warnings(evidence: AuditEvidence, paths: Mapping[str, _Paths], luns: S
         if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
             is_nvme = all(is_namespace_wwid(name) or evidence.cells.cell(node, NVME_SUBSYSTEM, name) for name in affected)
             cure = UNMASK if own.is_masked else _CONNECT if is_nvme else ""
-            yield Warn(node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", cure, affected, str(own.cabled))
+            noun = "path" if own.cabled == 1 else "paths"
+            text = about("the node has {paths} " + noun + ", but another node has {most}", paths=own.cabled, most=most)
+            yield Warn(node, text, cure, affected, str(own.cabled))
 
 
 def _paths_of_namespaces(evidence: AuditEvidence, node: str, of_subsystems: Mapping[str, _Paths]) -> dict[str, _Paths]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.check import NotChecked, Result, Warn, stating
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.host.readers.subjects import REREADING
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState
@@ -70,4 +70,5 @@ def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> 
     for keyword in sorted(set[str]().union(*settings.values())):
         values = {node: own[keyword] for node, own in settings.items() if own.get(keyword) not in (None, QUEUEING_DISABLED)}
         for node, usual in outliers(values) if values else ():
-            yield Warn(node, f'{keyword} is "{values[node]}", but "{usual}" on another node', luns=luns, key=f"{keyword}={values[node]}")
+            text = stating('{keyword} is "{value}", but "{usual}" on another node', keyword=keyword, value=values[node], usual=usual)
+            yield Warn(node, text, luns=luns, key=f"{keyword}={values[node]}")
