@@ -15,6 +15,7 @@ from agent.node import Node
 from agent.reports.silences import maintenance_json
 from agent.reports.watched import watched_json
 from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson, ReasonStepJson
+from store.codes.advice import steps_json
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.table import HANGS_IO
@@ -83,10 +84,12 @@ def _headline(view: ClusterView, evidence: Evidence, error: Finding) -> Headline
         affected = rows or evidence.luns.on_node(name, error.ids, lambda codes: error.code in codes)
         disks = [disk for disk in view.direct_disks(name).disks if disk.wwid in error.ids]
         affects.append(impact_on_node(name, affected, evidence.storages_on, disks))
+    advice = error.all_steps()
     return {
         "code": error.code,
         "message": error.message,
-        "hint": error.instructions(),
+        "hint": advice.text,
+        "steps": steps_json(advice),
         "names": [evidence.name_of(resource) for resource in error.ids[:MAX_NAMES]],
         "count": len(error.ids),
         "nodes": list(error.nodes),

@@ -20,6 +20,7 @@ from apply.cells.unmapped import UnmappedFacts
 from apply.health.nvme.luns import lists_all, omits_losses
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, medium_of
+from store.codes.advice import steps_json
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, NVME_SUBSYSTEM
 
 _NOT_CURRENT = "its report is not current"
@@ -50,8 +51,8 @@ def no_map_json(view: ClusterView, luns: UnmappedLuns, wwid: str | None = None) 
                 lun = luns.lun(name, node)
                 nodes[name, explain_no_map(lun), explain_no_map(lun._replace(name="WWID")).step].append(node)
     return [
-        {"wwid": name, "nodes": names, "causes": list(found.causes), "message": found.why, "hint": found.step, "general_hint": general}
-        for (name, found, general), names in sorted(nodes.items())
+        {"wwid": name, "nodes": names, "causes": [*causes], "message": why, "hint": step, "steps": steps_json(step), "general_hint": same}
+        for (name, (causes, why, step), same), names in sorted(nodes.items())
     ]
 
 
@@ -66,6 +67,7 @@ def port_gaps_json(view: ClusterView) -> list[PortGapJson]:
             "targets": list(reach.targets),
             "message": message,
             "hint": hint,
+            "steps": steps_json(hint),
         }
         for node in view.fresh_nodes()
         for reach, message, hint in gaps_without_luns(view, node)
@@ -187,4 +189,5 @@ def _absence_json(node: str, wwids: Collection[str], absence: Absence) -> Absenc
         "initiators": list(absence.initiators),
         "message": absence.message,
         "hint": absence.hint,
+        "steps": steps_json(absence.hint),
     }

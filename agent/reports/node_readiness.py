@@ -16,6 +16,7 @@ from apply.cells.agent_findings import AGENT_CELL, AgentFindings
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
+from store.codes.advice import steps_json
 from store.codes.entry import Severity
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
@@ -33,7 +34,7 @@ async def readiness_json(node: Node, name: str, request: int) -> ReadinessJson:
         request = request or node.host.request_polls()
         refresh = await await_facts(node.view, node.host, request, including=name)
         if name in refresh.late or name in refresh.waiting:
-            waiting = _obstacle("no-new-report", f"{name} has not sent a new report yet")
+            waiting = _obstacle("no-new-report", "{node} has not sent a new report yet", node=name)
             return {"name": name, "ready": False, "waiting_for": [waiting], "request": request}
         obstacles = await _obstacles(node, name)
     return {"name": name, "ready": not obstacles, "waiting_for": obstacles, "request": None}
@@ -43,11 +44,11 @@ async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
     view = node.view
     whole = await node.problems.copy(including=name)
     if reason := stale_view_reason(whole):
-        return [_obstacle("view-outdated", f"{view.own_name} cannot tell: {reason}")]
+        return [_obstacle("view-outdated", "{node} cannot tell: {reason}", node=view.own_name, reason=reason)]
     if len(view.config.members) > 1 and not node.runner.engine.caught_up:
-        return [_obstacle("view-outdated", f"{view.own_name} has not synchronized with another node since its start")]
+        return [_obstacle("view-outdated", "{node} has not synchronized with another node since its start", node=view.own_name)]
     if whole.reporters.get(name) is not Freshness.FRESH:
-        return [_obstacle("not-reporting", f"{name} is offline, or has no current report")]
+        return [_obstacle("not-reporting", "{node} is offline, or has no current report", node=name)]
     evidence = scope_to_node(whole, name)
     obstacles = [
         *_problems(view, evidence, name),
@@ -56,9 +57,9 @@ async def _obstacles(node: Node, name: str) -> list[ObstacleJson]:
         *_absent(view, whole, name),
     ]
     if view.node_facts(name).awaits_disks:
-        obstacles.append(_obstacle("unsettled", f"an iSCSI session of {name} has no disk yet"))
+        obstacles.append(_obstacle("unsettled", "an iSCSI session of {node} has no disk yet", node=name))
     if not _has_applied(view, name):
-        obstacles.append(_obstacle("not-applied", f"{name} has not applied the current configuration"))
+        obstacles.append(_obstacle("not-applied", "{node} has not applied the current configuration", node=name))
     return obstacles
 
 
@@ -66,10 +67,11 @@ def _problems(view: ClusterView, evidence: Evidence, name: str) -> Iterator[Obst
     """Yield the warnings and errors that would name the node without its maintenance."""
     for item in diagnose_current(evidence).findings:
         if item.severity is not Severity.INFO and name in item.nodes:
-            yield _obstacle(item.code, item.message, item.instructions())
+            found = item.json()
+            yield {"code": item.code, "message": item.message, "hint": found["hint"], "steps": found["steps"]}
     if name != view.own_name and (cell := view.cell(name, *AGENT_CELL)) is not None:
         for code in cell.read(AgentFindings).codes:
-            yield _obstacle(code, f"the agent of {name} reports {code}", f"Run `pathmesh doctor` on {name}")
+            yield _obstacle(code, "the agent of {node} reports {problem}", f"Run `pathmesh doctor` on {name}", node=name, problem=code)
 
 
 def _unsettled(evidence: Evidence, name: str) -> Iterator[ObstacleJson]:
@@ -80,9 +82,11 @@ def _unsettled(evidence: Evidence, name: str) -> Iterator[ObstacleJson]:
             if _is_unsettled(row.nodes[name]):
                 resources.append(evidence.name_of(row.id))
     if resources:
-        yield _obstacle("unsettled", f"pending or unknown on {name}: {abbreviate_list(sorted(resources), _MAX_LISTED)}")
+        yield _obstacle(
+            "unsettled", "pending or unknown on {node}: {names}", node=name, names=abbreviate_list(sorted(resources), _MAX_LISTED)
+        )
     if name in evidence.undecided_nodes:
-        yield _obstacle("unsettled", f"{name} has not confirmed yet that its LUNs and mounts have returned")
+        yield _obstacle("unsettled", "{node} has not confirmed yet that its LUNs and mounts have returned", node=name)
 
 
 def _is_unsettled(effective: EffectiveCell) -> bool:
@@ -105,7 +109,7 @@ def _last_paths(view: ClusterView, whole: Evidence, name: str) -> Iterator[Obsta
     luns = abbreviate_list([*map(whole.name_of, ids)], _MAX_LISTED)
     accept = shell_command("pathmesh", "lun", "accept", ids[0], "--node", name)
     hint = f"Restore the other paths. If {name} has one path by design, run `{accept}`"
-    yield _obstacle("one-path-only", f"only one path on {name}, but more on another node: {luns}", hint)
+    yield _obstacle("one-path-only", "only one path on {node}, but more on another node: {luns}", hint, node=name, luns=luns)
 
 
 def _absent(view: ClusterView, whole: Evidence, name: str) -> Iterator[ObstacleJson]:
@@ -116,7 +120,7 @@ def _absent(view: ClusterView, whole: Evidence, name: str) -> Iterator[ObstacleJ
     luns = abbreviate_list([*map(whole.name_of, ids)], _MAX_LISTED)
     accept = shell_command("pathmesh", "lun", "accept", ids[0], "--node", name)
     hint = f"Check the sessions of {name}, the zoning and the array's mapping. If {name} no longer needs the LUN, run `{accept}`"
-    yield _obstacle("lun-absent", f"not back on {name}, but in use on another node: {luns}", hint)
+    yield _obstacle("lun-absent", "not back on {node}, but in use on another node: {luns}", hint, node=name, luns=luns)
 
 
 def _lacks_second_path(row: Row, name: str) -> bool:
@@ -150,5 +154,5 @@ def _has_applied(view: ClusterView, name: str) -> bool:
     return apply.state in (ApplyState.IN_SYNC, ApplyState.HELD) and apply.applied == view.config.for_node(name).apply_digest
 
 
-def _obstacle(code: str, message: str, hint: str = "") -> ObstacleJson:
-    return {"code": code, "message": message, "hint": hint}
+def _obstacle(code: str, template: str, hint: str = "", **parameters: str | int) -> ObstacleJson:
+    return {"code": code, "message": template.format_map(parameters), "parameters": parameters, "hint": hint, "steps": steps_json(hint)}

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict, final
 
 from agent.responses.writes import RecordedJson
+from store.codes.finding_json import HintJson, StepJson
 
 
 class SightingJson(TypedDict):
@@ -24,7 +25,7 @@ class VisibleLunJson(TypedDict):
     local: NotRequired[bool]
 
 
-class NoMapJson(TypedDict):
+class NoMapJson(HintJson):
     """Why a LUN has paths but no map on these nodes, and the step that creates it. Without `causes`, no setting forbids the map.
 
     A cause is allow-list, blacklist, missing-property, sizes-differ, in-use, no-multipathd, native-multipath-off, retired or unknown.
@@ -35,11 +36,10 @@ class NoMapJson(TypedDict):
     nodes: list[str]
     causes: list[str]
     message: str
-    hint: str
     general_hint: NotRequired[str]
 
 
-class AbsenceJson(TypedDict):
+class AbsenceJson(HintJson):
     """Why a node lacks LUNs or namespaces that other nodes have. `reason` is not-connected, not-presented or unknown.
 
     `ports` are the array ports that the message names, and `initiators` the node's names for the array.
@@ -51,10 +51,9 @@ class AbsenceJson(TypedDict):
     ports: list[str]
     initiators: list[str]
     message: str
-    hint: str
 
 
-class PortGapJson(TypedDict):
+class PortGapJson(HintJson):
     """How far an initiator gets on a node that sees no SAN LUN. `gap` is the first stage that it lacks: link, target, login or lun.
 
     `protocol` is fc, iscsi or nvme. With ip, `initiator` is a network interface.
@@ -66,7 +65,6 @@ class PortGapJson(TypedDict):
     gap: str
     targets: list[str]
     message: str
-    hint: str
 
 
 @final
@@ -106,6 +104,7 @@ class NodeAcceptanceJson(TypedDict):
     warning: NotRequired[str]
     still_expected: NotRequired[bool]
     hint: NotRequired[str]
+    steps: NotRequired[list[StepJson]]
 
 
 class AcceptedNamespacesJson(TypedDict):

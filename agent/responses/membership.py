@@ -6,7 +6,7 @@ from typing import NotRequired, TypedDict
 from agent.responses.cells import GuestsJson, LivenessJson
 from agent.responses.host import ApplyOutcomeJson
 from agent.responses.writes import RecordedJson
-from store.codes.finding_json import ProblemJson
+from store.codes.finding_json import MessageJson, ProblemJson
 
 
 class MaintenanceJson(TypedDict):
@@ -54,12 +54,8 @@ class MaintenanceChangeJson(RecordedJson):
     mounts: NotRequired[list[str]]
 
 
-class ObstacleJson(TypedDict):
+class ObstacleJson(MessageJson):
     """A reason why a node does not count as back."""
-
-    code: str
-    message: str
-    hint: str
 
 
 class ReadinessJson(TypedDict):

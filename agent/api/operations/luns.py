@@ -53,6 +53,7 @@ from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.cells.situations import split_cell
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
+from store.codes.advice import steps_json
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import Finding, Subject, finding
 from store.document import DEFAULTS, WWID_PREFIX
@@ -325,6 +326,7 @@ def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str, row: Row
     if node in accepted.still_expected:
         entry["still_expected"] = True
         entry["hint"] = lost_lun_hint(lun_name, is_reached=is_reached_by_others(row, [node]))
+        entry["steps"] = steps_json(entry["hint"])
     return entry
 
 

@@ -94,5 +94,5 @@ def _offline_findings(config: Path | None, error: AgentUnreachable) -> "list[Fin
 
     problems = check_offline(config)
     is_unwritable = any(problem.code in (DISK_FULL, DATABASE_READ_ONLY) for problem in problems)
-    hint = "Make the state directory's disk writable first, then run `systemctl start pathmesh`" if is_unwritable else error.hint
+    hint = "Make the state directory's disk writable first, then run `systemctl start pathmesh`" if is_unwritable else error.advice
     return [finding(AGENT_UNREACHABLE, "{error}, so only this node's files were checked", hint, error=error.message), *problems]

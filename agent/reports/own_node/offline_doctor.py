@@ -62,7 +62,7 @@ def check_offline(config: Path | None) -> list[Finding]:
 
 
 def _error_finding(error: PathmeshError) -> Finding:
-    return Finding(Code(error.code), error.message, error.hint)
+    return Finding(Code(error.code), error.message, error.advice)
 
 
 def _check_keys(settings: Settings) -> Iterator[Finding]:

@@ -141,7 +141,9 @@ def hints_after(cluster, seconds):
     """Return the hint of each obstacle by its code, and leave the maintenance on."""
     cluster.wait(seconds)
     result = cluster.nodes[0].run("node", "maintenance", "n2", "off", "--wait=8", "--dry-run", "--json", check=False)
-    return {item["code"]: item["hint"] for item in json.loads(result.stdout)["waiting_for"]} if result.returncode else {}
+    obstacles = json.loads(result.stdout)["waiting_for"] if result.returncode else []
+    assert all(". ".join(step["text"] for step in item["steps"]) == item["hint"] for item in obstacles)
+    return {item["code"]: item["hint"] for item in obstacles}
 
 
 def test_a_detached_lun_is_no_obstacle_until_it_returns_with_one_path(monitored):

@@ -21,7 +21,8 @@ def test_a_changed_subsystem_is_read_before_the_interval_ends():
         for _ in range(2):
             subsystem.rename(aside)
             night.cluster.wait(pause)
-            assert [absence["reason"] for absence in night.cluster.get(route)["not_visible"]] == ["not-connected"]
+            [absence] = night.cluster.get(route)["not_visible"]
+            assert (absence["reason"], [step["text"] for step in absence["steps"]]) == ("not-connected", [absence["hint"]])
             aside.rename(subsystem)
             night.cluster.wait(pause)
             assert not night.cluster.get(route)["not_visible"]
