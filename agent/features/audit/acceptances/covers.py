@@ -88,8 +88,7 @@ def acceptance_value(code: Code, warning: Warn, places: Sequence[Place], reason:
     if earlier and kept and not faults <= kept:
         reason, message = _appended(earlier.get("reason", ""), reason), _appended(earlier.get("message", ""), message)
     faults |= kept or frozenset()
-    value = {**_extent(code, warning, places), "reason": reason, "message": message}
-    return {**value, _FAULTS_OPTION: " ".join(sorted(faults))} if faults else value
+    return {**_extent(code, warning, places), "reason": reason, "message": message, _FAULTS_OPTION: " ".join(sorted(faults))}
 
 
 def accepting_values(
@@ -108,8 +107,7 @@ def _appended(earlier: str, text: str) -> str:
 
 
 def _faults_of(code: Code, warning: Warn) -> frozenset[str]:
-    """Return the tokens of a warning. One of an unknown kind has none, so that every acceptance of its object covers it."""
-    return frozenset(() if warning.faults is None else warning.faults.split() or [code])
+    return frozenset(warning.faults.split() or [code])
 
 
 def _accepted_faults(value: Options) -> frozenset[str] | None:

@@ -1,7 +1,7 @@
 """The kinds of fault in the sentences of the releases that had no tokens for them.
 
-Those releases have stored their sentences in acceptances, and their agents still report them in verdicts. The table is frozen: it
-describes what they wrote, so do not adapt it to a new wording, and add nothing for a new kind of fault.
+Those releases have stored their sentences in acceptances. The table is frozen: it describes what they wrote, so do not adapt it to a new
+wording, and add nothing for a new kind of fault.
 """
 
 import re

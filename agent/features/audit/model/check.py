@@ -66,10 +66,10 @@ class Warn(NamedTuple):
     failover: Effect | None = None
     reboot: Effect | None = None
     """The effects on the two answers, if they differ from those of the check."""
-    faults: str | None = ""
+    faults: str = ""
     """The tokens for the kinds of fault, separated by spaces. An acceptance covers only its own tokens, so never rename one.
 
-    The default stands for the check's code, which is enough if one key can have only one fault. It is None if the kind is unknown.
+    The default stands for the check's code, which is enough if one key can have only one fault.
     """
 
     @property
@@ -94,7 +94,7 @@ class NotChecked(NamedTuple):
     """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
     verdict: Verdict | None = None
     """The verdict of a layer, if this only reports it."""
-    faults: str | None = ""
+    faults: str = ""
     """The kinds of doubt, if an admin can accept it. See `Warn.faults`."""
     is_limit: bool = False
     """Whether this kind of audit can never settle it. Unless an answer needs the check, it is listed with what the audit cannot see."""

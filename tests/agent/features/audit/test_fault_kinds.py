@@ -97,11 +97,12 @@ def test_an_acceptance_without_tokens_covers_only_the_kind_of_its_message():
     assert [status(verdict=item, stored=stored) for item in (OTHER_PREFIX, NO_ADDRESS)] == ["accepted", "warning"]
 
 
-def test_a_fault_of_an_unknown_kind_stays_accepted_through_an_upgrade_and_a_downgrade():
-    newer = replace(OTHER_PREFIX, evidence="a wording that no table has")
-    older = replace(newer, faults="")
-    assert status(verdict=newer, stored=accepting(verdict=older)) == "accepted"
-    assert status(verdict=older, stored=accepting(verdict=newer)) == "accepted"
+@pytest.mark.parametrize("faults", ["other-prefix", ""])
+def test_a_new_acceptance_never_depends_on_its_message(faults, monkeypatch):
+    monkeypatch.delattr("agent.features.audit.acceptances.covers.released_faults")
+    verdict = replace(OTHER_PREFIX, faults=faults)
+    stored = accepting(verdict=verdict)
+    assert [status(verdict=item, stored=stored) for item in (verdict, NO_ADDRESS)] == ["accepted", "warning"]
 
 
 def test_a_released_acceptance_of_a_check_with_one_kind_stays_valid_whatever_its_message_resembles():

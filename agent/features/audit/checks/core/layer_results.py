@@ -99,9 +99,7 @@ def _key(code: Code, group: LayerGroup) -> str:
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
     noun, name = words_before_name(group.kind), "".join(group.names[:1])
     text = about("{noun} {layer}: {reason}" if noun and name else "{noun}{layer}: {reason}", layer=name, noun=noun, reason=verdict.evidence)
-    faults = verdict.faults or None
+    key, can_accept = _key(code, group), not verdict.is_unreadable
     if verdict.result == DOES_NOT_RETURN:
-        return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict, faults=faults)
-    return NotChecked(
-        node, text, luns, layer=_key(code, group), settle=verdict.cure, can_accept=not verdict.is_unreadable, verdict=verdict, faults=faults
-    )
+        return Warn(node, text, verdict.cure, luns, key, verdict=verdict, faults=verdict.faults)
+    return NotChecked(node, text, luns, layer=key, settle=verdict.cure, can_accept=can_accept, verdict=verdict, faults=verdict.faults)
