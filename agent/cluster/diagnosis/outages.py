@@ -21,7 +21,7 @@ from agent.cluster.diagnosis.cause_hints import (
     REFUSED_HINT,
     SICK_HINT,
 )
-from agent.cluster.san.faults.remainder import Remainder
+from agent.cluster.san.faults.remainder import RemainingPaths
 from apply.cells.path_reasons import Reason
 from apply.host.identity.transports import Medium, medium_of
 from store.codes.advice import Hint
@@ -95,7 +95,7 @@ class Outage(NamedTuple):
     array_side_opening: str = ""
     array_side_summary: Summary = Summary()
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
-    remainder: Remainder = Remainder()
+    remainder: RemainingPaths = RemainingPaths()
     """The paths that are left. Its text is a part of the messages."""
     is_unplugged: bool = False
     """Whether a host port of the links reports that it has no link."""

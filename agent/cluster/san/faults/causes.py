@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from agent.cluster.san.faults.direct_paths import DirectPath
-from agent.cluster.san.faults.remainder import Remainder
+from agent.cluster.san.faults.remainder import RemainingPaths
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part
 from agent.responses.san import SanCauseJson
 from store.codes.sentence import Summary
@@ -87,7 +87,7 @@ class Cause(NamedTuple):
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
     only_missing: bool = False
     """Whether a `failing` part has no failed path, but lacks the devices of some LUNs, as it does while they return after a boot."""
-    remainder: Remainder = Remainder()
+    remainder: RemainingPaths = RemainingPaths()
     """The paths that are left, whose sentences end the messages of a part that is down."""
 
     def is_explained_by(self, in_maintenance: Iterable[Part]) -> bool:

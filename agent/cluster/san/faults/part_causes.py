@@ -9,7 +9,7 @@ from agent.cluster.san.faults.charges import Charges
 from agent.cluster.san.faults.cover import Explanation, Suspect
 from agent.cluster.san.faults.direct_paths import DirectPath, are_unplugged, direct_paths, lost_direct_paths, unplugged_ports
 from agent.cluster.san.faults.losses import Loss, lacks_access, looks_unmapped, luns_by_node, observed_groups, paths_left_of
-from agent.cluster.san.faults.remainder import PathsLeft, Remainder
+from agent.cluster.san.faults.remainder import PathsLeft, RemainingPaths
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import ARRAY_SIDE, Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, LunAccess, PathState, SanNode
@@ -229,7 +229,7 @@ class PartCauses:
             others.append(f"the mapping of LUN {self._lun_name(min(luns))}")
         return others
 
-    def _remainder(self, losses: Sequence[Loss], direct: Sequence[DirectPath], affected_nodes: int, *, others_dead: bool) -> Remainder:
+    def _remainder(self, losses: Sequence[Loss], direct: Sequence[DirectPath], affected_nodes: int, *, others_dead: bool) -> RemainingPaths:
         """Return the paths that are left. `others_dead` means that `losses` lack LUNs that have no path anyway."""
         shares = [
             PathsLeft(
@@ -244,7 +244,7 @@ class PartCauses:
         ]
         of_all = self._counts_all_luns and self._fewest_paths >= min((share.paths for share in shares), default=0)
         shares += [PathsLeft(path.link.node, path.luns, 0, is_direct=True) for path in direct]
-        return Remainder(shares, affected_nodes, of_all, others_dead, self._lacks_reports)
+        return RemainingPaths(shares, affected_nodes, of_all, others_dead, self._lacks_reports)
 
 
 def _has_unknown_paths(node: SanNode) -> bool:

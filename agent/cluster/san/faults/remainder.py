@@ -31,7 +31,7 @@ class PathsLeft(NamedTuple):
         return self._replace(luns=frozenset(lun for lun in self.luns if self.subsystems.get(lun, lun) in ids))
 
 
-class Remainder(NamedTuple):
+class RemainingPaths(NamedTuple):
     """The paths that the LUNs of a cause still have."""
 
     shares: Sequence[PathsLeft] = ()
@@ -56,7 +56,7 @@ class Remainder(NamedTuple):
         """Whether all affected LUNs have no path because of another fault."""
         return self.others_dead and not self.shares
 
-    def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "Remainder":
+    def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "RemainingPaths":
         """Return the remainder of a selection, or this one if it describes the selection as well. Without `ids`, all LUNs are selected."""
         on_nodes = [share for share in self.shares if share.node in nodes]
         shares = on_nodes if ids is None else [share.of_resources(ids) for share in on_nodes]

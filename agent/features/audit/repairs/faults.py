@@ -33,7 +33,7 @@ WHOLE_NODE = ""
 """The stand-in for the LUN of a warning that has none."""
 
 
-class Fault(NamedTuple):
+class FaultKey(NamedTuple):
     """A check's code, and the digests of a warning's key and of one of its LUNs."""
 
     code: str
@@ -44,12 +44,12 @@ class Fault(NamedTuple):
 class Observation(NamedTuple):
     """The result of one check on this node."""
 
-    warned: Collection[Fault]
+    warned: Collection[FaultKey]
     unchecked_luns: Collection[str]
     working_keys: Collection[str] | None
     """For a check whose objects can disappear without a repair: those that are known to work."""
 
-    def shows_repair(self, fault: Fault) -> bool:
+    def shows_repair(self, fault: FaultKey) -> bool:
         """Return whether the fault is known to be absent."""
         if self.working_keys is not None:
             return fault.key in self.working_keys
@@ -67,10 +67,10 @@ def observe(check: Check, evidence: AuditEvidence) -> Observation | None:
     [node] = evidence.nodes
     if any(evidence.reading(node, facts).error for facts in check.needs):
         return None
-    outcome, warned = run_check(check, evidence, Acceptances({})), set[Fault]()
+    outcome, warned = run_check(check, evidence, Acceptances({})), set[FaultKey]()
     for item in outcome.warnings:
         key, luns = digest(item.warning.key), (digest(lun) for place in item.places for lun in place.luns)
-        warned.update(Fault(check.code, key, lun) for lun in (WHOLE_NODE, *luns))
+        warned.update(FaultKey(check.code, key, lun) for lun in (WHOLE_NODE, *luns))
     if check.code in _WORKING_KEYS:
         return Observation(warned, (), set(map(digest, _WORKING_KEYS[check.code](evidence))))
     unchecked = set(_luns_without_cause(evidence)) if check.code == IO_FAILING else set()
@@ -111,8 +111,8 @@ class RecentRepairs:
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
-        self._open: set[Fault] = set()
-        self._repaired_at: dict[Fault, float] = {}
+        self._open: set[FaultKey] = set()
+        self._repaired_at: dict[FaultKey, float] = {}
 
     def update(self, observations: Mapping[str, Observation], now: float) -> None:
         """Record the latest results by code. `now` is in monotonic seconds."""
@@ -126,6 +126,6 @@ class RecentRepairs:
         for observation in observations.values():
             self._open.update(list(observation.warned)[: self._capacity - len(self._open)])
 
-    def is_repaired_since(self, fault: Fault, time: float) -> bool:
+    def is_repaired_since(self, fault: FaultKey, time: float) -> bool:
         """Return whether an occurrence of the fault has ended after this time."""
         return self._repaired_at.get(fault, time) > time

@@ -26,7 +26,7 @@ from agent.features.audit.repairs.faults import (
     BOUND_TO_BOOT,
     SURVIVE_RESTART,
     WHOLE_NODE,
-    Fault,
+    FaultKey,
     Observation,
     RecentRepairs,
     ends_with_repair,
@@ -165,7 +165,7 @@ class RepairReader:
             written_at = math.inf if edits[key] in known else self._written_at(key)
             repaired = set()
             for lun in luns:
-                fault = Fault(value[CHECK_OPTION], value.get("object", ""), lun)
+                fault = FaultKey(value[CHECK_OPTION], value.get("object", ""), lun)
                 if (observation is not None and observation.shows_repair(fault)) or self._recent.is_repaired_since(fault, written_at):
                     repaired.add(lun)
             if repaired:

@@ -97,10 +97,9 @@ def remainder_finding(remainder: Remainder) -> Finding:
     """Return the finding that reports a remainder."""
     node, mount = remainder
     others = abbreviate_list(sorted(mount.co_writers), _MAX_LISTED)
-    message = (
-        f"data at risk: a file system is still mounted {_place(Mounter.of(node, mount))}, after {others} had it mounted for writing too"
-    )
-    item = finding(MOUNT_OUTDATED, message, about=Subject.LUN, ids=[remainder.lun], nodes=[node])
+    message = "data at risk: a file system is still mounted {place}, after {others} had it mounted for writing too"
+    place = _place(Mounter.of(node, mount))
+    item = finding(MOUNT_OUTDATED, message, about=Subject.LUN, ids=[remainder.lun], nodes=[node], place=place, others=others)
     return item._replace(sources=(Source(node, acceptance_key(node, mount), remainder.lun),))
 
 
@@ -110,23 +109,18 @@ def _place(side: Mounter) -> str:
 
 
 def _mount_finding(mount: DoubleMount) -> Finding:
-    writers = [_place(side) for side in mount.writers]
-    readers = [_place(side) for side in mount.mounters if side.read_only]
-    message = f"one file system is mounted for writing {abbreviate_list(writers, _MAX_LISTED)}"
-    if readers:
-        message += f", and read-only {abbreviate_list(readers, _MAX_LISTED)}"
+    writers = abbreviate_list([_place(side) for side in mount.writers], _MAX_LISTED)
+    readers = abbreviate_list([_place(side) for side in mount.mounters if side.read_only], _MAX_LISTED)
+    code, risk = (MOUNTED_TWICE, "data at risk: ") if len(mount.writers) > 1 else (MOUNTED_BESIDE_WRITER, "")
+    template = risk + "one file system is mounted for writing {writers}" + (", and read-only {readers}" if readers else "")
     nodes = [side.node for side in mount.mounters]
-    if len(writers) > 1:
-        return finding(MOUNTED_TWICE, f"data at risk: {message}", about=Subject.LUN, ids=[mount.lun], nodes=nodes)
-    return finding(MOUNTED_BESIDE_WRITER, message, about=Subject.LUN, ids=[mount.lun], nodes=nodes)
+    return finding(code, template, about=Subject.LUN, ids=[mount.lun], nodes=nodes, writers=writers, readers=readers)
 
 
 def _pool_finding(pool: DoubleMount) -> Finding:
     nodes = [side.node for side in pool.mounters]
     users = [side.node for side in pool.mounters if side.is_open]
-    message = f"thin pool {pool.mounters[0].target} is active on {abbreviate_list(nodes, _MAX_LISTED)}"
-    if users:
-        message += f", and has open volumes on {abbreviate_list(users, _MAX_LISTED)}"
-    if len(users) > 1:
-        return finding(POOL_USED_TWICE, f"data at risk: {message}", about=Subject.LUN, ids=[pool.lun], nodes=nodes)
-    return finding(POOL_ACTIVE_TWICE, message, about=Subject.LUN, ids=[pool.lun], nodes=nodes)
+    code, risk = (POOL_USED_TWICE, "data at risk: ") if len(users) > 1 else (POOL_ACTIVE_TWICE, "")
+    template = risk + "thin pool {pool} is active on {active}" + (", and has open volumes on {used}" if users else "")
+    active, used = abbreviate_list(nodes, _MAX_LISTED), abbreviate_list(users, _MAX_LISTED)
+    return finding(code, template, about=Subject.LUN, ids=[pool.lun], nodes=nodes, pool=pool.mounters[0].target, active=active, used=used)

@@ -44,9 +44,9 @@ def _starting_rivals(nodes: Sequence[str], reports: Mapping[str, MountReport]) -
 def _double_finding(double: DoubleMount) -> Finding:
     sides = double.mounters
     names = " and ".join(dict.fromkeys(side.target for side in sides))
-    places = [f"{side.node} (paused)" if side.read_only else side.node for side in sides]
-    message = f"data at risk: VM {names} runs on {abbreviate_list(places, _MAX_LISTED)} with the same disk"
-    item = finding(GUEST_RUNNING_TWICE, message, about=Subject.LUN, ids=[double.lun], nodes=[side.node for side in sides])
+    places = abbreviate_list([f"{side.node} (paused)" if side.read_only else side.node for side in sides], _MAX_LISTED)
+    message, nodes = "data at risk: VM {guest} runs on {places} with the same disk", [side.node for side in sides]
+    item = finding(GUEST_RUNNING_TWICE, message, about=Subject.LUN, ids=[double.lun], nodes=nodes, guest=names, places=places)
     return item._replace(guests=tuple((side.node, side.target) for side in sides))
 
 
@@ -58,9 +58,11 @@ def _paused_findings(node: str, guests: Sequence[CurrentMount], luns: LunRows) -
             names_by_case[wwid, bool(guest.co_writers)].append(guest.target)
     for (wwid, is_outdated), names in sorted(names_by_case.items()):
         names.sort()
-        subject = f"VM {names[0]} is" if len(names) == 1 else f"VMs {abbreviate_list(names, _MAX_LISTED)} are"
+        message = ("VM {guest} is" if len(names) == 1 else "VMs {guest} are") + " paused after an I/O error"
         advice = STOP_OUTDATED_COPY if is_outdated else ""
-        item = finding(GUEST_PAUSED, f"{subject} paused after an I/O error", advice, about=Subject.LUN, ids=[wwid], nodes=[node])
+        item = finding(
+            GUEST_PAUSED, message, advice, about=Subject.LUN, ids=[wwid], nodes=[node], guest=abbreviate_list(names, _MAX_LISTED)
+        )
         yield item._replace(guests=tuple((node, name) for name in names))
 
 

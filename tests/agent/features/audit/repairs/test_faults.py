@@ -9,7 +9,7 @@ from agent.features.audit.acceptances.covers import Place, acceptance_value, dig
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.facts.usable import NATIVE_NVME, TOO_MANY
 from agent.features.audit.model.check import Warn
-from agent.features.audit.repairs.faults import WHOLE_NODE, Fault, Observation, RecentRepairs, ends_with_repair, observe
+from agent.features.audit.repairs.faults import WHOLE_NODE, FaultKey, Observation, RecentRepairs, ends_with_repair, observe
 from agent.features.audit.repairs.reader import Memory, decode_memory
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.iscsid import IscsidFacts
@@ -24,11 +24,11 @@ from scripts.golden.host.repairs import BASELINE, REPAIR_FACTS, REPAIR_MEMORY
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
-ISCSID = Fault("sessions-without-iscsid", digest(""), WHOLE_NODE)
-FILE_SYSTEM = Fault("file-system-errors", digest("/dev/mapper/a"), digest("a"))
-UNMAPPED_LUN = Fault("io-failing", digest(UNMAPPED), digest("a"))
-FRAMES = Fault("large-frames-lost", digest("10.0.0.1>10.0.0.2:3260"), digest("a"))
-COPY = Fault("file-system-copied", digest("uuid"), digest("a"))
+ISCSID = FaultKey("sessions-without-iscsid", digest(""), WHOLE_NODE)
+FILE_SYSTEM = FaultKey("file-system-errors", digest("/dev/mapper/a"), digest("a"))
+UNMAPPED_LUN = FaultKey("io-failing", digest(UNMAPPED), digest("a"))
+FRAMES = FaultKey("large-frames-lost", digest("10.0.0.1>10.0.0.2:3260"), digest("a"))
+COPY = FaultKey("file-system-copied", digest("uuid"), digest("a"))
 
 
 def links(*outcomes, unchecked=""):
