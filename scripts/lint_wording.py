@@ -18,7 +18,9 @@ PACKAGES = ("agent", "apply", "gossip", "store")
 
 STORED_DATA_READERS = {
     "agent/cli/errors.py:_released_unknown_request": "the previous release's refusal of an unknown route, parameter or field",
+    "agent/features/audit/acceptances/covers.py:_appended": "drops a repeat at the end of an acceptance's stored texts",
     "agent/features/audit/acceptances/released_faults.py:released_faults": "acceptances that stored a sentence",
+    "agent/features/audit/checks/core/reported_doubts.py": "the doubts in a node's facts, which the previous release has only as sentences",
     "agent/features/incidents/change_words.py:read_change": "incidents store a change as one line",
     "agent/features/incidents/old_names.py:without_misleading_names": "incidents store their steps as sentences, with the maps' names",
 }

@@ -70,6 +70,7 @@ def _on_one_controller(arrays: Arrays, ports: Collection[str]) -> dict[str, list
 def _if_split(doubted: frozenset[str], evidence: str, kinds: str, names: Mapping[str, str]) -> Iterator[Contradiction]:
     if len(distinct := sorted(set(names.values()))) > 1:
         ports = abbreviate_list([port_name(port) for port in names], 4)
-        message = f"array ports {ports} {evidence}, but their labels name different {kinds} ({abbreviate_list(distinct, 4)})"
+        labels = in_sentence(abbreviate_list(distinct, 4))
+        message = f"array ports {in_sentence(ports)} {in_sentence(evidence)}, but their labels name different {kinds} ({labels})"
         subjects = [f"{port} {name}" for port, name in names.items()]
-        yield Contradiction(confirmation_id("labels", subjects), f"array@{min(doubted)}", doubted, in_sentence(message))
+        yield Contradiction(confirmation_id("labels", subjects), f"array@{min(doubted)}", doubted, message)
