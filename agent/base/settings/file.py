@@ -5,10 +5,11 @@ import tomllib
 import unicodedata
 from dataclasses import fields
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from agent.base.settings.schema import SETTINGS_TABLES, AlertsSettings, Settings, value_type_of
 from agent.base.settings.value_types import WILDCARDS, OneOf, is_loopback
+from store.codes.finding import Finding, finding_at
 from store.codes.node_lifecycle import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
@@ -16,16 +17,6 @@ from store.text_bounds import check_length, check_toml_nesting
 from store.text_decoding import InvalidText, read_settings_text
 
 DEFAULT_PATH = Path("/etc/pathmesh/pathmesh.toml")
-
-
-class SettingIssue(NamedTuple):
-    """An error or warning about a settings file. `key` is `table.name`, or empty if the issue concerns the whole file."""
-
-    key: str
-    message: str
-    hint: str = ""
-
-
 _OCTAL_MODE = re.compile(r"^([ \t]*mode[ \t]*=[ \t]*)0o([0-7]{3})\b", re.MULTILINE)
 """A mode written as a TOML octal literal. It is quoted before parsing, because 0o670 would equal a mistaken decimal 440."""
 
@@ -58,8 +49,8 @@ def load_socket_path(path: Path | None = None) -> Path:
     return settings.api.socket
 
 
-def check_settings(path: Path | None = None) -> tuple[Settings, list[SettingIssue]]:
-    """Read the settings like `load_settings`, but return all issues instead of raising the first. An invalid setting keeps its default."""
+def check_settings(path: Path | None = None) -> tuple[Settings, list[Finding]]:
+    """Read the settings like `load_settings`, but return all errors. An invalid setting keeps its default."""
     file = DEFAULT_PATH if path is None else path
     text = ""
     try:
@@ -76,32 +67,37 @@ def check_settings(path: Path | None = None) -> tuple[Settings, list[SettingIssu
     except OSError as error:
         raise UnavailableError(f"{file}: {error.strerror}", code=SETTINGS_UNREADABLE) from None
     except InvalidText as error:
-        return Settings(source=file), [SettingIssue("", str(issue), error.hint) for issue in error.issues]
+        return Settings(source=file), [_invalid("", str(issue), error.hint) for issue in error.issues]
     except tomllib.TOMLDecodeError as error:
-        return Settings(source=file), [SettingIssue("", f"not valid TOML: {error}", _lookalike_hint(text, str(error)))]
+        return Settings(source=file), [_invalid("", f"not valid TOML: {error}", _lookalike_hint(text, str(error)))]
     except ValueError:  # Python refuses to convert an integer with thousands of digits, and the parser reports no position
         line = max(enumerate(text.split("\n"), start=1), key=lambda row: sum(map(str.isdigit, row[1])))[0]
-        return Settings(source=file), [SettingIssue("", f"line {line}: a number has too many digits")]
+        return Settings(source=file), [_invalid("", f"line {line}: a number has too many digits")]
     return _parse_document(document, file)
 
 
-def _lookalike_hint(text: str, message: str) -> str:
+def _invalid(key: str, message: str, hint: str = "") -> Finding:
+    """Return an error. `key` is `table.name`, or empty if the error concerns the whole file."""
+    return finding_at(SETTINGS_INVALID, key, message, hint=hint)
+
+
+def _lookalike_hint(text: str, parser_output: str) -> str:
     """Return a hint if a syntax error is at a non-ASCII character, such as a typographic quote or space pasted from a web page."""
-    position = re.search(r"line (\d+), column (\d+)", message)
+    position = re.search(r"line (\d+), column (\d+)", parser_output)
     char = text.split("\n")[int(position[1]) - 1][int(position[2]) - 1 :][:1] if position else ""
     return "" if char.isascii() else f"Replace the {unicodedata.name(char, 'non-ASCII character').lower()} with a plain quote or space"
 
 
-def _parse_document(document: dict[str, Any], file: Path) -> tuple[Settings, list[SettingIssue]]:
-    issues: list[SettingIssue] = []
+def _parse_document(document: dict[str, Any], file: Path) -> tuple[Settings, list[Finding]]:
+    issues: list[Finding] = []
     tables: dict[str, Any] = {}
     for name, content in document.items():
         table = SETTINGS_TABLES.get(name)
         if table is None:
             message = f"unknown table or setting; the tables are {', '.join(f'[{known}]' for known in SETTINGS_TABLES)}"
-            issues.append(SettingIssue(name, message, _suggestion(name, list(SETTINGS_TABLES))))
+            issues.append(_invalid(name, message, _suggestion(name, list(SETTINGS_TABLES))))
         elif not isinstance(content, dict):
-            issues.append(SettingIssue(name, f"{_describe_value(name, content)} is invalid; expected a table, [{name}]"))
+            issues.append(_invalid(name, f"{_describe_value(name, content)} is invalid; expected a table, [{name}]"))
         else:
             tables[name] = _parse_table(name, table, content, issues)
     settings = Settings(**tables, source=file)
@@ -110,25 +106,25 @@ def _parse_document(document: dict[str, Any], file: Path) -> tuple[Settings, lis
     return settings, issues
 
 
-def _parse_table(name: str, table: type[Any], content: dict[str, Any], issues: list[SettingIssue]) -> object:
+def _parse_table(name: str, table: type[Any], content: dict[str, Any], issues: list[Finding]) -> object:
     settings_by_name = {setting.name: setting for setting in fields(table)}
     values: dict[str, object] = {}
     for key, value in content.items():
         setting = settings_by_name.get(key)
         if setting is None:
             message = f"unknown setting; [{name}] has {', '.join(settings_by_name)}"
-            issues.append(SettingIssue(f"{name}.{key}", message, _suggestion(key, list(settings_by_name))))
+            issues.append(_invalid(f"{name}.{key}", message, _suggestion(key, list(settings_by_name))))
             continue
         value_type = value_type_of(setting)
         try:
             values[key] = value_type.parse(value)
         except ValueError:
             hint = _suggestion(value, list(value_type.words)) if isinstance(value_type, OneOf) and isinstance(value, str) else ""
-            issues.append(SettingIssue(f"{name}.{key}", f"{_describe_value(name, value)} is invalid; expected {value_type.expected}", hint))
+            issues.append(_invalid(f"{name}.{key}", f"{_describe_value(name, value)} is invalid; expected {value_type.expected}", hint))
     return table(**values)
 
 
-def _check_port_conflict(settings: Settings) -> list[SettingIssue]:
+def _check_port_conflict(settings: Settings) -> list[Finding]:
     """Check the constraints between settings that are valid individually."""
     gossip = settings.gossip
     mesh_host, _, mesh_port = gossip.listen.removeprefix("tcp://").rpartition(":")
@@ -136,18 +132,18 @@ def _check_port_conflict(settings: Settings) -> list[SettingIssue]:
     overlap = mesh_host == join_host or bool({mesh_host, join_host} & WILDCARDS)
     if mesh_port == join_port and overlap:
         message = f"{_quoted(gossip.join_listen)} is invalid, because gossip.listen already uses this port"
-        return [SettingIssue("gossip.join_listen", message)]
+        return [_invalid("gossip.join_listen", message)]
     return []
 
 
-def _check_smtp_login(alerts: AlertsSettings) -> list[SettingIssue]:
+def _check_smtp_login(alerts: AlertsSettings) -> list[Finding]:
     """Check that the SMTP login is complete, and that the password does not cross the network unencrypted."""
     if (alerts.smtp_user is None) != (alerts.smtp_password_file is None):
         missing = "smtp_user" if alerts.smtp_user is None else "smtp_password_file"
-        return [SettingIssue(f"alerts.{missing}", "not set; a login needs both smtp_user and smtp_password_file")]
+        return [_invalid(f"alerts.{missing}", "not set; a login needs both smtp_user and smtp_password_file")]
     if alerts.smtp_user is not None and alerts.encryption == "off" and not is_loopback(alerts.smtp):
         message = "'off' is not allowed with a login, because the password would be sent unencrypted"
-        return [SettingIssue("alerts.smtp_tls", message, 'Set `smtp_tls = "auto"`')]
+        return [_invalid("alerts.smtp_tls", message, 'Set `smtp_tls = "auto"`')]
     return []
 
 

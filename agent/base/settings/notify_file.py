@@ -10,14 +10,14 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import NamedTuple
 
-from agent.base.settings.file import SettingIssue
 from agent.base.settings.schema import Settings
 from agent.base.standalone import standalone_kind
-from store.codes.finding import Finding, finding
+from store.codes.finding import Finding, finding, finding_at
 from store.codes.host import ALERT_FAILED
 from store.limits import limit
 from store.shell import shell_command
 from store.text_decoding import NOT_TEXT, InvalidText, read_settings_text
+from store.wording import capitalized
 
 SETTING = "alerts.notify"
 APPRISE_MISSING = "Apprise is not installed"
@@ -32,14 +32,14 @@ class NotifyFile(NamedTuple):
 
     urls: dict[int, str]
     malformed: tuple[int, ...] = ()
-    issue: SettingIssue | None = None
+    issue: Finding | None = None
 
 
 def read_notify_file(file: Path) -> NotifyFile:
     """Read one URL per line. Blank lines and lines that start with `#` are ignored."""
 
     def unusable(message: str, hint: str) -> NotifyFile:
-        return NotifyFile({}, issue=SettingIssue(SETTING, message, f"{hint}, then restart the agent"))
+        return NotifyFile({}, issue=finding_at(ALERT_FAILED, SETTING, message, hint=f"{hint}, then restart the agent"))
 
     try:
         mode = file.stat().st_mode
@@ -68,13 +68,13 @@ def read_notify_file(file: Path) -> NotifyFile:
     return NotifyFile(urls, tuple(number for number in lines.values() if number not in urls))
 
 
-def invalid_line(number: int) -> SettingIssue:
+def invalid_line(number: int) -> Finding:
     """Return the issue for a line that is malformed, or that Apprise rejects."""
     hint = "Write one URL per line, in a form that the installed version of Apprise supports (Teams needs 1.13). Then restart the agent"
-    return SettingIssue(SETTING, f"line {number} is not a valid Apprise URL", hint)
+    return finding_at(ALERT_FAILED, SETTING, f"line {number} is not a valid Apprise URL", hint=hint)
 
 
-def notify_issues(content: NotifyFile) -> list[SettingIssue]:
+def notify_issues(content: NotifyFile) -> list[Finding]:
     """Return the problems that can be detected without running Apprise."""
     return [*filter(None, [content.issue]), *map(invalid_line, content.malformed), *apprise_issues()]
 
@@ -82,15 +82,15 @@ def notify_issues(content: NotifyFile) -> list[SettingIssue]:
 def notify_findings(settings: Settings) -> list[Finding]:
     """Return these problems for `pathmesh doctor`."""
     issues = notify_issues(read_notify_file(settings.alerts.notify)) if settings.alerts.notify else []
-    return [finding(ALERT_FAILED, f"alerts cannot be sent: {issue.key}: {issue.message}", issue.hint) for issue in issues]
+    message = "alerts cannot be sent: {setting}: {error}"
+    return [finding(ALERT_FAILED, message, issue.hint, setting=issue.key, error=issue.message) for issue in issues]
 
 
-def apprise_issues() -> list[SettingIssue]:
+def apprise_issues() -> list[Finding]:
     """Return an issue with the installation command if Apprise is missing."""
     if find_spec("apprise"):
         return []
-    step = install_step()
-    return [SettingIssue(SETTING, APPRISE_MISSING, step[0].upper() + step[1:])]
+    return [finding_at(ALERT_FAILED, SETTING, APPRISE_MISSING, hint=capitalized(install_step()))]
 
 
 def install_step(verb: str = "run ") -> str:

@@ -14,8 +14,9 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.base.settings.file import SettingIssue
 from agent.base.settings.schema import Settings
+from store.codes.finding import Finding, finding_at
+from store.codes.host import ALERT_PROGRAM_UNSAFE
 from store.shell import shell_command
 
 SETTING = "alerts.program"
@@ -27,11 +28,11 @@ _ACL_ENTRY = struct.Struct("<HHI")
 _ACL_USER, _ACL_GROUP_OWNER, _ACL_GROUP = 0x02, 0x04, 0x08
 
 
-def program_issues(settings: Settings) -> list[SettingIssue]:
+def program_issues(settings: Settings) -> list[Finding]:
     """Return the issue of an alert program that others can replace. The delivery reports a program that cannot be examined."""
     with contextlib.suppress(OSError):
         if settings.alerts.program is not None and (step := protection_step(settings.alerts.program)):
-            return [SettingIssue(SETTING, NOT_RUN, step)]
+            return [finding_at(ALERT_PROGRAM_UNSAFE, SETTING, NOT_RUN, hint=step)]
     return []
 
 

@@ -7,32 +7,31 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.base.settings.file import SettingIssue
 from agent.base.settings.program_writers import program_issues
 from agent.base.settings.schema import Settings
-from store.codes.finding import Finding, finding
+from store.codes.finding import Finding, finding, finding_at
 from store.codes.node_lifecycle import SECRET_FILE_OWNER, SETTING_IGNORED
 from store.shell import shell_command
 
 
-def settings_warnings(settings: Settings) -> list[SettingIssue]:
+def settings_warnings(settings: Settings) -> list[Finding]:
     """Return the warnings for `pathmesh settings check`."""
     return [*_ignored_settings(settings), *_secrets_of_other_users(settings), *program_issues(settings)]
 
 
 def settings_findings(settings: Settings) -> list[Finding]:
     """Return these warnings for `pathmesh doctor`, except that about the alert program, which is more than a recommendation."""
-    checks = ((SETTING_IGNORED, _ignored_settings), (SECRET_FILE_OWNER, _secrets_of_other_users))
-    return [finding(code, f"{issue.key} {issue.message}", issue.hint) for code, check in checks for issue in check(settings)]
+    issues = (*_ignored_settings(settings), *_secrets_of_other_users(settings))
+    return [finding(issue.code, "{setting} {error}", issue.hint, setting=issue.key, error=issue.message) for issue in issues]
 
 
-def _ignored_settings(settings: Settings) -> Iterator[SettingIssue]:
+def _ignored_settings(settings: Settings) -> Iterator[Finding]:
     if settings.web.public_url is not None and settings.web.listen is None:
         hint = 'Add `listen = "127.0.0.1:480"` to [web], point the proxy at that address, and restart the agent. Or remove web.public_url'
-        yield SettingIssue("web.public_url", "has no effect, because the web page is off without web.listen", hint)
+        yield finding_at(SETTING_IGNORED, "web.public_url", "has no effect, because the web page is off without web.listen", hint=hint)
 
 
-def _secrets_of_other_users(settings: Settings) -> Iterator[SettingIssue]:
+def _secrets_of_other_users(settings: Settings) -> Iterator[Finding]:
     """Yield a warning for each file with alert secrets that another user owns. The file is still used, so that no alert is lost."""
     alerts = settings.alerts
     webhook = Path(alerts.webhook) if alerts.webhook and alerts.webhook.startswith("/") else None
@@ -43,4 +42,6 @@ def _secrets_of_other_users(settings: Settings) -> Iterator[SettingIssue]:
             continue
         if owner not in (0, os.geteuid()):
             hint = f"Run `{shell_command('chown', 'root', file)}`, and replace the secrets unless you trust that user"
-            yield SettingIssue(f"alerts.{key}", f"specifies a file that user {owner} owns and can read or change", hint)
+            yield finding_at(
+                SECRET_FILE_OWNER, f"alerts.{key}", f"specifies a file that user {owner} owns and can read or change", hint=hint
+            )

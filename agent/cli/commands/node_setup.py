@@ -14,6 +14,7 @@ from agent.cli.terminal.output import format_value
 
 if TYPE_CHECKING:
     from agent.base.settings.schema import Settings
+    from store.codes.finding import Finding
 
 _name_option = click.option("--name", metavar="N", help="The name of this node. Default: the setting node.name, or else the host name.")
 _address_option = click.option(
@@ -168,10 +169,10 @@ def check(console: Console) -> None:
     loaded, errors = check_settings(path)
     file = str(path or DEFAULT_PATH)
     values = effective_settings(loaded)
-    warnings = [] if errors else [warning._asdict() for warning in settings_warnings(loaded)]
+    warnings = [] if errors else [_issue_json(warning) for warning in settings_warnings(loaded)]
     credentials = _check_chap_file(console, loaded.multipath.chap_file) + _check_notify_file(console, loaded.alerts.notify)
     if console.output == "json":
-        problems = [*(error._asdict() for error in errors), *credentials]
+        problems = [*map(_issue_json, errors), *credentials]
         console.json({"file": file, "problems": problems, "warnings": warnings, "settings": None if errors else values})
     elif console.output == "tsv" or (console.verbose and not errors):
         rows = [(f"{table}.{name}", format_value(value)) for table, row in values.items() for name, value in row.items()]
@@ -187,6 +188,10 @@ def check(console: Console) -> None:
     console.info(f"{file} is valid" if loaded.source else f"{file} does not exist, so all settings have their default values")
 
 
+def _issue_json(issue: "Finding") -> dict[str, str]:
+    return {"key": issue.key, "message": issue.message, "hint": issue.hint}
+
+
 def _check_notify_file(console: Console, file: Path | None) -> list[dict[str, str]]:
     """Return the problems of `alerts.notify`. If this user may not read the file, only check that Apprise is installed."""
     if file is None:
@@ -198,8 +203,8 @@ def _check_notify_file(console: Console, file: Path | None) -> list[dict[str, st
 
     if os.access(file, os.F_OK) and not os.access(file, os.R_OK):
         console.info(f"{file} was not checked, because you do not have permission to read it")
-        return [issue._asdict() for issue in apprise_issues()]
-    return [issue._asdict() for issue in asyncio.run(check_notify_file(file))]
+        return [_issue_json(issue) for issue in apprise_issues()]
+    return [_issue_json(issue) for issue in asyncio.run(check_notify_file(file))]
 
 
 def _check_chap_file(console: Console, file: Path) -> list[dict[str, str]]:

@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
-from agent.base.settings.file import SettingIssue
 from agent.base.settings.notify_file import APPRISE_MISSING, SETTING, install_step, invalid_line, notify_issues, read_notify_file
 from agent.base.standalone import host_certificates
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.short_message import short_body, short_title
 from apply.host.run_command import HostProgramRunner
-from store.codes.host import PROGRAM_TIMEOUT
+from store.codes.finding import Finding, finding_at
+from store.codes.host import ALERT_FAILED, PROGRAM_TIMEOUT
 from store.disk_read import DiskRead
 from store.errors import PathmeshError
 
@@ -72,7 +72,7 @@ async def notify(programs: HostProgramRunner, url: str, message: AlertMessage, s
     return await _ask(programs, {"urls": [url], "title": short_title(message), "body": short_body(message), "type": kind}, seconds)
 
 
-async def check_notify_file(file: Path) -> list[SettingIssue]:
+async def check_notify_file(file: Path) -> list[Finding]:
     """Return all problems with the file, including the URLs that Apprise rejects. Nothing is sent."""
     content = read_notify_file(file)
     issues = notify_issues(content)
@@ -80,7 +80,10 @@ async def check_notify_file(file: Path) -> list[SettingIssue]:
         return issues
     reply, numbers = await _ask(HostProgramRunner(), {"urls": list(content.urls.values())}, _CHECK_SECONDS), list(content.urls)
     if reply.missing or reply.crash:
-        return [*issues, SettingIssue(SETTING, reply.reason, f"Check the installation of Apprise ({install_step(verb='')})")]
+        return [
+            *issues,
+            finding_at(ALERT_FAILED, SETTING, reply.reason, hint=f"Check the installation of Apprise ({install_step(verb='')})"),
+        ]
     return [invalid_line(number) for number in sorted([*content.malformed, *(numbers[index] for index in reply.invalid)])]
 
 
