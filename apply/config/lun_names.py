@@ -14,7 +14,7 @@ from operator import eq
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, resembles_wwid, strip_decoration
 from store.document import WWID_PREFIX, Document
-from store.errors import UsageError, abbreviate_list, quote_for_message
+from store.errors import UsageError, abbreviate_list, append_hint, quote_for_message
 from store.limits import limit
 from store.shell import shell_command
 
@@ -137,7 +137,7 @@ class LunNames:
             return UsageError("the LUN name is empty", code="not-found", hint="Run `pathmesh lun ls` to list the LUNs")
         hint = self.hint(text)
         if may_be_new and resembles_wwid(text):
-            hint += f"{'' if hint.endswith('?') else '.'} If the array has just presented the LUN, run `pathmesh lun rescan`"
+            hint = append_hint(hint, "If the array has just presented the LUN, run `pathmesh lun rescan`")
         message = f"LUN {text[:140]} is not configured and is not visible on any node"
         return UsageError(message, code="not-found", hint=hint).with_parameters(unknown_lun=text[:140])
 

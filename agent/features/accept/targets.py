@@ -48,6 +48,7 @@ from store.codes.mounts import MOUNT_OUTDATED
 from store.codes.table import NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
+from store.wording import without_full_stop
 
 PATH_CODES = LOSS_CODES | PATH_COUNT_CODES | {NO_OPTIMIZED}
 """The warnings that end when the current paths are accepted."""
@@ -206,5 +207,5 @@ def _cannot_be_intended(problem: Problem, alternative: str = "") -> UsageError:
     """Return the refusal of a problem. Its own hints name the commands that apply, such as `lun confirm-disk`."""
     kind = {Severity.ERROR: "is an error", Severity.INFO: "is not a warning"}.get(problem.severity, "needs a repair or another command")
     details = f"Run `{shell_command('pathmesh', 'status', problem.id)}` for the details"
-    message = f"cannot accept problem {problem.id}, because it {kind}: {problem.message.removesuffix('.')}"
-    return refusal(message, ". ".join(text.removesuffix(".") for text in (problem.next_step, alternative or details) if text))
+    message = f"cannot accept problem {problem.id}, because it {kind}: {without_full_stop(problem.message)}"
+    return refusal(message, ". ".join(without_full_stop(text) for text in (problem.next_step, alternative or details) if text))
