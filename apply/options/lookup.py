@@ -9,7 +9,7 @@ from enum import StrEnum
 from functools import lru_cache
 
 from apply.options.multipath import Precedence, precedence_of
-from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion, format_release
+from apply.options.option import Omitted, Option, OptionGroup, Scope, ToolsVersion, format_release
 from apply.options.portals import PortalList
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
 from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
@@ -163,7 +163,7 @@ def describe_options() -> tuple[OptionDescription, ...]:
     return tuple(rows)
 
 
-def _refusals(scope: Scope) -> Mapping[str, Refusal]:
+def _refusals(scope: Scope) -> Mapping[str, Omitted]:
     if scope is Scope.WWID:
         return {**REFUSED_OPTIONS, **REFUSED_PER_LUN}
     return REFUSED_OPTIONS if scope is Scope.DEFAULTS else {}

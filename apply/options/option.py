@@ -98,7 +98,7 @@ class StorageType:
 
 
 @dataclass(frozen=True)
-class Refusal:
+class Omitted:
     """The reason why Pathmesh does not offer an option of multipath.conf, and what to do instead."""
 
     code: str

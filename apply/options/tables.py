@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 
 from apply.options.multipath import DEFAULTS_ONLY, PER_MAP, option_table
-from apply.options.option import Option, OptionGroup, Refusal, Scope, StorageType
+from apply.options.option import Omitted, Option, OptionGroup, Scope, StorageType
 from apply.options.portals import CONNECTABLE_SUBSYSTEM, DEFAULT_WAIT_SECONDS, NVME_PORT, SUBSYSTEM_NAME, TARGET_NAME, PortalList
 from apply.options.values import NODE_NAME_PATTERN, WWID_IN_LISTS, Choice, Comment, Integer, NameList, NumericFlag, PatternText, YesNo
 from apply.options.wwid import AliasType
@@ -207,22 +207,22 @@ STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
 PINNED: Mapping[str, str] = {"find-multipaths": "strict", "user-friendly-names": "no"}
 """Options that the configuration cannot change. A single node can leave `find-multipaths` to its host (`apply.files.find_multipaths`)."""
 
-_IDENTITY = Refusal("refused-option", "all nodes must derive the WWID of a device in the same way")
-_FILES = Refusal("refused-option", "Pathmesh does not support moving the files of multipath-tools")
-_IGNORED = Refusal("refused-option", "multipath-tools ignores it")
-_NO_EFFECT = Refusal("refused-option", "it has no effect on kernels since 4.6, and newer multipath-tools versions warn about it")
-_ALWAYS_ON = Refusal("refused-option", "it has no effect on kernels since 4.3")
-_ACCESS = Refusal("refused-option", "access to maps is controlled by udev rules")
-_MARGINAL = Refusal("refused-option", "it is superseded", "Use the marginal-path-* options")
-_DEVICE = Refusal("refused-option", "it is specific to a device model", "Set it in a devices { device { } } section of the overrides")
+_IDENTITY = Omitted("refused-option", "all nodes must derive the WWID of a device in the same way")
+_FILES = Omitted("refused-option", "Pathmesh does not support moving the files of multipath-tools")
+_IGNORED = Omitted("refused-option", "multipath-tools ignores it")
+_NO_EFFECT = Omitted("refused-option", "it has no effect on kernels since 4.6, and newer multipath-tools versions warn about it")
+_ALWAYS_ON = Omitted("refused-option", "it has no effect on kernels since 4.3")
+_ACCESS = Omitted("refused-option", "access to maps is controlled by udev rules")
+_MARGINAL = Omitted("refused-option", "it is superseded", "Use the marginal-path-* options")
+_DEVICE = Omitted("refused-option", "it is specific to a device model", "Set it in a devices { device { } } section of the overrides")
 
-REFUSED_OPTIONS: Mapping[str, Refusal] = {
-    "find-multipaths": Refusal(
+REFUSED_OPTIONS: Mapping[str, Omitted] = {
+    "find-multipaths": Omitted(
         "pinned-option",
         "it is 'strict', except on a node that keeps its host's own value",
         'To keep the value of a host, set multipath.find_multipaths = "host" on that node',
     ),
-    "user-friendly-names": Refusal("pinned-option", "it is always 'no', so that all nodes select and name devices in the same way"),
+    "user-friendly-names": Omitted("pinned-option", "it is always 'no', so that all nodes select and name devices in the same way"),
     **dict.fromkeys(("uid-attribute", "uid-attrs", "getuid-callout"), _IDENTITY),
     **dict.fromkeys(("bindings-file", "wwids-file", "prkeys-file", "config-dir", "multipath-dir"), _FILES),
     **dict.fromkeys(("pg-timeout", "disable-changed-wwids"), _IGNORED),
@@ -230,10 +230,10 @@ REFUSED_OPTIONS: Mapping[str, Refusal] = {
     **dict.fromkeys(("delay-watch-checks", "delay-wait-checks"), _MARGINAL),
     **dict.fromkeys(("mode", "uid", "gid"), _ACCESS),
     **dict.fromkeys(("hardware-handler", "vpd-vendor", "vendor", "product", "revision", "product-blacklist"), _DEVICE),
-    "alias-prefix": Refusal("refused-option", "maps are named by WWID or alias, never by a prefix and a letter"),
+    "alias-prefix": Omitted("refused-option", "maps are named by WWID or alias, never by a prefix and a letter"),
     "retain-attached-hw-handler": _ALWAYS_ON,
-    "wwid": Refusal("refused-option", "the WWID is the name of a LUN's section", "Run `pathmesh lun add WWID`"),
-    "checker": Refusal("refused-option", "it is an old name for path-checker and is read as that option"),
+    "wwid": Omitted("refused-option", "the WWID is the name of a LUN's section", "Run `pathmesh lun add WWID`"),
+    "checker": Omitted("refused-option", "it is an old name for path-checker and is read as that option"),
 }
 """Options of multipath.conf that no section accepts."""
 
@@ -246,16 +246,16 @@ _PER_DEVICE = frozenset(
 )
 
 
-def _per_lun_refusal(option: Option) -> Refusal:
+def _per_lun_refusal(option: Option) -> Omitted:
     if not option.rendered:
-        return Refusal("not-per-lun", "it applies to all LUNs", "Set it in the defaults")
+        return Omitted("not-per-lun", "it applies to all LUNs", "Set it in the defaults")
     hint = "Set it in the defaults for all LUNs"
     if option.name in _PER_DEVICE:
         hint += ", or in a devices { } or overrides { } section of the overrides"
-    return Refusal("not-per-lun", f"multipathd does not support {option.name} for individual maps", hint)
+    return Omitted("not-per-lun", f"multipathd does not support {option.name} for individual maps", hint)
 
 
-REFUSED_PER_LUN: Mapping[str, Refusal] = {
+REFUSED_PER_LUN: Mapping[str, Omitted] = {
     name: _per_lun_refusal(option) for name, option in OPTION_TABLES[Scope.DEFAULTS].items() if name not in OPTION_TABLES[Scope.WWID]
 }
 """Options of `defaults` that cannot be set for a single LUN."""

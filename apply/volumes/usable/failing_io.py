@@ -92,7 +92,9 @@ class _MapSample:
 
 
 @dataclass(slots=True)
-class _Fault:
+class _Streak:
+    """The failed requests of one map since its I/O last worked."""
+
     direction: str
     last_at: float
     failures: int = 0
@@ -106,7 +108,7 @@ class FailingIoMonitor:
     """The I/O failures of one host's maps. `remembered` is an earlier value of `confirmed()`. Times are in monotonic seconds."""
 
     def __init__(self, remembered: Mapping[str, str], now: float, confirm_seconds: float = CONFIRM_SECONDS) -> None:
-        self._faults = {wwid: _Fault(direction, now, confirmed=True) for wwid, direction in remembered.items()}
+        self._faults = {wwid: _Streak(direction, now, confirmed=True) for wwid, direction in remembered.items()}
         self._confirm_seconds = confirm_seconds
         self._maps: Mapping[str, MapDevices] = {}
         self._samples: dict[str, _MapSample] = {}
@@ -204,14 +206,14 @@ class FailingIoMonitor:
                 self.written.add(wwid)
             if fault is None and all(path.failures for path in carrying):
                 # The failures may have come last, and stopped the application.
-                self._faults[wwid] = _Fault(direction, now)
+                self._faults[wwid] = _Streak(direction, now)
             elif fault is not None and fault.direction == direction:
                 del self._faults[wwid]
             return
         failures = sum(path.failures for path in carrying)
         is_proven = failures >= MIN_PROVEN_SHARE * sum(path.requests.of(direction) for path in carrying)
         if fault is None:
-            fault = self._faults[wwid] = _Fault(direction, now)
+            fault = self._faults[wwid] = _Streak(direction, now)
         if is_proven:
             fault.direction, fault.last_at = direction, now
             fault.failures += failures

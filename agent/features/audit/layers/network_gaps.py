@@ -14,7 +14,7 @@ from apply.cells.audit.boot import Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, Verdict
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import pending_name
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan
 from apply.volumes.boot.network.running import BOND, Flow, Link, stack_of
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
@@ -70,12 +70,12 @@ class PlanGaps:
             return renamed
         if other := self._other_origin([str(flow.source.address.ip) for flow in flows], flows):
             return not_checked("no-entry", f"no network manager starts {link.name}, but {other}", SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
-        obstacle = Obstacle(
+        obstacle = NotSetUp(
             "no-entry", f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager"
         )
         return fails(*_with_cause(obstacle, self._managers.started), INTERFACE_NOT_STARTED)
 
-    def missing(self, obstacle: Obstacle, value: str, flows: Sequence[Flow], claim: Claim | None) -> Verdict:
+    def missing(self, obstacle: NotSetUp, value: str, flows: Sequence[Flow], claim: Claim | None) -> Verdict:
         """Return the verdict on something that the plans lack. A file that creates it anyway would mention `value`."""
         origins = self._possible_origins(value, claim)
         if any(self._managers.last_boot_vouches(plan, flows) for plan in self._plans_mentioning(value, origins, claim)):
@@ -110,18 +110,18 @@ class PlanGaps:
                 return not_checked("pending-rename", reason, settle, code)
         return None
 
-    def _start_obstacle(self, claim: Claim | None) -> Obstacle | None:
+    def _start_obstacle(self, claim: Claim | None) -> NotSetUp | None:
         """Return why a link's manager would not start it. Without a manager, one that rejects its files may be the cause."""
         if claim:
             return claim.link.obstacle
         return next((plan.rejection for plan in self._managers.started if plan.rejection), None)
 
-    def _removed_manager(self, link: Link) -> Obstacle | None:
+    def _removed_manager(self, link: Link) -> NotSetUp | None:
         # netplan has a plan for each renderer, and needs only one of them.
         installed = {plan.manager for plan in self._managers.plans if plan.service.start is not Start.UNKNOWN}
         for plan in self._managers.plans:
             if plan.manager not in installed and (file := mentioning(plan.files, link.name)):
-                return Obstacle(
+                return NotSetUp(
                     "not-installed", f"{self._host.name_of(file)} mentions {link.name}, but {plan.manager} is not installed", "Install it"
                 )
         return None
@@ -183,7 +183,7 @@ def _unanswered(plan: Plan, code: str = "") -> Verdict:
     return not_checked("unanswered", plan.may_start, _SETTLE, code)
 
 
-def _with_cause(obstacle: Obstacle, plans: Sequence[Plan]) -> Obstacle:
+def _with_cause(obstacle: NotSetUp, plans: Sequence[Plan]) -> NotSetUp:
     """Return the obstacle with its likely cause, if one of these managers skips a part of its files."""
     skipped = next((plan.skipped for plan in plans if plan.skipped), None)
-    return Obstacle(obstacle.fault, f"{obstacle.problem}, and {skipped.problem}", skipped.cure) if skipped else obstacle
+    return NotSetUp(obstacle.fault, f"{obstacle.problem}, and {skipped.problem}", skipped.cure) if skipped else obstacle

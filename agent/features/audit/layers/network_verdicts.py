@@ -29,7 +29,7 @@ from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.cloud_init import rewritten_links
 from apply.volumes.boot.network.files import first_with
 from apply.volumes.boot.network.naming import lost_name
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink
 from apply.volumes.boot.network.routing import planned_routes, rival_route
 from apply.volumes.boot.network.running import HARDWARE, Flow, stack_of
 from apply.volumes.boot.network.sysctls import StoredSysctls
@@ -102,7 +102,7 @@ class NetworkVerdicts:
         cure = f"Correct the configuration of {claim.plan.manager}"
         for fault, problem, value in self._comparison.differences(link, claim, flows):
             renamed = self._gaps.pending_rename(value) if fault == PORT_MISSING else None
-            yield renamed or self._gaps.missing(Obstacle(fault, problem, cure), value, flows, claim)
+            yield renamed or self._gaps.missing(NotSetUp(fault, problem, cure), value, flows, claim)
         if claim.plan.lost_wait:
             yield not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit")
         for doubt in self._comparison.doubts(link, claim):
@@ -151,7 +151,7 @@ class NetworkVerdicts:
             for planned in claim.link.addresses:
                 if planned.ip == address.ip:
                     return fails(OTHER_PREFIX, f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
-        obstacle = Obstacle("address-missing", f"{manager} would not give {name} the address {address}", cure)
+        obstacle = NotSetUp("address-missing", f"{manager} would not give {name} the address {address}", cure)
         verdict = self._gaps.missing(obstacle, str(address.ip), [flow], claim)
         return self._gaps.unless_renamed(verdict, name)
 
@@ -177,9 +177,9 @@ class NetworkVerdicts:
         current = f"the route to {flow.peer} goes {_way(route)} now"
         cure = f"Add the route to the configuration of {_manager_name(claim)}"
         if replacement is None:
-            obstacle = Obstacle("route-missing", f"{current}, but after a boot there would be none", cure)
+            obstacle = NotSetUp("route-missing", f"{current}, but after a boot there would be none", cure)
         else:
-            obstacle = Obstacle("other-route", f"{current}, but after a boot it would go {_way(replacement)}", cure)
+            obstacle = NotSetUp("other-route", f"{current}, but after a boot it would go {_way(replacement)}", cure)
         verdict = self._gaps.missing(obstacle, route.gateway or str(flow.peer), [flow], claim)
         return self._gaps.unless_renamed(verdict, route.interface)
 

@@ -22,7 +22,7 @@ from apply.volumes.boot.network.interfaces_files import (
     main_file_name,
     service_setting,
 )
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, bond_mode, is_true
 from apply.volumes.boot.network.running import BOND, BRIDGE, HARDWARE, OPEN_VSWITCH, VLAN
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -60,7 +60,7 @@ class _Ifupdown:
         host, plan = self._host, self._plan
         if _REJECTED in self._ask("ifquery", "--list").stderr:  # the exit status is also 1 if one interface is unknown
             command = shell_command("ifquery", "--list", "--interfaces", self._file)
-            plan.rejection = Obstacle("rejected", "ifupdown rejects its files", f"Run `{command}`, and correct the line that it reports")
+            plan.rejection = NotSetUp("rejected", "ifupdown rejects its files", f"Run `{command}`, and correct the line that it reports")
             return
         everything = ("--all", *exclusions(host.root))
         self._add(self._dry_run(*everything))
@@ -145,7 +145,7 @@ class _Ifupdown:
         # ifupdown itself creates a VLAN whose name has a dot.
         if link.kind in _HELPERS and not (link.kind == VLAN and "." in name) and not self._has_helper(link.kind):
             package = _PACKAGES[link.kind]
-            link.obstacle = Obstacle(
+            link.obstacle = NotSetUp(
                 "package-missing", f"ifupdown cannot create {name} without the package {package}", f"Install {package}"
             )
 
@@ -185,7 +185,7 @@ class _Ifupdown:
             if not commands.sets_up and link.kind not in (BRIDGE, OPEN_VSWITCH):  # their scripts set them up
                 problem = f"ifupdown's commands for {name} do not bring it up"
                 command = shell_command("ifup", "--no-act", "--force", "--", name)
-                link.obstacle = link.obstacle or Obstacle("not-brought-up", problem, f"Correct its stanza. `{command}` shows the commands")
+                link.obstacle = link.obstacle or NotSetUp("not-brought-up", problem, f"Correct its stanza. `{command}` shows the commands")
                 if link.may_add:
                     link.obstacle, link.doubt = None, link.may_add
         for link in plan.links.values():

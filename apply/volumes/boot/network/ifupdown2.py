@@ -23,7 +23,7 @@ from apply.volumes.boot.network.interfaces_files import (
     main_file_name,
     service_setting,
 )
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, VLAN
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -82,14 +82,14 @@ class _Ifupdown2:
         if plan.rejection is None:
             add_unstarted(host, plan)
 
-    def _obstacle_of_service(self) -> Obstacle | None:
+    def _obstacle_of_service(self) -> NotSetUp | None:
         root = self._host.root
         if not (root / DEFAULTS).exists():
-            return Obstacle("needs-file", f"networking.service does not start without /{DEFAULTS}", "Restore that file")
+            return NotSetUp("needs-file", f"networking.service does not start without /{DEFAULTS}", "Restore that file")
         if service_setting(root, "CONFIGURE_INTERFACES") == "no":
-            return Obstacle("turned-off", f"/{DEFAULTS} sets CONFIGURE_INTERFACES=no", "Remove that line")
+            return NotSetUp("turned-off", f"/{DEFAULTS} sets CONFIGURE_INTERFACES=no", "Remove that line")
         if not first_with([root / SETTINGS / "addons.conf"], r"^pre-up,address$"):
-            return Obstacle("addon-missing", f"/{SETTINGS}/addons.conf lacks the module that sets addresses", "Restore that file")
+            return NotSetUp("addon-missing", f"/{SETTINGS}/addons.conf lacks the module that sets addresses", "Restore that file")
         return None
 
     def _query(self, *arguments: str) -> list[_Stanza]:
@@ -121,7 +121,7 @@ class _Ifupdown2:
             return stanzas + (self._query("--with-depends", *excluded, "--", *uppers) if uppers else [])
         except _RejectedError:
             command = shell_command("ifquery", "--all", "--interfaces", self._file)
-            self._plan.rejection = Obstacle("rejected", "ifupdown2 rejects its files", f"Run `{command}`, and correct what it reports")
+            self._plan.rejection = NotSetUp("rejected", "ifupdown2 rejects its files", f"Run `{command}`, and correct what it reports")
             return []
 
     def _link(self, name: str, stanzas: Sequence[_Stanza]) -> PlannedLink:
@@ -137,7 +137,7 @@ class _Ifupdown2:
             for command in (*stanza.values("up"), *stanza.values("post-up")):
                 commands.add(command)
         if is_true(options.get("link-down", "")):
-            link.obstacle = Obstacle("kept-down", f"the stanza of {name} has `link-down yes`", "Remove that line")
+            link.obstacle = NotSetUp("kept-down", f"the stanza of {name} has `link-down yes`", "Remove that line")
         if any(option in options for option in _OTHER_KINDS):
             link.doubt = f"{name} is a kind of interface that the audit does not know"
         running = self._host.links.get(name)

@@ -13,7 +13,7 @@ from apply.host.kernel import net
 from apply.host.run_command import PROGRAM_SEARCH_PATH
 from apply.volumes.boot.network.commands import Commands, add_possible_routing
 from apply.volumes.boot.network.files import entries_of, first_with, text_of
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, number
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, number
 from apply.volumes.boot.network.running import OPEN_VSWITCH, Link
 from store.shell import shell_command
 
@@ -141,7 +141,7 @@ def add_unstarted(host: NetworkHost, plan: Plan) -> None:
         problem = f"{source} defines {name}, but nothing brings it up at boot"
         has_auto_line = _is_listed(plan.files, "auto", name)
         cure = _ignored_auto_cure(host.root) if has_auto_line else auto_cure(name, source)
-        plan.links[name] = PlannedLink(obstacle=Obstacle("not-started", problem, cure))
+        plan.links[name] = PlannedLink(obstacle=NotSetUp("not-started", problem, cure))
 
 
 def _is_listed(files: Iterable[Path], keyword: str, interface: str) -> bool:

@@ -9,7 +9,7 @@ from apply.cells.audit.boot import Service, Start
 from apply.volumes.boot.network import ifupdown, ifupdown2, interfaces_files, netplan, network_manager, networkd
 from apply.volumes.boot.network.files import with_contents
 from apply.volumes.boot.network.naming import naming_files, setting_rules
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan
 from apply.volumes.boot.units import is_nulled
 from store.errors import UnavailableError
 
@@ -95,7 +95,7 @@ def _ifupdown_plan(host: NetworkHost) -> Plan:
     if service.start is Start.UNKNOWN:
         return plan
     if not any((root / directory / "ip").exists() for directory in ("usr/bin", "usr/sbin", "bin", "sbin")):
-        plan.rejection = Obstacle("program-missing", f"{plan.manager} needs the program ip, which is not installed", "Install iproute2")
+        plan.rejection = NotSetUp("program-missing", f"{plan.manager} needs the program ip, which is not installed", "Install iproute2")
         return plan
     with _asking(plan):
         if is_second:

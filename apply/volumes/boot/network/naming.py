@@ -10,7 +10,7 @@ from pathlib import Path
 
 from apply.volumes.boot.network.files import first_with, last, mentioning, merged, text_of, with_contents
 from apply.volumes.boot.network.networkd import DIRECTORIES, is_match, mtu_bytes
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp
 from apply.volumes.boot.network.running import HARDWARE, Link
 from apply.volumes.boot.systemd_syntax import Section, sections_of
 
@@ -58,12 +58,12 @@ def naming_evidence(host: NetworkHost) -> list[Path]:
     return with_contents(host.root, _RULES, *DIRECTORIES[:2]) if has_own_names else naming_files(host.root) + setting_rules(host.root)
 
 
-def lost_name(host: NetworkHost, link: Link) -> Obstacle | None:
+def lost_name(host: NetworkHost, link: Link) -> NotSetUp | None:
     """Return the obstacle if the file that has named the hardware is gone."""
     file = _link_file(host, link)
     if file is None or file.exists() or _has_standard_name(link):
         return None
-    return Obstacle("renamed", f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
+    return NotSetUp("renamed", f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
 
 
 def naming_doubt(host: NetworkHost, link: Link) -> str:

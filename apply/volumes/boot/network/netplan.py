@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from apply.volumes.boot.network.files import entries_of, mentioning
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, VLAN, Link
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -39,7 +39,7 @@ SKIPPING_ERRORS = (
 )
 """A program for the host's Python that prints the same as `netplan get`. Its imports fail before netplan 1.1."""
 _STARTS_NOTHING = re.compile(r"^(ImportError|ModuleNotFoundError|netplan\S*Exception):", re.MULTILINE)
-_REJECTED = Obstacle("rejected", "netplan rejects its files", "Run `netplan get`, and correct the line that it reports")
+_REJECTED = NotSetUp("rejected", "netplan rejects its files", "Run `netplan get`, and correct the line that it reports")
 _ENTRY = re.compile(r'("(?:[^"\\]|\\.)*"|[^"].*?):(?: (.*))?')
 
 Definition = Mapping[str, Any]
@@ -55,7 +55,7 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
         if answer is None:
             plan.rejection = _REJECTED
         elif has_error:
-            plan.skipped = Obstacle("partly-rejected", "netplan skips a part of its files because of an error", _REJECTED.cure)
+            plan.skipped = NotSetUp("partly-rejected", "netplan skips a part of its files because of an error", _REJECTED.cure)
     definitions = {identifier: (kind, definition) for identifier, kind, definition in _definitions(parse_answer(answer or ""))}
     untested = next((identifier for identifier, entry in definitions.items() if _may_stop_generator(*entry)), None)
     names = {identifier: _names(host, identifier, definition) for identifier, (_, definition) in definitions.items()}
@@ -146,7 +146,7 @@ def _link(name: str, kind: str, definition: Definition, names: Mapping[str, list
         link.add_address(entry if isinstance(entry, str) else next(iter(entry)))
     _add_routes(link, definition)
     if "activation-mode" in definition:
-        link.obstacle = Obstacle("kept-down", f"netplan's activation-mode keeps {name} down", "Remove that line")
+        link.obstacle = NotSetUp("kept-down", f"netplan's activation-mode keeps {name} down", "Remove that line")
     passthrough = definition.get("networkmanager", {}).get("passthrough", {})
     for keys, known in ((definition, _KNOWN_KEYS), (parameters, _KNOWN_PARAMETERS), (passthrough, _KNOWN_PASSTHROUGH)):
         if not all(map(known.fullmatch, keys)):

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from apply.host.daemon_process import DaemonProcess
 from apply.volumes.boot.network.files import by_precedence, entries_of, first_with, last, mentioning, text_of, with_contents
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import HARDWARE, VLAN, Link
 from apply.volumes.boot.systemd_syntax import sections_of
 from store.codes.host import PROGRAM_FAILED
@@ -86,7 +86,7 @@ class _NetworkManager:
         self._plan = plan
         self._started = DaemonProcess("NetworkManager", host.root).started_at()
         self._loaded = self._loaded_profiles() if self._started is not None else []
-        self._rejected: dict[Path, Obstacle] = {}
+        self._rejected: dict[Path, NotSetUp] = {}
         self._profiles = list(self._stored_profiles())
 
     def fill(self) -> None:
@@ -133,14 +133,14 @@ class _NetworkManager:
         name, status = self._host.name_of(file), file.stat()
         if status.st_mode & 0o077 or status.st_uid != self._host.root.stat().st_uid:
             cure = f"Run `{shell_command('chown', 'root:', '--', name)}` and `{shell_command('chmod', '600', '--', name)}`"
-            self._rejected[file] = Obstacle("file-not-private", f"NetworkManager ignores {name}, because it is not private to root", cure)
+            self._rejected[file] = NotSetUp("file-not-private", f"NetworkManager ignores {name}, because it is not private to root", cure)
             return None
         output = self._host.ask("nmcli", "--offline", "connection", "modify", stdin=file)
         if output.status not in (0, _NOT_INSTALLED) and "--offline" not in output.stderr:
             if "Error:" not in output.stderr:  # nmcli begins each of its own objections that way
                 raise UnavailableError(f"`nmcli --offline` fails with the status {output.status}", code=PROGRAM_FAILED)
             cure = f"Run `nmcli --offline connection modify < {shell_command(name)}`, and correct what it reports"
-            self._rejected[file] = Obstacle("rejected", f"NetworkManager rejects {name}", cure)
+            self._rejected[file] = NotSetUp("rejected", f"NetworkManager rejects {name}", cure)
         if output.status:
             return None
         properties = {f"{title}.{key}": last(section, key) for title, section in sections_of(output.stdout) for key in section}
@@ -178,7 +178,7 @@ class _NetworkManager:
             port_type = profile.get("connection.port-type") or profile.get("connection.slave-type")
             if controller not in chosen or chosen[controller].kind != port_type:
                 problem = f"{profile.file} makes {name} a port of another interface, or of one that has no valid profile"
-                links[name].obstacle = Obstacle("wrong-controller", problem, "Correct the profiles of both interfaces")
+                links[name].obstacle = NotSetUp("wrong-controller", problem, "Correct the profiles of both interfaces")
                 return
             links[controller].lowers.append(name)
             if profile.autoconnects:
@@ -223,7 +223,7 @@ def _link(name: str, profile: _Profile) -> PlannedLink:
         command = shell_command(
             "nmcli", "connection", "modify", profile.get("connection.uuid"), "autoconnect", "yes", "connection.permissions", ""
         )
-        link.obstacle = Obstacle("not-started", f"{profile.file} does not connect {name} automatically", f"Run `{command}`")
+        link.obstacle = NotSetUp("not-started", f"{profile.file} does not connect {name} automatically", f"Run `{command}`")
     is_unbound = profile.kind == HARDWARE and not profile.get("connection.interface-name") and not profile.get("ethernet.mac-address")
     if profile.doubt:
         link.doubt = link.may_add = profile.doubt
@@ -300,7 +300,7 @@ def apply_settings(host: NetworkHost, plan: Plan) -> None:
     root = host.root
     files = [root / _MAIN_FILE, *by_precedence((root / directory for directory in _DROP_INS), ".conf")]
     if invalid := first_with(files, _INVALID_LINE):
-        plan.rejection = Obstacle(
+        plan.rejection = NotSetUp(
             "invalid-settings", f"NetworkManager does not start with the invalid line in {host.name_of(invalid)}", "Correct that file"
         )
         plan.links.clear()
@@ -313,7 +313,7 @@ def apply_settings(host: NetworkHost, plan: Plan) -> None:
         for file, devices in _unmanaged_devices(files):
             is_selected = _selects(devices, host.links[name])
             if is_selected and not is_loaded:
-                link.obstacle = Obstacle(
+                link.obstacle = NotSetUp(
                     "unmanaged", f"{host.name_of(file)} keeps NetworkManager from managing {name}", "Correct that file"
                 )
             elif is_selected or (is_selected is None and not is_loaded):

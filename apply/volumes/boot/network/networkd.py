@@ -16,7 +16,7 @@ import msgspec
 
 from apply.host.daemon_process import DaemonProcess
 from apply.volumes.boot.network.files import by_precedence, last, merged, text_of
-from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
+from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, VLAN, Link
 from apply.volumes.boot.systemd_syntax import Section, sections_of
 
@@ -163,7 +163,7 @@ class _Networkd:
         link.leases |= {6} if is_true(last(network, "IPv6AcceptRA") or "yes") else set()
         _add_routes(link, file)
         if last(settings, "ActivationPolicy") in ("down", "always-down", "manual"):
-            link.obstacle = Obstacle("kept-down", f"the ActivationPolicy in {source} keeps {name} down", "Remove that line")
+            link.obstacle = NotSetUp("kept-down", f"the ActivationPolicy in {source} keeps {name} down", "Remove that line")
         foreign = [address for address, entry in running.items() if entry.config_source == "foreign"]
         if status is None:
             link.doubt = "systemd-networkd does not run, or does not answer"

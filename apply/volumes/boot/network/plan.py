@@ -50,8 +50,8 @@ class NetworkHost:
         return host_path(self.root, file)
 
 
-class Obstacle(NamedTuple):
-    """A reason why something is not created, and the cure."""
+class NotSetUp(NamedTuple):
+    """A reason why the next boot will not create a part of the network, and the cure."""
 
     fault: str
     """The token for the kind of fault, as in `Verdict.faults`."""
@@ -100,7 +100,7 @@ class PlannedLink:
     """Whether the manager gives the hardware its name."""
     service: Service | None = None
     """The unit that starts this link, if it is not the manager's."""
-    obstacle: Obstacle | None = None
+    obstacle: NotSetUp | None = None
     """Why the link is defined, but would not start."""
     doubt: str = ""
     """Something that the tool does not evaluate, and that may keep the link from working."""
@@ -162,9 +162,9 @@ class Plan:
     """The routes and rules that may be added besides those of `links`. They are no evidence, but can take a session's packets."""
     commands: list[str] = field(default_factory=list)
     """The admin's commands whose effect is unknown. They can contain secrets."""
-    rejection: Obstacle | None = None
+    rejection: NotSetUp | None = None
     """Why the manager would start nothing."""
-    skipped: Obstacle | None = None
+    skipped: NotSetUp | None = None
     """Why the manager would ignore a part of its files. It is the likely cause of anything that `links` lack."""
     may_start: str = ""
     """Why the manager may start more than `links`, for example because it cannot be asked."""
