@@ -63,12 +63,7 @@ def preserve_unmanaged_maps(plan: Plan) -> Planning[Plan]:
 
 def _with_names(plan: Plan, names: Mapping[str, str]) -> Plan:
     before = names_in_drop_in(plan.target.rendered.files)
-    if not names.keys() - before.keys():
-        return plan
-    target = with_names_file(plan.target, {**names, **before})
-    install = {NAMES_DROP_IN: target.rendered.files[NAMES_DROP_IN], **plan.changes.install}
-    remove = tuple(name for name in plan.changes.remove if name != NAMES_DROP_IN)
-    return replace(plan, target=target, changes=replace(plan.changes, install=install, remove=remove))
+    return plan.with_target(with_names_file(plan.target, {**names, **before})) if names.keys() - before.keys() else plan
 
 
 def affected_maps(live: DaemonSnapshot, managed: Collection[str], allowed_after: Collection[str]) -> tuple[dict[str, str], dict[str, str]]:

@@ -6,10 +6,11 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.config.model import Lun
-from apply.files.render import MAIN_DROP_IN, RenderedFile
+from apply.files.friendly_names import friendly_names_file, names_in_drop_in
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile, hashes_of
 from apply.multipathd.client import DaemonDown, NotInstalled
 from apply.reconcile import probes
-from apply.reconcile.journal import CheckerSettings, CheckerTrial, JournalState, OwnedLine, RejectedChecker
+from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, JournalState, OwnedLine, RejectedChecker
 from apply.reconcile.maps.retiring import check_pruning
 from apply.reconcile.names.keeper import last_refusals
 from apply.reconcile.plan import Action, Decision, Mode, Naming
@@ -18,7 +19,7 @@ from apply.volumes.names.model import Rename, RenameVerdict
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED, MAP_AT_RISK, WWID_CREATE_FAILED
 from tests.apply.reconcile.planning import MOUNTED, OPEN, OWN_FILE, ModelHost, allow_list, answered, friendly_host, observed, planned
-from tests.apply.reconcile.restartable_host import A, B, desired
+from tests.apply.reconcile.restartable_host import A, B, C, desired
 
 DATA = desired(Lun(A, "data"))
 BARE = ModelHost(visible=(A, B))
@@ -158,3 +159,12 @@ def test_the_removal_of_a_line(has_line, is_used, was_written_back, mode, is_rea
     users = {probes.MAP_USERS: lambda _: {B: ("old", OPEN)} if is_used else {}}
     pruning = answered(check_pruning(plan, allow_list([B] if has_line else []), 1.0), users)
     assert (pruning.ready, [error.wwid for error in pruning.postponed]) == (((B,), []) if is_ready else ((), [B]))
+
+
+def test_a_names_file_that_loses_one_name_and_gains_another_is_written_with_both_changes():
+    host = friendly_host((A, B, C), {A, B, C})
+    interrupted = {NAMES_DROP_IN: friendly_names_file({A: "mpatha", B: "mpathb"})}
+    records = JournalState(Journal("d0", {NAMES_DROP_IN: tuple(hashes_of(interrupted).values())}))
+    plan = replace(host, files=replace(host.files, installed=interrupted, records=records)).plan(DATA)
+    assert names_in_drop_in(plan.changes.install) == {B: "mpathb", C: "mpathc"}
+    assert list(plan.changes.install) == [NAMES_DROP_IN, MAIN_DROP_IN]
