@@ -1,4 +1,4 @@
-"""Benchmark runner: python -m scripts.benchmarks.run [--quick | --try] [--against REV] [--json FILE] [NAME …]."""
+"""Benchmark runner: python -m scripts.benchmarks.run [--quick | --try] [--against REV] [--json FILE] [OPTION …] [NAME …]."""
 
 import argparse
 import importlib
@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from scripts.benchmarks.interfaces.selection import Selection, add_options
 from scripts.benchmarks.support.baseline import DEFAULT_REVISION, Baseline
 from scripts.benchmarks.support.harness import log_progress
 from scripts.benchmarks.support.table import ResultRow, rows_json, table
@@ -28,6 +29,8 @@ class Benchmark(NamedTuple):
     alternates: bool = False
     """Whether it receives the `Baseline`, and runs both versions. Otherwise, `--against` runs the revision's own benchmark afterwards."""
     function: str = "measure"
+    selects: bool = False
+    """Whether it receives the `Selection` of rows and sizes."""
 
 
 BENCHMARKS = {
@@ -40,6 +43,7 @@ BENCHMARKS = {
     "status": Benchmark("interfaces.status", alternates=True),
     "cli": Benchmark("interfaces.cli", alternates=True),
     "web": Benchmark("interfaces.web", alternates=True),
+    "interfaces": Benchmark("interfaces.sweep", alternates=True, selects=True),
     "replay": Benchmark("load.replay", alternates=True),
     "growth": Benchmark("load.growth"),
     "offline": Benchmark("offline"),
@@ -53,7 +57,7 @@ BENCHMARKS = {
 OPT_IN = ("host", "lab")
 """Benchmarks that need the lab's guests and run only on request."""
 NAMES = tuple(name for name in BENCHMARKS if name not in OPT_IN)
-SMOKE_TESTED = ("edit", "scans", "status", "fabric", "replay", "growth")
+SMOKE_TESTED = ("edit", "scans", "status", "interfaces", "fabric", "replay", "growth")
 """Benchmarks that `--try` runs."""
 WITHOUT_COMPARISON = ("scans", "standalone")
 """Benchmarks that `--against` leaves alone, because earlier revisions have other readers, or no such build."""
@@ -72,12 +76,15 @@ def main() -> int:
     parser.add_argument("--against", metavar="REV", help=f"compare with this git revision (default: {DEFAULT_REVISION})")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures there too")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(OPT_IN)} if named")
-    arguments = parser.parse_args()
+    add_options(parser)
+    arguments = parser.parse_intermixed_args()
     unknown = [name for name in arguments.names if name not in (*NAMES, *OPT_IN)]
     if unknown:
         parser.error(f"no benchmark named {unknown[0]!r}: choose from {', '.join((*NAMES, *OPT_IN))}")
     if arguments.tried and (arguments.quick or arguments.names or arguments.against):
         parser.error("--try cannot be combined with names, --quick or --against")
+    if Selection.of(arguments) != Selection() and arguments.names != ["interfaces"]:
+        parser.error("the options of `interfaces` need that name, and no other")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # Unwind the stack, so that child processes are stopped too.
     compile_packages(CHECKOUT)
     with tempfile.TemporaryDirectory(prefix="pathmesh-baseline-") as directory:
@@ -105,6 +112,8 @@ def _run_benchmarks(arguments: argparse.Namespace, baseline: Baseline) -> tuple[
         try:
             module = importlib.import_module(f"scripts.benchmarks.{benchmark.module}")
             measure = module.attempt if arguments.tried else partial(getattr(module, benchmark.function), arguments.quick)
+            if benchmark.selects and not arguments.tried:
+                measure = partial(measure, selection=Selection.of(arguments))
             measured = measure(baseline) if benchmark.alternates else measure()
             if arguments.against and not benchmark.alternates and name not in WITHOUT_COMPARISON:
                 log_progress(f"{name} at {baseline.revision} …")

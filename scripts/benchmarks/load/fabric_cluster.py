@@ -1,4 +1,4 @@
-"""The cluster of the fabric benchmarks. Each LUN has one path through each of two fabrics to each of two controllers."""
+"""The cluster of the fabric benchmarks. Each LUN has paths through each of two fabrics to each of two controllers."""
 
 import contextlib
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ QUIET_MS = 3_000
 
 @dataclass(frozen=True)
 class Scenario:
-    """A cluster whose first fabric fails."""
+    """A cluster whose first fabric or first controller fails."""
 
     nodes: int
     luns: int
@@ -27,6 +27,10 @@ class Scenario:
     """Whether only the first node is a real agent."""
     poll_ms: int = 10_000
     guests_per_lun: int = 0
+    shares_guests: bool = False
+    """Whether the LUNs' guests run on the nodes in turn. Otherwise, each host has all of them."""
+    paths: int = FABRICS * CONTROLLERS
+    controller_fails: bool = False
 
     @property
     def title(self) -> str:
@@ -34,7 +38,7 @@ class Scenario:
 
     @property
     def failed_paths(self) -> int:
-        return self.nodes * self.luns * CONTROLLERS
+        return self.nodes * self.luns * self.paths // 2
 
 
 @contextlib.contextmanager
@@ -70,17 +74,20 @@ def lun_file(scenario: Scenario, host: int = 0, *, failed: bool = False) -> str:
         lines += ["[[lun]]", f'wwid = "{wwid(lun)}"', 'vendor = "PURE"', 'product = "FlashArray"', f"size_bytes = {2**36}"]
         if scenario.guests_per_lun:
             lines.append(f'volume_group = "vg{lun}"')
-        for guest in range(scenario.guests_per_lun):
+        has_guests = not scenario.shares_guests or lun % scenario.nodes == host
+        for guest in range(scenario.guests_per_lun if has_guests else 0):
             lines += ["[[lun.guest]]", f"id = {100 + lun * scenario.guests_per_lun + guest}"]
-        for path in range(FABRICS * CONTROLLERS):
-            fabric, controller = divmod(path, CONTROLLERS)
+        for path in range(scenario.paths):
+            port, controller = divmod(path, CONTROLLERS)
+            target, fabric = divmod(port, FABRICS)
+            is_down = failed and (controller if scenario.controller_fails else fabric) == 0
             lines += [
                 "[[lun.path]]",
-                f'dev = "{device_name(lun * FABRICS * CONTROLLERS + path)}"',
-                f'state = "{"faulty" if failed and fabric == 0 else "ready"}"',
-                f'hcil = "{fabric}:0:{controller}:{lun}"',
+                f'dev = "{device_name(lun * scenario.paths + path)}"',
+                f'state = "{"faulty" if is_down else "ready"}"',
+                f'hcil = "{fabric}:0:{target * CONTROLLERS + controller}:{lun}"',
                 f'host_wwpn = "0x{wwpn_prefix(host)}{fabric:02x}"',
-                f'target_wwpn = "0x524a937a1b2c3d{controller}{fabric}"',
+                f'target_wwpn = "0x524a937a1b2c3d{controller}{port}"',
             ]
     return "\n".join(lines) + "\n"
 

@@ -211,6 +211,16 @@ def agent_cpu_seconds(node: Node) -> float:
     return cpu_seconds(node.agent.pid)
 
 
+def family_cpu_seconds(pid: int) -> float:
+    """Return the CPU time of a process and all its descendants. Only the time of those that have exited is rounded, to a clock tick."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    seconds = cpu_seconds(pid) + (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")  # cutime and cstime
+    for listing in Path(f"/proc/{pid}/task").glob("*/children"):
+        with contextlib.suppress(OSError):  # the thread or the child has just ended
+            seconds += sum(family_cpu_seconds(int(child)) for child in listing.read_text().split())
+    return seconds
+
+
 def rss_mb(pid: int) -> float:
     """Return the resident memory in MB (proc_pid_status(5), VmRSS)."""
     line = next(line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmRSS:"))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import TimedClient, require_ok
+from scripts.benchmarks.support.harness import TimedClient, cpu_seconds, require_ok
 
 
 class LoopProbe:
@@ -27,11 +27,14 @@ class LoopProbe:
 
 
 @contextlib.contextmanager
-def loop_probe(socket: Path, pause: float) -> Iterator[LoopProbe]:
-    """Start the process, which waits `pause` seconds between two requests."""
+def loop_probe(socket: Path, pause: float, pid: int | None = None) -> Iterator[LoopProbe]:
+    """Start the process, which waits `pause` seconds between two requests.
+
+    With the agent's `pid`, a response time counts only as far as the agent has used the CPU, so that a busy machine does not add to it.
+    """
     spawn = multiprocessing.get_context("spawn")
     parent_end, child_end = spawn.Pipe()
-    process = spawn.Process(target=_probe, args=(child_end, socket, pause), daemon=True)
+    process = spawn.Process(target=_probe, args=(child_end, socket, pause, pid), daemon=True)
     process.start()
     child_end.close()  # The pipe then reports EOF when the child exits.
     try:
@@ -41,12 +44,18 @@ def loop_probe(socket: Path, pause: float) -> Iterator[LoopProbe]:
         process.join(10)
 
 
-def _probe(pipe: Connection, socket: Path, pause: float) -> None:
+def _probe(pipe: Connection, socket: Path, pause: float, pid: int | None) -> None:
     wire = TimedClient(socket)
+
+    def response_ms() -> float:
+        before = cpu_seconds(pid) if pid else 0.0
+        milliseconds = require_ok(wire.request("GET", "/healthz")).milliseconds
+        return min(milliseconds, 1000 * (cpu_seconds(pid) - before)) if pid else milliseconds
+
     while pipe.recv():
-        slowest = require_ok(wire.request("GET", "/healthz")).milliseconds
+        slowest = response_ms()
         pipe.send("probing")
         while not pipe.poll(pause):
-            slowest = max(slowest, require_ok(wire.request("GET", "/healthz")).milliseconds)
+            slowest = max(slowest, response_ms())
         pipe.recv()
         pipe.send(slowest)

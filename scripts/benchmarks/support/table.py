@@ -1,6 +1,6 @@
 """The result table of a benchmark run: percentiles, targets and verdicts, as text and JSON."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from statistics import median
@@ -43,6 +43,8 @@ class ResultRow:
     """The median of the same row at the baseline's revision, if that was measured."""
     goal: Target = Target()
     """A stricter bound than the target. Missing it is no failure."""
+    is_detail: bool = False
+    """Whether the benchmark has printed the figure in a table of its own, so that only the JSON repeats it."""
 
     def against(self, baseline_values: Iterable[float]) -> "ResultRow":
         """Return the row with the median of the baseline's rounds."""
@@ -91,7 +93,7 @@ def percentile(values: Iterable[float], share: float) -> float:
 
 def target_text(target: Target, unit: str) -> str:
     """Format a target for display."""
-    bound = _number(target.bound)
+    bound = number_text(target.bound)
     match target.statistic:
         case Statistic.BASELINE:
             return f"<= {target.bound:g} x baseline"
@@ -108,17 +110,21 @@ def target_text(target: Target, unit: str) -> str:
 def table(rows: Sequence[ResultRow]) -> str:
     """Format the rows as an aligned text table, followed by their notes."""
     head = ("what", "n", "median", "p99", "max", "limit", "ratio", "baseline", "ratio", "target", "goal")
-    lines = [head, *(_cells(row) for row in rows)]
-    widths = [max(len(line[column]) for line in lines) for column in range(len(head))]
+    lines = [head, *(_cells(row) for row in rows if not row.is_detail)]
+    return aligned(lines, left=(0, 9, 10)) + "".join(f"{row.name}: {row.note}\n" for row in rows if row.note)
+
+
+def aligned(lines: Sequence[Sequence[str]], left: Collection[int]) -> str:
+    """Format the cells in columns, with a rule below the first line. The columns that are not in `left` are aligned to the right."""
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     text = [
         "  ".join(
-            cell.ljust(width) if column in (0, 9, 10) else cell.rjust(width)
+            cell.ljust(width) if column in left else cell.rjust(width)
             for column, (cell, width) in enumerate(zip(line, widths, strict=True))
         )
         for line in lines
     ]
     text.insert(1, "-" * len(text[0]))
-    text += [f"{row.name}: {row.note}" for row in rows if row.note]
     return "".join(f"{line.rstrip()}\n" for line in text)
 
 
@@ -152,12 +158,12 @@ def _cells(row: ResultRow) -> tuple[str, ...]:
     return (
         row.name,
         str(len(row.values)),
-        f"{_number(row.median)} {row.unit}",
-        "-" if single else _number(percentile(row.values, 0.99)),
-        "-" if single else _number(max(row.values)),
-        _number(median(row.limit)) if row.limit else "-",
+        f"{number_text(row.median)} {row.unit}",
+        "-" if single else number_text(percentile(row.values, 0.99)),
+        "-" if single else number_text(max(row.values)),
+        number_text(median(row.limit)) if row.limit else "-",
         f"{row.ratio:.1f}" if row.ratio is not None else "-",
-        _number(row.baseline) if row.baseline is not None else "-",
+        number_text(row.baseline) if row.baseline is not None else "-",
         f"{row.baseline_ratio:.2f}" if row.baseline_ratio is not None else "-",
         _verdict(row, row.target),
         _verdict(row, row.goal),
@@ -171,7 +177,7 @@ def _verdict(row: ResultRow, target: Target) -> str:
     return f"{target_text(target, row.unit)}: {verdict}"
 
 
-def _number(value: float) -> str:
+def number_text(value: float) -> str:
     """Format a number with about three significant digits and no exponent."""
     if value == int(value) and abs(value) < 1e6:
         return str(int(value))

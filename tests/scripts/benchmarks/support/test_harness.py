@@ -2,11 +2,13 @@
 
 import os
 import socket
+import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import TimedClient, cpu_seconds
+from scripts.benchmarks.support.harness import TimedClient, cpu_seconds, family_cpu_seconds
 from scripts.cluster.patience import patient
 
 
@@ -38,3 +40,18 @@ def test_a_connection_is_opened_by_the_first_request_and_again_once_the_server_h
         wire.close()
         server.join(patient(20))
     assert answers == [b"1", b"2", b"2"]
+
+
+def test_a_family_has_the_time_of_its_running_and_of_its_ended_children() -> None:
+    program = "import time\nwhile time.process_time() < 0.2: pass\nprint(flush=True)\ninput()"
+
+    def children_seconds() -> float:
+        return family_cpu_seconds(os.getpid()) - cpu_seconds(os.getpid())
+
+    before = children_seconds()
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+        assert child.stdout is not None
+        child.stdout.readline()
+        assert children_seconds() - before > 0.15
+        child.communicate(b"\n")
+    assert children_seconds() - before > 0.15
