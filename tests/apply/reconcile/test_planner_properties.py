@@ -1,6 +1,7 @@
 """Properties of the planner, over sequences of configurations on a host whose maps gain and lose users."""
 
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from hypothesis import given, settings
@@ -24,15 +25,16 @@ class Edit(NamedTuple):
 
 @st.composite
 def configurations(draw):
+    """Return a function that renders one configuration with a given digest."""
     aliases = draw(st.permutations(["x", "y", "z", None]))
     options = st.sampled_from([{}, {"no_path_retry": "5"}])
     luns = [Lun(wwid, alias, options=draw(options)) for wwid, alias in zip(LUNS, aliases, strict=False) if draw(st.booleans())]
-    return desired(*luns, digest=draw(st.sampled_from(["d1", "d2"])), overrides=draw(st.sampled_from(["", "", "# a comment\n"])))
+    return partial(desired, *luns, overrides=draw(st.sampled_from(["", "", "# a comment\n"])))
 
 
 @st.composite
 def edits(draw):
-    wanted = draw(configurations())
+    wanted = draw(configurations())(digest=draw(st.sampled_from(["d1", "d2"])))
     if draw(st.sampled_from([False, False, False, True])):
         wanted = replace(wanted, may_remove=False, waits=True)
     users = draw(st.dictionaries(st.sampled_from(LUNS), st.sampled_from([MOUNTED, OPEN])))
@@ -58,12 +60,13 @@ def is_empty(plan):
 
 @thorough
 @given(configurations(), st.sets(st.sampled_from(LUNS)), st.sampled_from([Mode.NORMAL, Mode.FORCED]))
-def test_the_plan_for_a_host_in_the_desired_state_is_empty(wanted, used, mode):
+def test_the_plan_for_a_host_in_the_desired_state_is_empty(configuration, used, mode):
+    wanted = configuration(digest="d1")
     bare = ModelHost(visible=LUNS)
     host = replace(bare.after(bare.plan(wanted)), users=dict.fromkeys(used, MOUNTED))
     assert (host.files.installed, host.maps.keys()) == (wanted.rendered.files, wanted.allow_list)
-    reissued = replace(wanted, digest="d3")
-    assert is_empty(host.plan(reissued, mode))
+    assert is_empty(host.plan(wanted, mode))
+    assert is_empty(host.plan(configuration(digest="d2"), mode)), "an edit that does not concern multipathd"
 
 
 @thorough
