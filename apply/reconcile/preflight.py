@@ -31,7 +31,7 @@ from apply.reconcile.probes import Planning
 from apply.reconcile.unmanaged_maps import affected_maps, names_of_absent_luns
 from apply.reconcile.verify import truncate_errors
 from apply.syntax.reader import Statement, read_conf
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 
@@ -166,12 +166,12 @@ def renamed_luns(plan: Plan, live: DaemonSnapshot) -> dict[str, str]:
 
 
 def _renamed_in_use_error(wwid: str, present: str, wanted: str, use: str) -> Finding:
-    message = f"the map {present!r} of {wwid} would be renamed to {wanted!r} while it is in use: {use}"
+    message = "the map {map!r} of {wwid} would be renamed to {wanted!r} while it is in use: {user}"
     hint = (
         f"{keep_name_hint(wwid, present, wanted)}. To rename the map while it is in use, set multipath.accept_renames = true on this node. "
         "A mounted map then keeps its name until it is unmounted"
     )
-    return Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,))
+    return finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,), map=present, wwid=wwid, wanted=wanted, user=use)
 
 
 def _affected_errors(maps: Mapping[str, str], fate: str) -> list[Finding]:
@@ -210,6 +210,6 @@ def conflict_error(wwid: str, name: str, other: str) -> Finding:
 
 
 def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> Finding:
-    message = f"alias {name!r} of {wwid} still belongs to the map of the removed LUN {holder}, which is in use: {use}"
+    message = "alias {alias!r} of {wwid} still belongs to the map of the removed LUN {holder}, which is in use: {user}"
     hint = "Stop using the old map, or choose another alias. The apply is retried automatically"
-    return Finding(ALIAS_CONFLICT, message, hint, ids=(wwid,))
+    return finding(ALIAS_CONFLICT, message, hint, ids=(wwid,), alias=name, wwid=wwid, holder=holder, user=use)

@@ -22,7 +22,7 @@ from apply.reconcile.probes import Answer, Planning, Probe
 from apply.volumes.boot.entries import read_entries
 from apply.volumes.in_use import entry_with_name
 from apply.volumes.inventory.reader import describe_unread
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 from store.errors import PathmeshError, UnavailableError
 from store.shell import in_sentence
@@ -130,9 +130,9 @@ def other_devices(paths: HostPaths, names: Mapping[str, str]) -> dict[str, Findi
 
 
 def _ordinary_file_error(wwid: str, name: str, file: Path) -> Finding:
-    message = f"alias {name!r} of {wwid} cannot be used on this host, because {file} is an ordinary file"
+    message = "alias {alias!r} of {wwid} cannot be used on this host, because {file} is an ordinary file"
     hint = "A program has probably written there while the map was missing. Stop it. Move the file away, and check whether it contains data"
-    return Finding(ALIAS_CONFLICT, message, hint)
+    return finding(ALIAS_CONFLICT, message, hint, alias=name, wwid=wwid, file=str(file))
 
 
 def check_boot_names(root: Path, renamed: Mapping[str, str]) -> dict[str, Finding]:

@@ -56,7 +56,7 @@ from apply.reconcile.prober import Prober, overload_or
 from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,
     MAP_AT_RISK,
@@ -269,7 +269,7 @@ class Reconciler:
     def _held_outcome(self, attempt: Attempt) -> ApplyOutcome:
         if attempt.plan.changes.hold is PlanHold.FOREIGN:
             paths = ", ".join(str(self._paths.conf_dir / name) for name in attempt.plan.changes.foreign)
-            error = Finding(FOREIGN_OR_EDITED_FILE, f"{paths}: modified outside Pathmesh")
+            error = finding(FOREIGN_OR_EDITED_FILE, "{files}: modified outside Pathmesh", files=paths)
             return final_outcome(attempt, ApplyState.FAILED, [error], self._clock())
         return final_outcome(attempt, ApplyState.PENDING, [], self._clock())
 

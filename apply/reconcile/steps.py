@@ -37,7 +37,7 @@ from apply.reconcile.prober import Prober
 from apply.reconcile.verify import VerifyResult, verify_host, verify_maps, working_maps
 from apply.reconcile.wanted_state import WantedState
 from apply.syntax.reader import Statement, read_confs
-from store.codes.finding import Finding
+from store.codes.finding import finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
 
@@ -287,7 +287,7 @@ class ReconcileSteps:
         luns = attempt.plan.live.lun_paths if attempt.plan.live else {}
         error = await self.host.udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
         self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
-        note = Finding(UDEV_NOT_TOLD, f"failed to trigger a udev rescan of the LUNs' paths: {error}")
+        note = finding(UDEV_NOT_TOLD, "failed to trigger a udev rescan of the LUNs' paths: {error}", error=error)
         if error and note not in attempt.notes:
             attempt.notes.append(note)
 

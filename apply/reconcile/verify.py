@@ -14,7 +14,7 @@ from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.overridden import awaits_restart, has_friendly_name, overridden_settings
 from apply.reconcile.wanted_state import WantedState
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import (
     ALIAS_CONFLICT,
     RECONFIGURE_FAILED,
@@ -162,7 +162,7 @@ def _not_visible(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     hidden = keys_not_in(keys_not_in(keys_not_in(wanted.names, live.maps), live.lun_paths), wanted.attached)
     if not hidden:
         return []
-    return [Finding(WWID_NOT_VISIBLE, f"no path to {abbreviate_names(hidden)}")]
+    return [finding(WWID_NOT_VISIBLE, "no path to {luns}", luns=abbreviate_names(hidden))]
 
 
 def truncate_errors(errors: list[Finding]) -> list[Finding]:

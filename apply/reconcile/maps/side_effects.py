@@ -14,7 +14,7 @@ from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.maps.sizes import map_title
 from apply.reconcile.plan import Plan
 from store.codes.entry import Code
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
 from store.document import changed_keys
 
@@ -47,8 +47,8 @@ def side_effects(plan: Plan, before: MapStates, after: MapStates, forced_with_st
     for wwid in sorted(after.maps.keys() - before.maps.keys()):
         # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
         if wwid in before.paths and wwid not in plan.names and not (plan.target.empty or _is_leaving(plan, wwid)):
-            message = f"side effect of an apply on {map_title(wwid, after.maps[wwid])}: multipathd created the map, which was missing"
-            notes.append(Finding(MAP_CHANGED, message, ids=(wwid,)))
+            message = "side effect of an apply on {device}: multipathd created the map, which was missing"
+            notes.append(finding(MAP_CHANGED, message, ids=(wwid,), device=map_title(wwid, after.maps[wwid])))
     return notes
 
 

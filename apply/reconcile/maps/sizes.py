@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.reconcile.desired import abbreviate_names
 from store.codes.advice import Advice, Role, Step
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import MAP_AT_RISK
 from store.shell import shell_command
 
@@ -39,28 +39,25 @@ def map_title(wwid: str, state: MapState) -> str:
 
 
 def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> Finding:
-    message = (
-        f"the apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {_smaller(state, paths)}. "
-        "Applying would shrink the map"
-    )
+    message = "the apply is waiting for {device}: its LUN is smaller than the map on {paths}. Applying would shrink the map"
     hint = Advice.of(
         f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically",
         Step(f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}", Role.LOSES_DATA),
     )
-    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
+    return finding(MAP_AT_RISK, message, hint, ids=(wwid,), device=map_title(wwid, state), paths=_smaller(state, paths))
 
 
 def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> Finding:
     """Return the error for a LUN that has shrunk, or that has grown while a path was down. Only a rescan shows which of the two it is."""
     message = (
-        f"the apply is waiting for {map_title(wwid, state)}: its paths differ in size (smaller than the map on {_smaller(state, paths)}). "
+        "the apply is waiting for {device}: its paths differ in size (smaller than the map on {paths}). "
         "Applying would remove the map or disable its queueing"
     )
     hint = (
         f"Restore any failed paths, and the size of the LUN if it has shrunk on the array. Then {_rescan(paths, node)}. "
         "The apply continues automatically"
     )
-    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
+    return finding(MAP_AT_RISK, message, hint, ids=(wwid,), device=map_title(wwid, state), paths=_smaller(state, paths))
 
 
 def _smaller(state: MapState, paths: Mapping[str, PathState]) -> str:
@@ -71,7 +68,7 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
     largest = max(path.size for path in paths.values())
     stale = [device for device, path in paths.items() if 0 < path.size < largest]
     message = (
-        f"the apply is waiting for {map_title(wwid, state)}: its paths differ in size (old size on {abbreviate_names(stale)}). "
+        "the apply is waiting for {device}: its paths differ in size (old size on {paths}). "
         "Applying would remove the map or disable its queueing"
     )
     hint = Advice.of(
@@ -79,7 +76,7 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
         Step(f"{_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` there", Role.BY_HAND),
         "The apply continues automatically",
     )
-    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
+    return finding(MAP_AT_RISK, message, hint, ids=(wwid,), device=map_title(wwid, state), paths=abbreviate_names(stale))
 
 
 def rescan_command(devices: Iterable[str]) -> str:

@@ -33,7 +33,7 @@ from apply.reconcile.probes import Planning
 from apply.reconcile.unmanaged_maps import allows_luns_automatically, with_names_file
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.names.model import Rename, RenameVerdict
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 FREE_SECONDS = 120.0
@@ -128,8 +128,8 @@ def _path_errors(plan: Plan) -> Planning[list[Finding]]:
     hint = "Stop the unit until the map exists, or remove the LUN from the configuration. The apply is retried automatically"
     errors = []
     for wwid, user in users.items():
-        message = f"a map for {wwid} would take the links from its paths, although {sanitize(user)}"
-        errors.append(Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,)))
+        message = "a map for {wwid} would take the links from its paths, although {user}"
+        errors.append(finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,), wwid=wwid, user=sanitize(user)))
     return errors
 
 

@@ -14,7 +14,7 @@ from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, rendered_text
 from apply.reconcile.desired import DesiredState
 from apply.syntax.reader import read_conf
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import PRUNE_DEFERRED
 from store.errors import abbreviate_list
 
@@ -69,7 +69,7 @@ def without_removals(desired: DesiredState, present: PresentState) -> tuple[Desi
 def waiting_note(withheld: Sequence[str], *, needs_consent: bool) -> Finding:
     """Return the note of an apply that waits. Unless it `needs_consent`, the node only has to catch up with the others."""
     changes = abbreviate_list(withheld, _MAX_LISTED) or "change files that this node's database does not know"
-    message = f"the apply is waiting, because this node's configuration may be incomplete, and it would {changes}"
+    message = "the apply is waiting, because this node's configuration may be incomplete, and it would {changes}"
     steps = ["Run `pathmesh apply --now` on that node, which applies everything that removes, renames and shortens nothing"]
     if needs_consent and withheld:
         steps.append(
@@ -78,7 +78,7 @@ def waiting_note(withheld: Sequence[str], *, needs_consent: bool) -> Finding:
         )
     elif not needs_consent:
         steps.insert(0, "The apply continues automatically when the other nodes are reachable")
-    return Finding(PRUNE_DEFERRED, message, ". ".join(steps))
+    return finding(PRUNE_DEFERRED, message, ". ".join(steps), changes=changes)
 
 
 def _merged_luns(
