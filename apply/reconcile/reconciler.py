@@ -187,7 +187,8 @@ class Reconciler:
 
     async def preview(self, desired: DesiredState) -> ApplyPreview:
         """Return what `converge` would do now, without changing anything. Raises PathmeshError if host files cannot be read."""
-        plan = await self._plan(desired, await self._store.load(), Mode.DRY_RUN)
+        host = await run_in_thread(self._observe, await self._store.load())
+        plan = await self._prober.run(plan_apply(desired, host, Mode.DRY_RUN, self._queued_io_cache))
         if plan.decision.error is not None:
             raise plan.decision.error.detached()
         if plan.decision.action is not Action.HOLD:
@@ -195,13 +196,32 @@ class Reconciler:
         held = self._held_outcome(Attempt.of(plan))
         return build_preview(plan, [error.to_finding() for error in (*held.errors, *held.notes)])
 
-    async def _plan(self, desired: DesiredState, records: JournalState, mode: Mode) -> Plan:
-        """Observe the host, and plan."""
+    async def _apply(
+        self, desired: DesiredState, records: JournalState, mode: Mode, *, may_repeat: bool = True
+    ) -> tuple[Plan, ApplyOutcome]:
+        """Observe, plan and execute."""
         host = await run_in_thread(self._observe, records)
         self.file_owners = {path: owner for path, text in host.foreign.items() if (owner := owner_of(path, text))}
-        return await self._prober.run(plan_apply(desired, host, mode, self._queued_io_cache))
+        plan = await self._prober.run(plan_apply(desired, host, mode, self._queued_io_cache))
+        self.withheld = plan.withheld
+        self.needs_no_consent = desired.waits and plan.changes.hold is PlanHold.NOTHING and not plan.withheld
+        self._store.cluster = "" if plan.withheld else self._cluster
+        self._timers = plan.naming.timers or self._timers
+        attempt = Attempt.of(plan)
+        try:
+            outcome = await self._execute(attempt)
+        except MapsAtRisk as risk:
+            if not (may_repeat and isinstance(risk, NamesAtRisk)):
+                return plan, self._postponed(attempt, risk.errors)
+        else:
+            if plan.force and attempt.is_in_effect and (proven := await run_in_thread(selected_rejections, plan)):
+                await self._store.store_rejections([item for item in plan.host.records.rejected_checkers if item not in proven])
+            return plan, outcome
+        # A map has got a user during the attempt. The next plan keeps its name, and applies the rest.
+        return await self._apply(desired, await self._ownership.recover(), mode, may_repeat=False)
 
     def _observe(self, records: JournalState) -> Observation:
+        """Read the host's files. This call blocks."""
         backups = self._dropins.backups()
         installed = self._dropins.installed()
         return Observation(
@@ -220,28 +240,8 @@ class Reconciler:
             now=self._clock(),
         )
 
-    async def _apply(
-        self, desired: DesiredState, records: JournalState, mode: Mode, *, may_repeat: bool = True
-    ) -> tuple[Plan, ApplyOutcome]:
-        plan = await self._plan(desired, records, mode)
-        self.withheld = plan.withheld
-        self.needs_no_consent = desired.waits and plan.changes.hold is PlanHold.NOTHING and not plan.withheld
-        self._store.cluster = "" if plan.withheld else self._cluster
-        self._timers = plan.naming.timers or self._timers
-        attempt = Attempt.of(plan)
-        try:
-            outcome = await self._execute(attempt)
-        except MapsAtRisk as risk:
-            if not (may_repeat and isinstance(risk, NamesAtRisk)):
-                return plan, self._postponed(attempt, risk.errors)
-        else:
-            if plan.force and attempt.is_in_effect and (proven := await run_in_thread(selected_rejections, plan)):
-                await self._store.store_rejections([item for item in plan.host.records.rejected_checkers if item not in proven])
-            return plan, outcome
-        # A map has got a user during the attempt. The next plan keeps its name, and applies the rest.
-        return await self._apply(desired, await self._ownership.recover(), mode, may_repeat=False)
-
     async def _execute(self, attempt: Attempt) -> ApplyOutcome:
+        """Take the action that the plan has decided on. Raises MapsAtRisk if the last look before a `reconfigure` forbids it."""
         plan = attempt.plan
         if plan.live is not None:
             self._rename_log.observe(plan.live.names)

@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -12,6 +13,8 @@ from apply.reconcile.desired import DesiredState
 from apply.reconcile.plan import Action, Mode
 from tests.apply.reconcile.planning import MOUNTED, OPEN, ModelHost, friendly_host
 from tests.apply.reconcile.restartable_host import A, B, C, desired
+
+pytestmark = pytest.mark.slow
 
 LUNS = (A, B, C)
 thorough = settings(max_examples=5 * settings().max_examples, derandomize=True)
