@@ -6,9 +6,8 @@ Something else may still set it up, so each method looks for such evidence befor
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
-from agent.features.audit.layers.network_links import Doubt, is_bond_member
+from agent.features.audit.layers.network_links import is_bond_member, unproven
 from agent.features.audit.layers.network_managers import Claim, NetworkManagers, files_about
 from apply.cells.audit.boot import Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, Verdict
@@ -19,7 +18,6 @@ from apply.volumes.boot.network.running import BOND, Flow, Link, stack_of
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
 SETTLE_SCRIPT = "Move it into the configuration of the network manager"
-_SETTLE = f"Check that the files of the network manager set this up. Then {REBOOT_OR_ACCEPT}"
 """Applying the files would interrupt a path, and settle nothing, because only a boot vouches for them."""
 _BY_LAST_BOOT = "it came up during the last boot, and its files have not changed since"
 _SCRIPTS = (
@@ -42,18 +40,18 @@ class _PossibleOrigin(NamedTuple):
     reason: str
 
 
-class PlanGaps:
+class VerdictsBeyondPlans:
     """The verdicts that the plans alone do not decide. `flows` are those that need the layer. All methods block."""
 
     def __init__(self, host: NetworkHost, managers: NetworkManagers) -> None:
         self._host = host
         self._managers = managers
 
-    def doubtful(self, doubt: Doubt, claim: Claim | None, flows: Sequence[Flow], code: str = "") -> Verdict:
+    def doubtful(self, doubt: Verdict, claim: Claim | None, flows: Sequence[Flow], code: str = "") -> Verdict:
         """Return the verdict on something that a plan has, but with a doubt."""
         if claim and self._managers.last_boot_vouches(claim.plan, flows):
             return returns(_BY_LAST_BOOT, code)
-        return not_checked(doubt.fault, doubt.reason, _SETTLE, code)
+        return unproven(doubt.faults, doubt.evidence, code)
 
     def unstarted(self, link: Link, claim: Claim | None, flows: Sequence[Flow]) -> Verdict:
         """Return the verdict on a link that no plan starts."""
@@ -81,7 +79,7 @@ class PlanGaps:
         if any(self._managers.last_boot_vouches(plan, flows) for plan in self._plans_mentioning(value, origins, claim)):
             return returns(_BY_LAST_BOOT)
         if origins:
-            return not_checked(obstacle.fault, f"it seems that {obstacle.problem}; however, {origins[0].reason}", _SETTLE)
+            return unproven(obstacle.fault, f"it seems that {obstacle.problem}; however, {origins[0].reason}")
         for plan in self._managers.incomplete:
             if claim is None or plan is not claim.plan:
                 return _unanswered(plan)
@@ -180,7 +178,7 @@ def _commands_mention(plan: Plan, value: str) -> bool:
 def _unanswered(plan: Plan, code: str = "") -> Verdict:
     if plan.is_unreadable:
         return unreadable(plan.may_start, code=code)
-    return not_checked("unanswered", plan.may_start, _SETTLE, code)
+    return unproven("unanswered", plan.may_start, code)
 
 
 def _with_cause(obstacle: NotSetUp, plans: Sequence[Plan]) -> NotSetUp:

@@ -3,7 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.features.audit.layers.last_starts import REBOOT_OR_ACCEPT
+from agent.features.audit.layers.model import not_checked
 from agent.features.audit.layers.network_managers import Claim, NetworkManagers
+from apply.cells.audit.layers import Verdict
 from apply.volumes.boot.network.naming import mtu_from_udev, naming_doubt, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, PlannedLink
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link
@@ -20,11 +23,9 @@ class Difference(NamedTuple):
     value: str
 
 
-class Doubt(NamedTuple):
-    """A reason why a plan may not work, after the token of its kind."""
-
-    fault: str
-    reason: str
+def unproven(fault: str, reason: str, code: str = "") -> Verdict:
+    """Return the verdict on something that a plan may not set up."""
+    return not_checked(fault, reason, f"Check that the files of the network manager set this up. Then {REBOOT_OR_ACCEPT}", code)
 
 
 class LinkComparison:
@@ -87,37 +88,37 @@ class LinkComparison:
         inherited = [self._planned_mtu(self._host.links[lower]) for lower in link.lowers if link.kind != BOND]
         return min(inherited, default=ETHERNET_MTU)
 
-    def doubts(self, link: Link, claim: Claim) -> Iterator[Doubt]:
+    def doubts(self, link: Link, claim: Claim) -> Iterator[Verdict]:
         """Yield each reason why a link may not start as planned."""
         planned = claim.link
         managers = [other.plan.manager for other in self._managers.starting(link.name)]
         if planned.doubt:
-            yield Doubt("unevaluated", planned.doubt)
+            yield unproven("unevaluated", planned.doubt)
         if len(managers) > 1:
-            yield Doubt("two-managers", f"both {managers[0]} and {managers[1]} configure {link.name}")
+            yield unproven("two-managers", f"both {managers[0]} and {managers[1]} configure {link.name}")
         if doubt := rule_doubt(self._host, link):
-            yield Doubt("udev-rule", doubt)
+            yield unproven("udev-rule", doubt)
         if planned.kind == OPEN_VSWITCH:
             return
         if link.kind not in _KNOWN_KINDS:
-            yield Doubt("unknown-kind", f"{link.name} is a kind of interface that the audit does not know")
+            yield unproven("unknown-kind", f"{link.name} is a kind of interface that the audit does not know")
         if link.kind == HARDWARE and not planned.sets_name and (doubt := naming_doubt(self._host, link)):
-            yield Doubt("unproven-name", doubt)
+            yield unproven("unproven-name", doubt)
         yield from self._doubts_about_ports(link, claim)
 
-    def _doubts_about_ports(self, link: Link, claim: Claim) -> Iterator[Doubt]:
+    def _doubts_about_ports(self, link: Link, claim: Claim) -> Iterator[Verdict]:
         planned = claim.link
         if link.kind == BRIDGE and not link.lowers:
-            yield Doubt("no-uplink", f"the bridge {link.name} has no uplink that the audit knows")
+            yield unproven("no-uplink", f"the bridge {link.name} has no uplink that the audit knows")
         if link.kind == BRIDGE and (planned.has_stp > link.details.has_stp or planned.filters_vlans != link.details.filters_vlans):
-            yield Doubt("bridge-settings", f"the bridge {link.name} would start with another setting for STP or VLAN filtering")
+            yield unproven("bridge-settings", f"the bridge {link.name} would start with another setting for STP or VLAN filtering")
         if further := sorted(set(planned.lowers) - set(link.lowers)):
-            yield Doubt("further-port", f"{link.name} would start with the port {further[0]}, which it does not have now")
+            yield unproven("further-port", f"{link.name} would start with the port {further[0]}, which it does not have now")
         for name, upper in claim.plan.links.items():
             if upper.kind in (BOND, BRIDGE) and link.name in upper.lowers and name != link.master:
-                yield Doubt("becomes-port", f"{link.name} would become a port of {name}")
+                yield unproven("becomes-port", f"{link.name} would become a port of {name}")
         if (bridge := self._filtering_bridge(link)) and bridge.vlans is None:
-            yield Doubt("vlan-filter", f"the bridge below {link.name} filters VLANs")
+            yield unproven("vlan-filter", f"the bridge below {link.name} filters VLANs")
 
     def _filtering_bridge(self, link: Link) -> PlannedLink | None:
         """Return the plan of the bridge below a VLAN interface, if that bridge would filter VLANs."""

@@ -20,8 +20,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.features.audit.layers.model import combined, fails, not_checked, returns, unreadable
-from agent.features.audit.layers.network_gaps import SETTLE_SCRIPT, PlanGaps
-from agent.features.audit.layers.network_links import PORT_MISSING, Doubt, LinkComparison
+from agent.features.audit.layers.network_gaps import SETTLE_SCRIPT, VerdictsBeyondPlans
+from agent.features.audit.layers.network_links import PORT_MISSING, LinkComparison, unproven
 from agent.features.audit.layers.network_managers import Claim, NetworkManagers
 from apply.cells.audit.layers import RETURNS, Verdict
 from apply.host.network.arp import answers_for_others, running_sysctls
@@ -49,7 +49,7 @@ class NetworkVerdicts:
         self._flows = flows
         self._kernel_options = kernel_options
         self._comparison = LinkComparison(host, self.managers)
-        self._gaps = PlanGaps(host, self.managers)
+        self._gaps = VerdictsBeyondPlans(host, self.managers)
 
     def interface(self, name: str) -> Verdict:
         """Return whether a link starts as it runs now."""
@@ -159,9 +159,9 @@ class NetworkVerdicts:
         """Return the verdict on a route that the plans have. `doubt` is empty if its entry could be evaluated."""
         rival = rival_route(flow, links, (plan.elsewhere for plan in self.managers.started))
         if doubt:
-            return self._gaps.doubtful(Doubt("unevaluated", doubt), claim, [flow])
+            return self._gaps.doubtful(unproven("unevaluated", doubt), claim, [flow])
         if rival:
-            return self._gaps.doubtful(Doubt("rival-route", f"after a boot, the packets may go {_way(rival)} instead"), claim, [flow])
+            return self._gaps.doubtful(unproven("rival-route", f"after a boot, the packets may go {_way(rival)} instead"), claim, [flow])
         return returns("the address's prefix includes the peer" if flow.is_direct else "the network manager adds it")
 
     def _unplanned_route(self, flow: Flow, route: Route, replacement: Route | None, claim: Claim | None) -> Verdict:
