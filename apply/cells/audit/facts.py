@@ -4,6 +4,7 @@ from typing import ClassVar, Generic, NamedTuple, TypeVar
 
 import msgspec
 
+from store.codes.advice import Advice, Role, Step
 from store.health.cells import AUDIT_FACTS, Cell, CellView
 from store.health.detail import Detail
 
@@ -27,6 +28,12 @@ class Reading(NamedTuple, Generic[FactsT]):
 
     facts: FactsT | None
     error: str = ""
+
+
+def reported_cure(cure: str, role: object) -> Advice:
+    """Return a cure from a node's facts as one step. Without a known role, as from the previous release, it is only quoted."""
+    known = next((known for known in (Role.FIRST, Role.LOSES_DATA) if known == role), Role.QUOTED)
+    return Advice.of(cure and Step(cure, known))
 
 
 def facts_cell(subject: str, facts: Facts | None, error: str = "", wall: float = 0.0) -> Cell:

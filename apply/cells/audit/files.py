@@ -14,6 +14,8 @@ class FileFault(Detail, frozen=True):
     key: str = ""
     evidence: str = ""
     cure: str = ""
+    role: str | UnsetType = UNSET
+    """The `Role` of the cure (see `reported_cure`)."""
 
 
 class FileFacts(Facts, frozen=True):

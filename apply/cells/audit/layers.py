@@ -59,6 +59,8 @@ class Verdict(Detail, frozen=True, omit_defaults=True):
     """Whether the layer is not checked because a fact could not be read. An admin cannot accept that."""
     faults: str = ""
     """The tokens for the kinds of fault or doubt, separated by spaces. Acceptances store them."""
+    role: str = ""
+    """The `Role` of the cure (see `reported_cure`)."""
 
 
 class LayerGroup(Detail, frozen=True, omit_defaults=True):

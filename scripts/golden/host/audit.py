@@ -14,4 +14,8 @@ LOST_ADDRESS = PREFIX._replace(text="no address", faults="address-missing")
 LAYER_FACTS = LayerFacts(
     [LayerGroup("address", ["10.0.1.11"])], [Verdict("does-not-return", "the fault", "the cure", faults="other-prefix")]
 )
+ROLE_FACTS = (
+    FileFacts([FileFault("key", "evidence", "Run `pathmesh overrides show`", "first")]),
+    LayerFacts([LayerGroup("map", ["a"])], [Verdict("does-not-return", "the fault", "Run `pathmesh status`", faults="a", role="first")]),
+)
 MOUNT_FACTS = MountFacts([MountEntry("/etc/fstab", "UUID=2", "/srv", source_fault="elsewhere", rival_sources=["UUID=1", "UUID=2"])])

@@ -7,6 +7,7 @@ from agent.features.audit.checks.core.objects import HOSTS, MAPS
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn, about, extended
 from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.facts import reported_cure
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN
@@ -19,7 +20,7 @@ def _results(
 ) -> Iterator[Result]:
     for node, facts in evidence.facts(FileFacts).items():
         for fault in faults_of(facts):
-            yield Warn(node, fault.evidence, fault.cure, key=fault.key)
+            yield Warn(node, fault.evidence, reported_cure(fault.cure, fault.role), key=fault.key)
         if reads_files:
             yield from (NotChecked(node, reason) for reason in facts.unread)
         if facts.daemon_error:

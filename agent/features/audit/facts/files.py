@@ -23,6 +23,7 @@ from apply.options.option import ToolsVersion
 from apply.reconcile.foreign_conf import file_errors
 from apply.syntax.keywords import FILE_GRAMMAR
 from apply.syntax.reader import Statement, read_conf
+from store.codes.advice import Role
 from store.codes.precautions import RECONFIGURE
 from store.errors import PathmeshError
 from store.text_decoding import escape_undecoded_bytes
@@ -127,9 +128,9 @@ def _contains(section: Statement, statement: Statement) -> bool:
 
 def _limit(faults: Iterable[FileFault]) -> list[FileFault]:
     unique = list(dict.fromkeys(faults))
-    listed = [FileFault(_clean(fault.key), _clean(fault.evidence), _clean(fault.cure)) for fault in unique[:MAX_FAULTS]]
+    listed = [FileFault(_clean(fault.key), _clean(fault.evidence), _clean(fault.cure), Role.FIRST) for fault in unique[:MAX_FAULTS]]
     if more := len(unique) - len(listed):
-        listed.append(FileFault(f"{more} more", f"further faults are not listed ({more})", "Correct the listed faults first"))
+        listed.append(FileFault(f"{more} more", f"further faults are not listed ({more})", "Correct the listed faults first", Role.FIRST))
     return listed
 
 

@@ -1,4 +1,4 @@
-"""A layer as the readers build it, and its three results."""
+"""A layer as the readers build it, and its three results. No cure of a layer loses data."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from msgspec.structs import asdict, astuple, replace
 
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, Kind, Verdict
+from store.codes.advice import Role
 
 
 @dataclass(frozen=True, eq=False)
@@ -60,17 +61,17 @@ def fails(faults: str, evidence: str, cure: str, code: str = "") -> Verdict:
 
     `faults` has a fixed token for each kind of fault that the evidence names. Acceptances store the tokens, so never rename one.
     """
-    return Verdict(DOES_NOT_RETURN, evidence, cure, code, faults=faults)
+    return Verdict(DOES_NOT_RETURN, evidence, cure, code, faults=faults, role=Role.FIRST)
 
 
 def not_checked(faults: str, reason: str, settle: str, code: str = "") -> Verdict:
     """Return the verdict on a layer without evidence either way. An admin can accept it. `faults` is as for `fails`."""
-    return Verdict(NOT_CHECKED, reason, settle, code, faults=faults)
+    return Verdict(NOT_CHECKED, reason, settle, code, faults=faults, role=Role.FIRST)
 
 
 def unreadable(reason: str, settle: str = "Remove that cause, and repeat the audit as root", code: str = "") -> Verdict:
     """Return the verdict on a layer whose facts could not be read. An admin cannot accept it."""
-    return Verdict(NOT_CHECKED, reason, settle, code, is_unreadable=True)
+    return Verdict(NOT_CHECKED, reason, settle, code, is_unreadable=True, role=Role.FIRST)
 
 
 def combined(objections: Sequence[Verdict]) -> Verdict:

@@ -11,6 +11,7 @@ from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditLayerJson, AuditStackJson
+from apply.cells.audit.facts import reported_cure
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
 from store.codes.advice import Advice, Step, as_advice
 from store.codes.audit import boot, mounts
@@ -136,7 +137,10 @@ def _judge(node: str, layers: NodeLayers, position: int, objections: _Objections
     if candidates:
         return min(candidates, key=lambda item: (item.accepted, _WORST_FIRST.index(item.result)))
     return _Judged(
-        group.kind, verdict.result if verdict.result in _WORST_FIRST else NOT_CHECKED, verdict.evidence, as_advice(verdict.cure).steps
+        group.kind,
+        verdict.result if verdict.result in _WORST_FIRST else NOT_CHECKED,
+        verdict.evidence,
+        reported_cure(verdict.cure, verdict.role).steps,
     )
 
 

@@ -7,9 +7,11 @@ If such a rule already reports the layer, the verdict adds nothing.
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
+from agent.features.audit.layers.model import unreadable
 from agent.features.audit.layers.nouns import words_before_name
 from agent.features.audit.model.check import Examined, NotChecked, Result, Warn, about
 from agent.features.audit.model.evidence import AuditEvidence
+from apply.cells.audit.facts import reported_cure
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE
 from store.codes.audit import boot, mounts
@@ -21,7 +23,7 @@ _REPORTING_CODES = frozenset(
     | {mounts.MOUNT_SOURCE_WRONG, mounts.GUEST_DISK_UNSTABLE, mounts.VG_HIDDEN, mounts.VOLUME_NOT_ACTIVATED}
 )
 _FAULTS_OF_NAMES = (ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE)
-_MALFORMED = Verdict(evidence="this version of Pathmesh cannot read the layer", cure="Run the audit on that node", is_unreadable=True)
+_MALFORMED = unreadable("this version of Pathmesh cannot read the layer", "Run the audit on that node")
 
 
 class NodeLayers:
@@ -99,7 +101,9 @@ def _key(code: Code, group: LayerGroup) -> str:
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
     noun, name = words_before_name(group.kind), "".join(group.names[:1])
     text = about("{noun} {layer}: {reason}" if noun and name else "{noun}{layer}: {reason}", layer=name, noun=noun, reason=verdict.evidence)
-    key, can_accept = _key(code, group), not verdict.is_unreadable
+    key, cure = _key(code, group), reported_cure(verdict.cure, verdict.role)
     if verdict.result == DOES_NOT_RETURN:
-        return Warn(node, text, verdict.cure, luns, key, verdict=verdict, faults=verdict.faults)
-    return NotChecked(node, text, luns, layer=key, settle=verdict.cure, can_accept=can_accept, verdict=verdict, faults=verdict.faults)
+        return Warn(node, text, cure, luns, key, verdict=verdict, faults=verdict.faults)
+    return NotChecked(
+        node, text, luns, layer=key, settle=cure, can_accept=not verdict.is_unreadable, verdict=verdict, faults=verdict.faults
+    )
