@@ -31,7 +31,7 @@ from gossip.wire.ed25519 import SIGNATURE_BYTES
 from gossip.wire.messages import Declined, Delta, Digest, Early
 from store.codes.cluster import CONFIG_BEHIND, RETIRED
 from store.codes.revocation import KEY_REPLACED, SLOWED
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import dominates
 
@@ -213,7 +213,7 @@ class Replication:
         was_throttled = name in self._quotas.throttled
         offered = self.holdback.offer(delta.edits, partial(self._quotas.try_charge, self._state.replica, name, now_ms))
         if not was_throttled and name in self._quotas.throttled:
-            self._state.alarm(SLOWED, f"{peer.name} exceeded its quota, so its changes are delayed", hint_for(SLOWED, NODE=name))
+            self._state.alarm(SLOWED, f"{peer.name} exceeded its quota, so its changes are delayed", advice_for(SLOWED, NODE=name))
         self._state.has_duplicate_dot |= any(signed.edit.owner == self._state.identity.actor for signed in offered.conflicting)
         if offered.bad and not self._state.damaged:
             self._mesh.penalize(peer, "messages_bad", f"{offered.bad} damaged or forged changes", now_ms)

@@ -9,6 +9,7 @@ from gossip.causal_stability import MemberClocks
 from gossip.events import EngineEffect, Publish, RandomSource, Send
 from gossip.health_streams import HealthStreams
 from gossip.wire.messages import SESSION_BYTES, WireMessage
+from store.codes.advice import Hint
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.replica.auth.members import Member
@@ -75,7 +76,7 @@ class EngineState:
         if targets:
             self.effects.append(Send(targets, message))
 
-    def alarm(self, code: Code, message: str, hint: str = "") -> None:
+    def alarm(self, code: Code, message: str, hint: Hint = "") -> None:
         """Queue an alarm for the operator."""
         self.effects.append(Finding(code, message, hint))
 

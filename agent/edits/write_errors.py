@@ -12,7 +12,7 @@ class EditRejected(UsageError):
     def __init__(self, problems: list[Finding]) -> None:
         first = problems[0]
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-        super().__init__(f"{first.message}{more}", code=first.code, hint=first.hint)
+        super().__init__(f"{first.message}{more}", code=first.code, hint=first.advice)
         self.problems = problems
 
     def with_common_cause(self, hint: str) -> "EditRejected":

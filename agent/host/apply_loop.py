@@ -12,7 +12,7 @@ import structlog
 
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
 from agent.base.statedir.applied_clock import AppliedClock
-from agent.cluster.diagnosis.file_owners import FileOwners, with_owners
+from agent.cluster.diagnosis.file_owners import FileOwners, owner_warning
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.history.rejected_checkers import revert_hint
@@ -47,9 +47,9 @@ from apply.syntax.reader import read_conf
 from apply.tasks.task import Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
+from store.codes.advice import Advice
 from store.codes.finding import Finding
 from store.codes.host import CHECKER_REJECTED, INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
-from store.codes.published import advice_from_text
 from store.document import DEFAULTS, OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
@@ -195,7 +195,10 @@ class ApplyLoop:
         self._state.apply.set()
         await asyncio.shield(self._completion)
         assert self._state.outcome is not None
-        return msgspec.convert(outcome_detail(self._state.outcome).to_plain(), ApplyOutcomeJson)
+        detail = outcome_detail(self._state.outcome)
+        errors = [error.to_plain() | error.json() for error in detail.errors]
+        notes = [note.to_plain() | note.json() for note in detail.notes]
+        return msgspec.convert(detail.to_plain() | {"errors": errors, "notes": notes}, ApplyOutcomeJson)
 
     @property
     def withheld(self) -> tuple[str, ...]:
@@ -212,9 +215,10 @@ class ApplyLoop:
         self._state.purging = True
         outcome = await self.apply_now()
         if outcome["state"] == ApplyState.FAILED.value:
+            assert self._state.outcome is not None
+            first = self._state.outcome.errors[0]
             await self.cancel_purge()
-            first = outcome["errors"][0]
-            raise UnavailableError(f"the purge is incomplete: {first['message']}", code=PURGE_FAILED, hint=first["hint"])
+            raise UnavailableError(f"the purge is incomplete: {first.message}", code=PURGE_FAILED, hint=first.advice)
         return outcome
 
     async def cancel_purge(self) -> None:
@@ -380,11 +384,11 @@ class ApplyLoop:
 
     def _with_change_to_revert(self, outcome: ApplyOutcome) -> ApplyOutcome:
         """Name the change in the step of a rejected checker. An error with another step is about the host's own files."""
-        rejections = [error for error in outcome.errors if advice_from_text(error.code, error.hint).default_of == CHECKER_REJECTED]
+        rejections = [error for error in outcome.errors if error.advice.default_of == CHECKER_REJECTED]
         hint = revert_hint(self._engine.replica, self._applied_clock) if rejections else ""
         if not hint:
             return outcome
-        errors = (msgspec.structs.replace(error, hint=hint) if error in rejections else error for error in outcome.errors)
+        errors = (error.advised(hint) if error in rejections else error for error in outcome.errors)
         return msgspec.structs.replace(outcome, errors=tuple(errors))
 
     def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
@@ -516,7 +520,8 @@ def _for_admins(outcome: ApplyOutcome, config: ConfigView, owners: FileOwners) -
     alias_of = document_aliases(config.document)
 
     def worded(error: ApplyError) -> ApplyError:
-        step = with_owners(error.hint, error.message, owners.keys(), owners)
-        return msgspec.structs.replace(error, message=with_aliases(error.message, alias_of), hint=step)
+        if warning := owner_warning(error.hint, error.message, owners.keys(), owners):
+            error = error.advised(Advice.of(warning, error.advice))
+        return msgspec.structs.replace(error, message=with_aliases(error.message, alias_of))
 
     return msgspec.structs.replace(outcome, errors=tuple(map(worded, outcome.errors)), notes=tuple(map(worded, outcome.notes)))

@@ -156,7 +156,7 @@ def _reported_details(cell: CellView | None) -> StorageDetailsJson:
                 "there": sessions.sessions,
                 "expected": sessions.expected,
                 "missing": sessions.missing,
-                "errors": [{"code": error.code, "message": error.message, "hint": error.hint} for error in errors],
+                "errors": [error.json() for error in errors],
             }
             if isinstance(sessions.wait_seconds, int):
                 body["wait_seconds"] = sessions.wait_seconds

@@ -3,9 +3,10 @@
 from typing import TypedDict
 
 from agent.responses.writes import RecordedJson
+from store.codes.finding_json import HintJson
 
 
-class TaskNodeJson(TypedDict):
+class TaskNodeJson(HintJson):
     """The progress of a task on one node."""
 
     node: str
@@ -15,7 +16,6 @@ class TaskNodeJson(TypedDict):
     step: str
     code: str
     message: str
-    hint: str
     notes: list[str]
     commands: list[str]
     size_bytes: int | None
@@ -35,7 +35,7 @@ class FoundLunJson(TypedDict):
     fewer_paths: list[str]
 
 
-class TaskJson(TypedDict):
+class TaskJson(HintJson):
     """A task. `operation` is null if the task is invalid."""
 
     id: str
@@ -44,7 +44,6 @@ class TaskJson(TypedDict):
     name: str | None
     state: str
     message: str
-    hint: str
     author: str
     reason: str
     created: str

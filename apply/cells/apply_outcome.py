@@ -9,10 +9,11 @@ from msgspec import UNSET, UnsetType
 
 from apply.cells.local_values import LocalValue
 from apply.cells.map_names import KeptName
+from apply.cells.published_finding import PublishedFinding
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, WWID_BLACKLISTED, WWID_CREATE_FAILED
-from store.codes.table import hint_for, needs_action
+from store.codes.table import advice_for, needs_action
 from store.health.cells import MULTIPATH_APPLY, Cell
 from store.health.detail import Detail
 from store.limits import limit
@@ -43,7 +44,7 @@ class ApplyState(enum.StrEnum):
     MONITOR = "monitor"  # the node is in monitor mode and applies nothing. This state is reported, but never stored
 
 
-class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
+class ApplyError(PublishedFinding, frozen=True, omit_defaults=True):
     """The stored form of a finding from a reconcile, with its history. `merge_error_history` creates it.
 
     `since` is the time of its first occurrence, in unix seconds. `count` is the number of consecutive failed reconciles in which it
@@ -51,8 +52,6 @@ class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     code: Code
-    message: str
-    hint: str = ""
     since: float = 0.0
     count: int = 1
     wwid: str = ""
@@ -61,7 +60,7 @@ class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def to_finding(self) -> Finding:
         """Return the error without its history."""
-        return Finding(self.code, self.message, self.hint, ids=(self.wwid,) if self.wwid else ())
+        return super().to_finding()._replace(ids=(self.wwid,) if self.wwid else ())
 
 
 class ApplyOutcome(msgspec.Struct, frozen=True):
@@ -95,12 +94,9 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     local_values: tuple[LocalValue, ...] = ()
 
 
-class ReportedError(Detail, frozen=True):
+class ReportedError(PublishedFinding, frozen=True):
     """One error or note: its first occurrence, the number of consecutive failed applies that had it, and the affected LUN."""
 
-    code: str = ""
-    message: str = ""
-    hint: str = ""
     since: str = ""
     count: int = 1
     wwid: str | UnsetType = UNSET
@@ -144,8 +140,8 @@ def merge_error_history(errors: Iterable[Finding], before: Iterable[ApplyError],
     for error in dict.fromkeys(errors):
         old = previous.get((error.code, error.message))
         since, count = (now, 1) if old is None else (old.since, old.count + counted)
-        hint = error.hint or hint_for(error.code)
-        result.append(ApplyError(error.code, error.message, hint, since, count, error.wwid, error.former_queueing))
+        advised = error._replace(advice=error.advice or advice_for(error.code))
+        result.append(ApplyError.of(advised, since=since, count=count, wwid=error.wwid, former_queueing=error.former_queueing))
     return tuple(result)
 
 
@@ -203,7 +199,9 @@ def _downgrade_transient_errors(outcome: ApplyOutcome, now: float) -> ApplyOutco
 
 
 def _reported_error(error: ApplyError) -> ReportedError:
-    return ReportedError(error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET)
+    return ReportedError(
+        error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET, spans=error.spans, values=error.values
+    )
 
 
 def _iso(seconds: float) -> str:

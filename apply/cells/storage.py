@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import UNSET, UnsetType
 
+from apply.cells.published_finding import PublishedFinding
 from apply.cells.storage_lock import StorageLock
 from store.codes.entry import Code
 from store.health.detail import Detail
@@ -64,12 +65,8 @@ class VolumeGroupMeasures(Detail, frozen=True):
     active_volumes: int = 0
 
 
-class ReportedLoginError(Detail, frozen=True):
+class ReportedLoginError(PublishedFinding, frozen=True):
     """The reason for a failed login or connect, or another problem with a storage's connections."""
-
-    code: str = ""
-    message: str = ""
-    hint: str = ""
 
 
 class SessionsDetail(StorageDetail, frozen=True):

@@ -3,6 +3,9 @@
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
+from apply.cells.published_finding import PublishedFinding
 from apply.cells.storage import VolumeList
 from store.health import cells
 from store.health.detail import Detail
@@ -47,13 +50,10 @@ class FoundLun(Detail, frozen=True):
     retired: bool = False
 
 
-class TaskProgress(Detail, frozen=True):
+class TaskProgress(PublishedFinding, frozen=True):
     """A node's current step in a task, or its result."""
 
     step: str = ""
-    code: str = ""
-    message: str = ""
-    hint: str = ""
     notes: Sequence[str] = ()
     """Facts that the admin should know, for example that a device was left alone."""
     commands: Sequence[str] = ()
@@ -77,6 +77,8 @@ class TaskProgress(Detail, frozen=True):
     """Whether this node has ever seen that the LUN of a retirement was added again."""
     grown: bool | None = None
     """Whether a resize has grown the map or the physical volume on this node. None in the records of older versions."""
+    commands_lose_data: bool | UnsetType = UNSET
+    """Whether one of a retirement's `commands` discards data or writes. The previous release does not tell."""
 
 
 MAX_TEXTS = 32

@@ -120,7 +120,7 @@ def _known_hashes(plan: Plan, name: str, present: bytes | None) -> tuple[str, ..
 
 def to_finding(error: PathmeshError) -> Finding:
     """Convert an exception to an outcome error. A request rejected as malformed came from Pathmesh, so it is an internal error."""
-    return Finding(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.hint)
+    return Finding(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.advice)
 
 
 def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> ApplyOutcome:

@@ -11,10 +11,11 @@ from apply.multipathd.map_states import MAP_STATES_COMMAND, parse_map_states
 from apply.multipathd.topology import Map, parse_topology
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.paths import ANSWERING, PathVerdict, verdict_before_change
+from store.codes.advice import Hint
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK
 from store.codes.resize import LUN_UNMAPPED, RESIZE_MAP_FAILED, RESIZE_OTHER_DISK, RESIZE_PATH_DOWN, RESIZE_SIZES_DIFFER
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.errors import abbreviate_list, format_precise_size
 
 _SHRUNK_HINT = "Restore the LUN's former size on the array before anything is written. Pathmesh never shrinks a map"
@@ -23,10 +24,10 @@ _SHRUNK_HINT = "Restore the LUN's former size on the array before anything is wr
 class CannotContinue(Exception):
     """A precondition does not hold. `state` is `WAITING` if it may hold later without a new task."""
 
-    def __init__(self, state: StepState, code: Code, message: str, hint: str = "") -> None:
+    def __init__(self, state: StepState, code: Code, message: str, hint: Hint = "") -> None:
         super().__init__(message)
         self.state = state
-        self.progress = TaskProgress(code=code, message=message, hint=hint or hint_for(code))
+        self.progress = TaskProgress(code=code, message=message).advised(hint or advice_for(code))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -28,6 +28,7 @@ from apply.tasks.writes.guard import CheckedWrite, WriteGuard
 from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse
 from apply.volumes.lvm import Lvm, PhysicalVolume
 from apply.volumes.vg_report import LvmDevice, LvmReport
+from store.codes.advice import Hint
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, PVRESIZE_WAITING, RESIZE_SIZES_DIFFER
 from store.codes.storages import LVM_FAILED, USERS_UNKNOWN
 from store.errors import PathmeshError, UnavailableError, UsageError, abbreviate_list, format_precise_size
@@ -64,9 +65,9 @@ async def pvresize(context: TaskContext, name: str, size_bytes: int, progress: T
         if error.code == "busy":
             raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, f"pvresize is waiting, because {error.message}") from None
         if error.code == USERS_UNKNOWN:
-            raise _refusal(f"Pathmesh {error.message}", error.hint) from None
+            raise _refusal(f"Pathmesh {error.message}", error.advice) from None
         if isinstance(error, UsageError):
-            raise _refusal(error.message, error.hint) from None
+            raise _refusal(error.message, error.advice) from None
         raise
 
 
@@ -98,7 +99,7 @@ async def _resize_volume(context: TaskContext, guard: WriteGuard, name: str, siz
             return _manual(context, progress, reason, device, lock)
         volume = await _grow(lvm, volume, write)
     if 0 < read_record(context.journal).volume_bytes < volume.size_bytes:
-        progress = replace(progress, grown=True, hint=progress.hint if progress.code else "")
+        progress = replace(progress if progress.code else progress.advised(""), grown=True)
     message = f"{progress.message}, and physical volume {volume.name} has {format_precise_size(volume.size_bytes)}"
     return Outcome(StepState.DONE, replace(progress, message=message))
 
@@ -174,7 +175,7 @@ def _manual(context: TaskContext, progress: TaskProgress, reason: str, device: L
     path = namespace_path(context.task.wwid) if context.task.namespaces else device.name
     commands = [pvresize_command(path, device.group, lock)]
     return Outcome(
-        StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, hint=hint, commands=commands)
+        StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, commands=commands).advised(hint)
     )
 
 
@@ -191,7 +192,7 @@ async def _grow(lvm: Lvm, volume: PhysicalVolume, write: CheckedWrite) -> Physic
     except UnavailableError as error:
         if error.code != LVM_FAILED:
             raise
-        raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, error.message, error.hint) from None
+        raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, error.message, error.advice) from None
     failpoint("task.resize.volume_resized")
     after = await lvm.physical_volume(volume.name)
     if after.size_bytes <= volume.size_bytes:
@@ -257,5 +258,5 @@ def _repeat_command(context: TaskContext) -> str:
     return shell_command("pathmesh", "lun", "resize", context.task.wwid, "--pvresize")
 
 
-def _refusal(reason: str, hint: str = "") -> CannotContinue:
+def _refusal(reason: str, hint: Hint = "") -> CannotContinue:
     return CannotContinue(StepState.FAILED, PVRESIZE_FAILED, f"pvresize was not run, because {reason}", hint)

@@ -67,7 +67,7 @@ async def rescan(context: TaskContext) -> Outcome:
             context, await context.host.devices.disks(), record, [*dict.fromkeys(down), *notes, *_left_to_admin(nvme)], nvme
         )
     except UnavailableError as error:
-        return Outcome(StepState.FAILED, TaskProgress(step="scan", code=error.code, message=error.message, hint=error.hint))
+        return Outcome(StepState.FAILED, TaskProgress.of(error, step="scan"))
 
 
 def _left_to_admin(nvme: NamespaceScan) -> list[str]:

@@ -64,7 +64,7 @@ async def _resize(context: TaskContext) -> Outcome:
     except CannotContinue as stop:
         state, cause = stop.state, stop.progress
     except UnavailableError as error:
-        state, cause = StepState.WAITING, TaskProgress(code=error.code, message=error.message, hint=error.hint)
+        state, cause = StepState.WAITING, TaskProgress.of(error)
     return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, grown=progress.grown, notes=progress.notes))
 
 
@@ -156,9 +156,9 @@ def _result(sizes: LunSizes, former_bytes: int) -> TaskProgress:
     if grown:
         progress = TaskProgress(message=f"the map has grown from {format_precise_size(former_bytes)} to {size}")
     else:
-        progress = TaskProgress(message=f"the map already has the LUN's size of {size}", hint=_NOT_GROWN_HINT)
+        progress = TaskProgress(message=f"the map already has the LUN's size of {size}").advised(_NOT_GROWN_HINT)
     if sizes.left_out:
         message = f"{progress.message}, but does not include {device_list(device.name for device in sizes.left_out)}"
         hint = f"Unless the device is blacklisted or in use, run `{_add_path_command(sizes.left_out[0].name)}` on that node"
-        progress = TaskProgress(code=PATH_LEFT_OUT, message=message, hint=hint)
+        progress = TaskProgress(code=PATH_LEFT_OUT, message=message).advised(hint)
     return replace(progress, size_bytes=sizes.map_bytes, grown=grown, notes=sizes.notes)

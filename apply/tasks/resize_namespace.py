@@ -52,7 +52,7 @@ async def resize_namespace(context: TaskContext) -> Outcome:
         cause = stop.progress
     except UnavailableError as error:
         state = StepState.WAITING
-        cause = TaskProgress(code=error.code, message=error.message, hint=error.hint)
+        cause = TaskProgress.of(error)
     return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, grown=progress.grown, notes=progress.notes))
 
 

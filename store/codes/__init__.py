@@ -8,7 +8,9 @@ You can reword any step, because rules read only roles and traits. Follow these 
 - Make a step that offers `pathmesh accept` or loses data a `Step` with that role. Pointers and ways by hand have roles too.
 - Never compare or search a hint outside this package. If a rule needs a new fact, add a role or a trait to `Advice`.
 - Extend a finding's hint with `Advice.of(item.advice, ...)`. `item.hint` and `hint_for` are text, and have no roles.
-- Nodes publish hints as text. Read those with `advice_from_text`, and keep the markers that `store/codes/published.py` describes.
+- Put a command in backticks. `store/codes/commands.py` makes data of those of Pathmesh, and `steps_json` gives a response its `steps`.
+- Pass a text of a user or a host through `shell_command` or `in_sentence`, so that it cannot become a command.
+- Cells and records carry a hint as a `PublishedFinding` (`apply/cells/published_finding.py`). Keep the previous release's markers in it.
 
 To add a trait of codes, add a field to `CodeEntry` in `store/codes/entry.py` and its set to `store/codes/table.py`. Then set it on the
 codes that have it. A change of `describes_map`, `stops_io` or `lacks_device` on an existing code can repeat its alerts after an upgrade.

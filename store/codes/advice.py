@@ -1,6 +1,6 @@
 """Advice: a hint as a record of steps. Decisions read the roles and traits of the record, so any step can be reworded.
 
-The text is derived from the steps, and only `Advice.of` joins them. Nodes publish that text, and `store.codes.published` reads it back.
+The text is derived from the steps, and only `Advice.of` joins them. `apply.cells.published_finding` has the form for cells.
 """
 
 from collections.abc import Callable, Sequence
@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 BY_HAND_MARKER = "By hand: "
 """Part of the wire format: every released agent recognizes the alternative in a published hint by these words."""
+SEPARATOR = ". "
+_QUOTE = "The node advises this, which may include steps that lose data: "
 
 
 class Role(StrEnum):
@@ -87,10 +89,15 @@ class Advice(NamedTuple):
             elif part:
                 steps.append(part if isinstance(part, Step) else Step(part))
         offers_acceptance = any(step.role is Role.ACCEPT and not step.has_ids for step in steps)
-        return Advice(tuple(steps), ". ".join(step.text for step in steps), offers_acceptance, key, is_general)
+        return Advice(tuple(steps), SEPARATOR.join(step.text for step in steps), offers_acceptance, key, is_general)
 
     def __bool__(self) -> bool:
         return bool(self.steps)
+
+    @property
+    def is_quoted(self) -> bool:
+        """Whether the advice has a node's hint whose steps are unknown."""
+        return any(step.role is Role.QUOTED for step in self.steps)
 
     def rewritten(self, rewrite: Callable[[str], str]) -> "Advice":
         """Return the advice with a function applied to each template. The roles and the traits stay."""
@@ -114,9 +121,11 @@ class Advice(NamedTuple):
         return Advice.of(*steps)
 
     def first_steps(self) -> "Advice":
-        """Return the advice without the steps that lose data, and without the way to do the same by hand, unless nothing else is left."""
+        """Return the advice without the steps that may lose data and without the way by hand, unless nothing else is left."""
         usual = takewhile(lambda step: step.role is not Role.BY_HAND, self.steps)
-        safe = [step for step in usual if step.role is not Role.LOSES_DATA]
+        safe = [step for step in usual if step.role not in (Role.LOSES_DATA, Role.QUOTED)]
+        if not safe and self.is_quoted:
+            return Advice.of(Step(_QUOTE + self.text, Role.QUOTED))
         if not safe:
             return self
         last = safe[-1]._replace(template=safe[-1].template.rstrip(". "))  # a reported hint can end with a full stop

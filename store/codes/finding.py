@@ -12,7 +12,7 @@ from store.codes.advice import Advice, Hint, Role, Step, as_advice, steps_json, 
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders, runs_on_host
 from store.codes.sentence import Sentence
-from store.codes.table import CODE_TABLE, lookup_condition
+from store.codes.table import CODE_TABLE, advice_for, lookup_condition
 from store.wording import position_prefix
 
 if TYPE_CHECKING:
@@ -155,8 +155,11 @@ class Finding(NamedTuple):
         return self.all_steps().text
 
     def first_steps(self) -> Advice:
-        """Return the part of `instructions` that is safe to do first."""
-        return self.all_steps().first_steps()
+        """Return the part of `instructions` that is safe to do first. The code's own advice stands in for a quoted hint."""
+        first = self.all_steps().first_steps()
+        if first.is_quoted and (own := advice_for(self.code)):
+            return self._replace(advice=own).first_steps()
+        return first
 
     def all_steps(self) -> Advice:
         """Return the advice with its placeholders filled. It loses its translation if it gets further steps.
@@ -273,8 +276,8 @@ def _other_commands(variants: Mapping[_Commands, Sequence[str]]) -> Iterator[Ste
     for commands, nodes in others[:_MAX_COMMAND_VARIANTS]:
         own = [(command, role) for command, role in commands if command not in usual]
         listed = " and ".join(dict.fromkeys(f"`{command}`" for command, _ in own))
-        loses_data = any(role is Role.LOSES_DATA for _, role in own)
-        yield Step(f"On {', '.join(nodes)}, use {listed} instead", Role.LOSES_DATA if loses_data else Role.FIRST, nodes=tuple(nodes))
+        role = next((role for _, role in own if role in (Role.LOSES_DATA, Role.QUOTED)), Role.FIRST)
+        yield Step(f"On {', '.join(nodes)}, use {listed} instead", role, nodes=tuple(nodes))
     if len(others) > _MAX_COMMAND_VARIANTS:
         yield Step("The names differ on the other nodes too. Look them up with `pathmesh node maps` on each node")
 
@@ -302,7 +305,7 @@ def finding(
     return Finding(code, text or entry.description, advice, severity or entry.severity, about, tuple(ids), tuple(nodes), parameters=named)
 
 
-def finding_at(code: str, key: str, message: str, option: str = "", hint: str = "", severity: Severity = Severity.ERROR) -> Finding:
+def finding_at(code: str, key: str, message: str, option: str = "", hint: Hint = "", severity: Severity = Severity.ERROR) -> Finding:
     """Create a validation result for the section `key` of the configuration. It takes no defaults from the code table.
 
     An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.

@@ -152,7 +152,10 @@ def advice_for(code: str, **values: str) -> Advice:
     entry = lookup_condition(code)
     if entry is None:
         return NO_ADVICE
-    return entry.advice.rewritten(lambda template: fill_placeholders(template, values)) if values else entry.advice
+    if not values:
+        return entry.advice
+    steps = tuple(step._replace(retires=values.get(step.retires, step.retires)) for step in entry.advice.steps)
+    return entry.advice._replace(steps=steps).rewritten(lambda template: fill_placeholders(template, values))
 
 
 def hint_for(code: str, **values: str) -> str:

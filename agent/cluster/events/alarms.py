@@ -7,7 +7,6 @@ import structlog
 
 from store.codes.entry import Code
 from store.codes.finding import Finding, finding
-from store.codes.published import advice_from_text
 
 ALARM_VISIBLE_SECONDS = 3600
 MAX_ALARM_CODES = 64
@@ -33,8 +32,8 @@ class Alarms:
         """Return the recent alarms, with the severities and default hints from the code table."""
         now = time.monotonic()
         return [
-            finding(
-                alarm.code, f"{alarm.message} ({count} times)" if count > 1 else alarm.message, advice_from_text(alarm.code, alarm.hint)
+            finding(alarm.code, hint=alarm.advice)._replace(
+                message=f"{alarm.message} ({count} times)" if count > 1 else alarm.message, parameters=alarm.parameters
             )
             for at, count, alarm in self._recent.values()
             if now - at < ALARM_VISIBLE_SECONDS

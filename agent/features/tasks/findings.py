@@ -2,19 +2,22 @@
 
 from collections.abc import Collection, Iterator
 
+from msgspec import UNSET
+
 from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.tasks.report import task_report
-from apply.cells.tasks import StepState
+from agent.features.tasks.report import node_advice, task_report
+from apply.cells.tasks import TASK_PROGRESS, StepState, TaskProgress
 from apply.tasks.task import Operation
-from store.codes.advice import Advice, Hint, Step
+from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
-from store.codes.published import advice_from_text, step_with_commands
 from store.codes.table import lookup_condition
 from store.shell import shell_command
 
 _BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
+_ROLES = {False: Role.FIRST, True: Role.LOSES_DATA, UNSET: Role.QUOTED}
+"""The role of a node's commands, by whether they lose data."""
 
 
 def task_problems(scope: Scope) -> Contribution:
@@ -33,10 +36,13 @@ def _dead_lun_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Fi
             waits = part["state"] in (StepState.WAITING, StepState.MANUAL)
             if not waits or part["node"] not in nodes or lookup_condition(part["code"]) is None:
                 continue
-            steps: list[Hint | Step] = [advice_from_text(part["code"], part["hint"])] if part["hint"] else []
+            cell = view.cell(part["node"], TASK_PROGRESS, task.id)
+            progress = cell.read(TaskProgress) if cell is not None else TaskProgress()
+            steps: list[Hint | Step] = [node_advice(task, part["node"], progress)]
             if part["commands"]:
                 commands = ", then ".join(f"`{command}`" for command in part["commands"])
-                steps.append(step_with_commands(f"On {part['node']}, run {commands}"))
+                steps.append(Step(f"On {part['node']}, run {commands}", _ROLES[progress.commands_lose_data], nodes=(part["node"],)))
             steps.append(f"For details, run `{shell_command('pathmesh', 'task', 'show', task.id)}`")
-            message = f"task {task.id} (`lun retire --dead`) is waiting: {part['message']}"
-            yield finding(Code(part["code"]), message, Advice.of(*steps), about=Subject.LUN, ids=(task.wwid,), nodes=(part["node"],))
+            message = "task {task} (`lun retire --dead`) is waiting: {cause}"
+            code, advice, node = Code(part["code"]), Advice.of(*steps), part["node"]
+            yield finding(code, message, advice, about=Subject.LUN, ids=(task.wwid,), nodes=(node,), task=task.id, cause=part["message"])

@@ -11,16 +11,17 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, retired_luns_on
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE, Summary, found_again, paths_are_back, repeat_command, summarize
+from agent.features.tasks.summary import RETIRED_AGAIN, Summary, found_again, paths_are_back, repeat_command, summarize
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.host.tasks.rules import is_expired, known_age
 from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
+from store.codes.advice import Advice, Role, Step, as_advice, steps_json
 from store.codes.hints import fill_if_unique
 from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRE_UNKNOWN, RETIRED_MAP_BACK
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_DONE_BEFORE_RESTORE
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.health.matrix import Freshness
@@ -85,12 +86,12 @@ def task_report(view: ClusterView, task_id: str) -> TaskJson:
     entry = view.config.tasks[task_id]
     found_on = _found_by_later_scans(view, entry)
     merged = _with_returned_maps(view, entry, _with_remembered_results(reports, view.own_name))
-    report = build_report(entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry))
+    wwid = entry.task.wwid if entry.task is not None and entry.task.operation is Operation.RETIRE else ""
+    with_paths = [name for name in reports if wwid and wwid in retired_luns_on(view, name) and has_current_maps(view, name)]
+    report = build_report(
+        entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry), with_paths=with_paths
+    )
     report["name"] = (entry.task and shown_name(view, entry.task)) or None
-    if entry.task is not None and report["message"] in (RETIRED_EVERYWHERE, RETIRED_AGAIN):
-        wwid = entry.task.wwid
-        if with_paths := [name for name in reports if wwid in retired_luns_on(view, name) and has_current_maps(view, name)]:
-            report["message"] += f" {paths_are_back(entry.task, with_paths, len(reports))}"
     return report
 
 
@@ -154,11 +155,12 @@ def build_report(
     found_on: Sequence[str] = (),
     *,
     is_repeat: bool = False,
+    with_paths: Sequence[str] = (),
 ) -> TaskJson:
     """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs.
 
     `found_on` are the nodes on which a later scan has found the LUN that this task retires. `is_repeat` means that the LUN
-    was retired before, so the admin may have unmapped it.
+    was retired before, so the admin may have unmapped it. `with_paths` are the nodes on which its paths are back.
     """
     if entry.task is not None and entry.task.operation.retires and any(reports_lun_added(report.progress) for report in reports.values()):
         entry = replace(entry, lun_added_again=True)
@@ -172,17 +174,21 @@ def build_report(
             summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
         elif returned_on := [name for name in found_on if name not in _keeping_devices(nodes)]:
             summary = found_again(task, returned_on, len(reports))
-        elif is_repeat and summary.message == RETIRED_EVERYWHERE:
-            summary = summary._replace(message=RETIRED_AGAIN)
+        elif summary.advises_unmapping:
+            again = [paths_are_back(task, with_paths, len(reports))] if with_paths else []
+            summary = summary._replace(message=" ".join([RETIRED_AGAIN if is_repeat else summary.message, *again]))
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)
     new_luns = [lun["wwid"] for lun in luns if not lun["retired"]]
-    if new_luns and not summary.hint:
-        summary = summary._replace(hint=fill_if_unique("Run `pathmesh lun add WWID --alias NAME` to add a LUN", "WWID", new_luns))
-    elif luns and not summary.hint:
-        hint = "The array still presents a retired LUN. Run `pathmesh lun retire WWID` again, then unmap it"
-        summary = summary._replace(hint=fill_if_unique(hint, "WWID", [lun["wwid"] for lun in luns]))
+    hint = as_advice(summary.hint)
+    if new_luns and not hint:
+        hint = Advice.of(fill_if_unique("Run `pathmesh lun add WWID --alias NAME` to add a LUN", "WWID", new_luns))
+    elif luns and not hint:
+        step = "The array still presents a retired LUN. Run `pathmesh lun retire WWID` again, then unmap it"
+        hint = Advice.of(fill_if_unique(step, "WWID", [lun["wwid"] for lun in luns]))
+    elif task is not None and task.operation is Operation.RETIRE_DEAD:
+        hint = Advice.of(*(step._replace(role=Role.LOSES_DATA) if _retires_lun(step) else step for step in hint.steps))
     return {
         "id": entry.id,
         "operation": task.operation.value if task is not None else None,
@@ -190,13 +196,18 @@ def build_report(
         "name": (task and task.name) or None,
         "state": state.value,
         "message": summary.message,
-        "hint": summary.hint,
+        "hint": hint.text,
+        "steps": steps_json(hint),
         "author": entry.author,
         "reason": entry.reason,
         "created": format_timestamp(entry.wall),
         "nodes": nodes,
         "luns": luns,
     }
+
+
+def _retires_lun(step: Step) -> bool:
+    return any(command.name == "lun retire" for command in step.commands)
 
 
 def _keeping_devices(nodes: Sequence[TaskNodeJson]) -> set[str]:
@@ -226,6 +237,7 @@ def _node_json(task: Task, name: str, report: NodeReport | None) -> TaskNodeJson
     if task.cancelled and report is not None and state == UNKNOWN and not (report.reachable or report.has_left):
         progress = TaskProgress(message="the node is unreachable, and may not have received the cancellation")
     max_lines, max_chars = limit("task_report_lines"), limit("task_report_chars")
+    advice = node_advice(task, name, progress)
     return {
         "node": name,
         "state": str(state),
@@ -234,12 +246,20 @@ def _node_json(task: Task, name: str, report: NodeReport | None) -> TaskNodeJson
         "step": progress.step[:max_chars],
         "code": progress.code[:max_chars],
         "message": progress.message[:max_chars],
-        "hint": progress.hint[:max_chars] or hint_for(progress.code, NODE=name, LUN=task.wwid),
+        "hint": advice.text,
+        "steps": steps_json(advice),
         "notes": [note[:max_chars] for note in progress.notes[:max_lines]],
         "commands": _whole_commands(progress.commands),
         "size_bytes": progress.size_bytes,
         "grown": progress.grown,
     }
+
+
+def node_advice(task: Task, name: str, progress: TaskProgress) -> Advice:
+    """Return the hint of a node's part. One that is too long is cut, and so only quoted."""
+    if len(progress.hint) > limit("task_report_chars"):
+        return Advice.of(Step(progress.hint[: limit("task_report_chars")], Role.QUOTED))
+    return progress.advice if progress.hint else advice_for(progress.code, NODE=name, LUN=task.wwid)
 
 
 def _whole_commands(commands: Sequence[str]) -> list[str]:
@@ -257,7 +277,7 @@ def _effective_progress(report: NodeReport | None) -> tuple[str, TaskProgress]:
         return state, report.progress
     if report.has_left:
         hint = "Pathmesh no longer changes that host. Check it by hand, and remove the node with `pathmesh node retire`"
-        return UNKNOWN, TaskProgress(message="the node has left the cluster", hint=hint)
+        return UNKNOWN, TaskProgress(message="the node has left the cluster").advised(hint)
     return UNKNOWN, TaskProgress(message="the node reports a state of a newer version" if report.reachable else "the node is unreachable")
 
 

@@ -169,7 +169,7 @@ def _node_problems(task: Task, found: Mapping[str, Sequence[Finding]], excused: 
             if problem.code not in excused and not (problem.code == RETIRE_UNKNOWN and name in task.ignored_nodes):
                 nodes_by_problem.setdefault(problem, []).append(name)
     for problem, names in nodes_by_problem.items():
-        hint = problem.hint
+        hint = problem.advice
         if problem.code == RETIRE_UNKNOWN:
             options = [word for name in names for word in ("--ignore-node", name)]
             hint = f"Fix the cause and try again. If you are sure that the LUN is not used there, add `{shell_command(*options)}`"

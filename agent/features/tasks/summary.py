@@ -29,6 +29,8 @@ class Summary(NamedTuple):
     hint: str = ""
     retired_everywhere: bool = False
     """Whether the message states that every current node has retired the LUN."""
+    advises_unmapping: bool = False
+    """Whether the message only says that the LUN can be unmapped."""
 
 
 def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: Collection[str]) -> Summary:
@@ -100,18 +102,19 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     if other_nodes:
         message = f"{progress} Not done on {abbreviate_list(other_nodes, _MAX_NAMED)}, which joined the cluster later."
         return Summary(message, f"Run `{repeat_command(task)}` again" + ("" if is_dead else " before you unmap the LUN"))
-    return Summary("Retired on all nodes." if is_dead else _unmapping_advice(task, nodes), retired_everywhere=True)
+    message = "Retired on all nodes." if is_dead else _restricted_unmapping(task, nodes)
+    return Summary(message or RETIRED_EVERYWHERE, retired_everywhere=True, advises_unmapping=not message)
 
 
-def _unmapping_advice(task: Task, nodes: _Nodes) -> str:
-    """Return the message of a plain retirement that all nodes have done."""
+def _restricted_unmapping(task: Task, nodes: _Nodes) -> str:
+    """Return the message of a plain retirement that all nodes have done, or an empty string if the LUN can simply be unmapped."""
     if reused := [node["node"] for node in nodes if node["code"] == RETIRE_NUMBER_REUSED]:
         names = list_nodes(reused, len(nodes), _MAX_NAMED)
         return f"Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on {names}."
     if kept := [node["node"] for node in nodes if node["code"] == RETIRE_DEVICES_KEPT]:
         names = list_nodes(kept, len(nodes), _MAX_NAMED)
         return f"{RETIRED_EVERYWHERE} Then run `{repeat_command(task)}` once more, to delete its path devices on {names}."
-    return RETIRED_EVERYWHERE
+    return ""
 
 
 def _unfinished(nodes: _Nodes, node_count: int) -> list[str]:

@@ -16,7 +16,6 @@ from apply.cells.node_maps import NodeMaps
 from store.codes import host, maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.published import advice_from_text
 from store.codes.table import HARMLESS_IN_TRIAL, NOT_IN_EFFECT
 from store.health.cells import STORAGE
 from store.health.matrix import CellState
@@ -104,7 +103,7 @@ def _apply_failures(view: ClusterView, name: str) -> Iterator[Finding]:
         return
     for error in apply.errors:
         if error.code not in _NO_HARM and error.code not in host.DAEMON_CODES.entries:
-            yield Finding(Code(error.code), error.message, error.hint and advice_from_text(error.code, error.hint), nodes=(name,))
+            yield error.to_finding()._replace(advice=error.hint and error.advice, nodes=(name,))
 
 
 def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: HealthSnapshot) -> str:

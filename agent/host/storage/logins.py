@@ -152,7 +152,7 @@ class Logins:
             approvals = sorted({target.approval(portal) for _, portal, _ in waiting})
             message = f"login to {', '.join(approvals)} has not been allowed by an admin"
             errors[waiting[0]] = UnavailableError(message, code=PORTAL_NOT_ALLOWED, hint=allow_portals_hint(approvals))
-        reported = [ReportedLoginError(error.code, error.message, error.hint) for _, error in sorted(errors.items())]
+        reported = [ReportedLoginError.of(error) for _, error in sorted(errors.items())]
         detail = replace(detail, errors=list(dict.fromkeys(reported)))
         state = "healthy" if not missing else "degraded" if len(missing) < expected else "missing"
         reasons = (SESSION_MISSING, *sorted({error.code for error in errors.values()} - {SESSION_MISSING})) if missing else ()

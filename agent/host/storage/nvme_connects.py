@@ -91,7 +91,7 @@ class NvmeConnects(Logins):
         undecided = [name for name in map(target.approval, sorted(present)) if name not in self._allowed.decided]
         if undecided and target.connects and not self._read_only:
             message = f"{', '.join(undecided)} gets no timeouts and no boot entry, because no admin has allowed it"
-            notes.append(ReportedLoginError(PORTAL_NOT_ALLOWED, message, allow_portals_hint(undecided)))
+            notes.append(ReportedLoginError(PORTAL_NOT_ALLOWED, message).advised(allow_portals_hint(undecided)))
         detail = SessionsDetail(
             wait_seconds=UNSET if wait is None else wait, notes=notes or UNSET, connects=target.connects, nqn=target.name
         )
@@ -125,9 +125,9 @@ class NvmeConnects(Logins):
             await connect(programs, self._root, nqn, portal)
         except UnavailableError as error:
             if error.code in (PROGRAM_MISSING, PROGRAM_STUCK):
-                raise Deferred(error.message, code=error.code, hint=error.hint) from None
+                raise Deferred(error.message, code=error.code, hint=error.advice) from None
             if self._monotonic() - began >= HUNG_SECONDS:
-                raise PortalHung(error.message, code=error.code, hint=error.hint) from None
+                raise PortalHung(error.message, code=error.code, hint=error.advice) from None
             raise
         self._connected.add((nqn, portal))
 
@@ -159,7 +159,7 @@ class NvmeConnects(Logins):
             try:
                 await self._guard.check_manageable(target.name)
             except Deferred as obstacle:
-                notes.append(ReportedLoginError(obstacle.code, obstacle.message, obstacle.hint))
+                notes.append(ReportedLoginError.of(obstacle))
             else:
                 portals.update(controller.portal for controller in foreign)
                 adopted = await run_in_own_thread(_reproducible, self._root, foreign)

@@ -59,7 +59,7 @@ class TaskRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 _UNREADABLE = TaskRecord(
     started=True,
     state=StepState.FAILED,
-    progress=TaskProgress(code=TASK_JOURNAL, message="this node's record of the task is unreadable", hint="Repeat the command"),
+    progress=TaskProgress(code=TASK_JOURNAL, message="this node's record of the task is unreadable").advised("Repeat the command"),
 )
 
 

@@ -41,7 +41,7 @@ from apply.tasks.operations import OPERATIONS
 from apply.tasks.task import RECENT_SECONDS, Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.codes.tasks import TASK_DONE_BEFORE_RESTORE, TASK_JOURNAL
 from store.document import WWID_PREFIX
 from store.errors import PathmeshError
@@ -289,7 +289,7 @@ class TaskLoop:
             await self._store_outcome(entry.id, skipped(entry.task, self._store.tasks[entry.id], decision))
             return IDLE_SECONDS
         if decision.verdict is Clearance.NOT_YET:
-            progress = TaskProgress(code=decision.code, message=decision.message, hint=hint_for(decision.code))
+            progress = TaskProgress(code=decision.code, message=decision.message).advised(advice_for(decision.code))
             self._report.shown[entry.id] = Outcome(StepState.PENDING, progress)
             return PENDING_SECONDS
         return max(0.0, self._retries[entry.id].due - self._store.now()) if entry.id in self._retries else 0.0
@@ -316,7 +316,7 @@ class TaskLoop:
                 await self._store_outcome(task.id, outcome)
         except PathmeshError as error:  # the steps are idempotent, so the next pass comes to the same outcome
             message = f"failed to write this node's record of the task: {error.message}"
-            shown[task.id] = Outcome(StepState.WAITING, TaskProgress(code=TASK_JOURNAL, message=message, hint=hint_for(TASK_JOURNAL)))
+            shown[task.id] = Outcome(StepState.WAITING, TaskProgress(code=TASK_JOURNAL, message=message).advised(advice_for(TASK_JOURNAL)))
         finally:
             now = store.now()
             since = self._retries[task.id].since if task.id in self._retries else now

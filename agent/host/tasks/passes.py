@@ -15,8 +15,9 @@ from apply.multipathd.control import ReconfigurePending
 from apply.multipathd.topology import sanitize
 from apply.tasks.context import Outcome, TaskWithdrawn
 from apply.tasks.task import Operation, Task
+from store.codes.advice import Advice, Hint, Role, Step
 from store.codes.host import INTERNAL
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.codes.tasks import TASK_LUN_ADDED, TASK_TIMEOUT
 from store.errors import PathmeshError
 from store.shell import shell_command
@@ -56,27 +57,28 @@ async def run_pass(
     except TaskWithdrawn:
         return None
     except (DaemonDown, DaemonTimeout, ReconfigurePending) as error:  # multipathd is never started: it may have been stopped on purpose
-        return _stopped(StepState.WAITING, error.code, error.message, error.hint or hint_for(error.code))
+        return _stopped(StepState.WAITING, error.code, error.message, error.advice)
     except PathmeshError as error:
-        return _stopped(StepState.FAILED, error.code, error.message, error.hint or repeat_hint(task))
+        return _stopped(StepState.FAILED, error.code, error.message, error.advice or repeat_hint(task))
     except Exception as error:  # the agent must survive whatever the host's files and replies contain
         if timeout.expired():
             return _stopped(
-                StepState.FAILED, TASK_TIMEOUT, f"the operation did not finish within {PASS_SECONDS:g} s", hint_for(TASK_TIMEOUT)
+                StepState.FAILED, TASK_TIMEOUT, f"the operation did not finish within {PASS_SECONDS:g} s", advice_for(TASK_TIMEOUT)
             )
         log.error("task failed", task=task.id, why=str(error), exc_info=True)
-        return _stopped(StepState.FAILED, INTERNAL, f"internal error: {type(error).__name__}", hint_for(INTERNAL))
+        return _stopped(StepState.FAILED, INTERNAL, f"internal error: {type(error).__name__}", advice_for(INTERNAL))
 
 
 def skipped(task: Task | None, record: TaskRecord, decision: Eligibility) -> Outcome:
     """Return the outcome of a task that this node must not continue. If it was started, the outcome says what may be left."""
-    notes, hint = list(record.progress.notes), hint_for(decision.code)
+    notes = list(record.progress.notes)
+    hint: Hint = advice_for(decision.code)
     if record.started and task is not None:
         notes.append(_stopped_note(task, record))
         if record.lun_added_again or decision.code == TASK_LUN_ADDED:
             hint = "If the LUN has lost paths on this node, run `pathmesh lun rescan`"
         hint = hint or repeat_hint(task)
-    progress = TaskProgress(step=record.progress.step, code=decision.code, message=decision.message, hint=hint, notes=notes)
+    progress = TaskProgress(step=record.progress.step, code=decision.code, message=decision.message, notes=notes).advised(hint)
     return Outcome(StepState.SKIPPED, progress)
 
 
@@ -92,11 +94,12 @@ def _stopped_note(task: Task, record: TaskRecord) -> str:
     return "the task was stopped and nothing is undone"
 
 
-def _stopped(state: StepState, code: str, message: str, hint: str) -> Outcome:
-    return Outcome(state, TaskProgress(code=code, message=sanitize(message), hint=hint))
+def _stopped(state: StepState, code: str, message: str, hint: Hint) -> Outcome:
+    return Outcome(state, TaskProgress(code=code, message=sanitize(message)).advised(hint))
 
 
-def repeat_hint(task: Task) -> str:
+def repeat_hint(task: Task) -> Advice:
     """Return the hint that repeats a task. It has the WWID, because a retired LUN has lost its alias."""
     words = ["retire", task.wwid, "--dead"] if task.operation is Operation.RETIRE_DEAD else [task.operation.value, task.wwid]
-    return f"To repeat the operation, run `{shell_command('pathmesh', 'lun', *filter(None, words))}`"
+    role = Role.LOSES_DATA if task.operation is Operation.RETIRE_DEAD else Role.FIRST
+    return Advice.of(Step(f"To repeat the operation, run `{shell_command('pathmesh', 'lun', *filter(None, words))}`", role))

@@ -28,7 +28,6 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CLOCK_SKEW, DISK_SLOW, FEW_ALERT_SENDERS, SESSION_OFFLINE
 from store.codes.maps import FLAPPING
 from store.codes.node_lifecycle import FILE_LIMIT
-from store.codes.published import advice_from_text
 from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.storages import APPROVAL_NOT_STORED
 from store.codes.table import RISKS_DATA
@@ -253,7 +252,7 @@ def _check_resources(node: Node) -> Iterator[Finding]:
     try:
         check_file_limit(len(node.runner.engine.replica.registry.active))
     except PathmeshError as error:
-        yield finding(FILE_LIMIT, error.message, advice_from_text(FILE_LIMIT, error.hint))
+        yield finding(FILE_LIMIT, error.message, error.advice)
 
 
 def _check_clocks(node: Node) -> Iterator[Finding]:

@@ -30,7 +30,6 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.hints import NODE, fill_alternatives
 from store.codes.node_lifecycle import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
-from store.codes.published import advice_from_text
 from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.codes.table import CODE_TABLE, advice_for
 from store.errors import abbreviate_list
@@ -83,7 +82,7 @@ def _check_membership(node: Node) -> Iterator[Finding]:
     engine, name = node.runner.engine, node.identity.name
     member = engine.member
     if (error := node.runner.refusal()) is not None:
-        yield finding(Code(error.code), error.message, advice_from_text(error.code, error.hint))
+        yield finding(Code(error.code), error.message, error.advice)
     elif engine.name_taken:
         hint = f"To join again, {rejoin_steps(node.settings.node, name, rename=True)}"
         yield finding(NAME_TAKEN, "another node already has the name {name!r}, so this node is read-only", hint, name=name)

@@ -29,7 +29,7 @@ from apply.syntax.effective_value import array_settings, printed_values
 from apply.syntax.reader import Statement, read_confs
 from store.codes.finding import Finding
 from store.codes.host import QUEUEING_KEPT, WAITING_IO
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 
 _OPTION = "no_path_retry"
 
@@ -181,6 +181,6 @@ def queued_io_errors(names: Mapping[str, str]) -> list[Finding]:
     """Return an error for each map (WWID to name) whose option cannot be retained, because the managed file has no section for it."""
     loses = "is queued until a path is usable, and would be lost if multipathd reloaded its configuration now"
     return [
-        Finding(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name, WWID=wwid), ids=(wwid,))
+        Finding(WAITING_IO, f"I/O on the map {name} {loses}", advice_for(WAITING_IO, MAP=name, WWID=wwid), ids=(wwid,))
         for wwid, name in sorted(names.items())
     ]

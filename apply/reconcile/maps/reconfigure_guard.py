@@ -61,7 +61,7 @@ class MapsAtRisk(UnavailableError):
     """A `reconfigure` was not run because it would damage maps. `errors` has one entry for each of them."""
 
     def __init__(self, errors: Sequence[Finding]) -> None:
-        super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].hint)
+        super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].advice)
         self.errors = errors
 
 

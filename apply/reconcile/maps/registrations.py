@@ -14,7 +14,7 @@ from apply.multipathd.topology import DaemonSnapshot
 from apply.syntax.effective_value import same_value
 from store.codes.finding import Finding
 from store.codes.host import KEY_REGISTERED
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 
 SendCommand = Callable[[str], Awaitable[str]]
 _KEY = "reservation_key"
@@ -49,7 +49,7 @@ async def check_reservation_keys(before: ReservationKeys, after: ReservationKeys
         if await _query(ask, f"getprstatus map {mpath.name}") not in _NOT_REGISTERED:
             becomes = "none" if wanted is None else "another"
             message = f"the map {mpath.name!r} is registered with its reservation key, which would become {becomes}"
-            errors.append(Finding(KEY_REGISTERED, message, hint_for(KEY_REGISTERED, MAP=mpath.name), ids=(wwid,)))
+            errors.append(Finding(KEY_REGISTERED, message, advice_for(KEY_REGISTERED, MAP=mpath.name), ids=(wwid,)))
     return errors
 
 

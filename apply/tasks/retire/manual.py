@@ -6,9 +6,13 @@ from apply.host.scsi.devices import ScsiDevice, attribute_file
 from store.shell import shell_command
 
 
+class DiscardingCommand(str):
+    """A command that discards data or writes, so that its step gets the role `LOSES_DATA`."""
+
+
 def end_queueing_command(map_name: str) -> str:
     """Return the command that makes a dead LUN's I/O fail."""
-    return shell_command("multipathd", "disablequeueing", "map", map_name)
+    return DiscardingCommand(shell_command("multipathd", "disablequeueing", "map", map_name))
 
 
 def delete_command(devices: Sequence[ScsiDevice]) -> str:

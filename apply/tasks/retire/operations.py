@@ -12,13 +12,15 @@ a second retirement deletes them after the unmapping.
 
 from collections.abc import Awaitable, Callable, Sequence
 
+from msgspec.structs import replace
+
 from apply.cells.tasks import LunInspection, StepState, TaskProgress
 from apply.host.scsi.devices import ScsiDevice
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.inspect import read_if_installed
 from apply.tasks.inspection.paths import PathVerdict, map_uuid
 from apply.tasks.retire.choice import Choice, choose_devices
-from apply.tasks.retire.manual import end_queueing_command, removal_commands, stale_deletion_commands
+from apply.tasks.retire.manual import DiscardingCommand, end_queueing_command, removal_commands, stale_deletion_commands
 from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
 from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.stale_paths import Answers, deletable_devices
@@ -89,10 +91,11 @@ class _Retirement:
             await work()
             await self._note_what_remains()
         except _Stop as stop:
-            reason = stop.reason
-            return Outcome(stop.state, TaskProgress(self._step, reason.code, reason.message, reason.hint, self._notes, stop.commands))
+            progress = TaskProgress.of(stop.reason, step=self._step, notes=self._notes, commands=list(map(str, stop.commands)))
+            loses_data = any(isinstance(command, DiscardingCommand) for command in stop.commands)
+            return Outcome(stop.state, replace(progress, commands_lose_data=loses_data))
         except UnavailableError as error:
-            return Outcome(StepState.WAITING, TaskProgress(self._step, error.code, error.message, error.hint, self._notes))
+            return Outcome(StepState.WAITING, TaskProgress.of(error, step=self._step, notes=self._notes))
         return Outcome(StepState.DONE, self._result())
 
     async def retire_unused(self) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from apply.cells.tasks import LunInspection
 from apply.tasks.retire.manual import end_queueing_command
 from apply.tasks.task import Operation, Task
+from store.codes.advice import Advice, Role, Step, as_advice
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
 from store.codes.retire import (
@@ -21,7 +22,7 @@ from store.codes.retire import (
     RETIRE_SHARED_GROUP,
     RETIRE_UNKNOWN,
 )
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.shell import shell_command
 
 _MAX_NAMED = 8
@@ -51,7 +52,9 @@ def may_be_dead(inspection: LunInspection) -> bool:
 def with_dead_hint(task: Task, refusal: Finding) -> Finding:
     """Return the refusal of a plain retirement with `--dead` as its first advice. The users of such a LUN cannot be stopped."""
     command = shell_command("pathmesh", "lun", "retire", task.wwid, "--dead")
-    return refusal._replace(advice=f"If the array has removed the LUN, run `{command}`. Otherwise: {refusal.hint}")
+    offer = Step(f"If the array has removed the LUN, run `{command}`", Role.LOSES_DATA, retires=task.wwid)
+    first, *others = as_advice(refusal.advice).steps or [Step("")]
+    return refusal._replace(advice=Advice.of(offer, first._replace(template=f"Otherwise: {first.template}"), *others))
 
 
 def rescan_advice(task: Task, storages: Sequence[str]) -> str:
@@ -64,7 +67,7 @@ def rescan_advice(task: Task, storages: Sequence[str]) -> str:
 
 def problem(task: Task, code: Code, message: str) -> Finding:
     """Return a finding about the task's LUN. Its hint names the WWID, because the alias is gone once the task exists."""
-    return finding(code, message, hint_for(code, LUN=task.wwid), about=Subject.LUN, ids=(task.wwid,))
+    return finding(code, message, advice_for(code, LUN=task.wwid), about=Subject.LUN, ids=(task.wwid,))
 
 
 def listing(names: Sequence[str], separator: str = ", ") -> str:
@@ -82,9 +85,10 @@ def _map_restored(task: Task, inspection: LunInspection) -> Finding:
     refusal = problem(task, RETIRE_MAP_RESTORED, message)
     if not inspection.map_name:
         return refusal
-    hint = (
-        f"First end the queueing of its map on every node, there with `{end_queueing_command(inspection.map_name)}`. "
-        f"Then unmap the LUN on the array, and run `{shell_command('pathmesh', 'lun', 'retire', task.wwid, '--dead')}`"
+    retire = shell_command("pathmesh", "lun", "retire", task.wwid, "--dead")
+    hint = Advice.of(
+        Step(f"First end the queueing of its map on every node, there with `{end_queueing_command(inspection.map_name)}`", Role.LOSES_DATA),
+        Step(f"Then unmap the LUN on the array, and run `{retire}`", Role.LOSES_DATA),
     )
     return refusal._replace(advice=hint)
 

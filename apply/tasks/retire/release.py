@@ -6,6 +6,7 @@ from pathlib import Path
 
 from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.tasks.inspection.stack import LunStack, read_stack
+from apply.tasks.retire.manual import DiscardingCommand
 from apply.tasks.retire.release_guests import guest_commands
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind
 from apply.volumes.inventory.reader import Inventory
@@ -26,10 +27,10 @@ def release_commands(wwid: str, root: Path) -> list[str]:
         for process in guests:
             commands += guest_commands(process, KernelFiles(root), is_dead)
         if not guests and any(not process.is_probe for process in stack.inventory.processes.openers(device.number)):
-            commands.append(shell_command("fuser", "--kill", node))
+            commands.append(DiscardingCommand(shell_command("fuser", "--kill", node)))
         if stack.mounts[device.kernel]:
             if not guests:
-                commands.append(shell_command("fuser", "--kill", "--mount", node))
+                commands.append(DiscardingCommand(shell_command("fuser", "--kill", "--mount", node)))
             commands.append(shell_command("umount", "--all-targets", node))
         for use in stack.inventory.uses(device, ()):
             if use.kind is UseKind.SWAP:

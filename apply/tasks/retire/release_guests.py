@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 from apply.cells.guests import GuestType
 from apply.host.kernel.files import KernelFiles
+from apply.tasks.retire.manual import DiscardingCommand
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import LIBVIRT_STATE, libvirt_pids
 from store.shell import shell_command
@@ -33,7 +34,7 @@ def guest_commands(process: Process, files: KernelFiles, is_dead: IsDead) -> lis
 def _libvirt_commands(process: Process, name: str, files: KernelFiles, is_dead: IsDead) -> list[str]:
     scope = _LIBVIRT_SCOPE.match(process.scope)
     if scope and scope["driver"] == "lxc":
-        return [shell_command("virsh", "--connect", "lxc:///system", "destroy", scope["id"])]
+        return [DiscardingCommand(shell_command("virsh", "--connect", "lxc:///system", "destroy", scope["id"]))]
     # The name in a scope is shortened, so it may be that of another guest.
     if scope and libvirt_pids(files).get(name) != str(process.pid):
         return [shell_command("virsh", "shutdown", scope["id"])]
@@ -57,10 +58,10 @@ def _domain_commands(name: str, domain: ElementTree.Element, is_dead: IsDead) ->
     disks = [disk for disk in domain.iterfind("devices/disk") if _is_hard_disk(disk)]
     dead = [disk for disk in domain.iterfind("devices/disk") if any(map(is_dead, _sources(disk)))]
     if disks and min(disks, key=_boot_order) in dead:
-        return [shell_command("virsh", "destroy", name)]
+        return [DiscardingCommand(shell_command("virsh", "destroy", name))]
     targets = [_detachable_target(disk) for disk in dead]
     if targets and all(targets):
-        return [shell_command("virsh", "detach-disk", name, target, "--live") for target in targets]
+        return [DiscardingCommand(shell_command("virsh", "detach-disk", name, target, "--live")) for target in targets]
     return [shell_command("virsh", "shutdown", name)]
 
 

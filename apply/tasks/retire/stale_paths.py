@@ -17,11 +17,12 @@ from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.manual import stale_deletion_commands
 from apply.tasks.retire.refusals import listing
 from apply.volumes.in_use import UsageCheck
+from store.codes.advice import Advice, Role, Step
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
 from store.codes.resize import SCAN_OTHER_DISK, SCSI_FAILED
 from store.codes.storages import STORAGE_TOOLS_OFF
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.errors import UnavailableError
 from store.shell import shell_command
 from store.threads import run_in_thread
@@ -47,7 +48,7 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
         if error.code == STORAGE_TOOLS_OFF:  # this multipathd is neither the host's nor a simulator, so it has no disks to ask
             return {}
         message = f"the apply is waiting, because failed paths may lead to other disks and cannot be checked: {error.message}"
-        unknown = Finding(MAP_AT_RISK, message, hint_for(SCSI_FAILED))
+        unknown = Finding(MAP_AT_RISK, message, advice_for(SCSI_FAILED))
         if await run_in_thread(shows_devices, host.root):
             return dict.fromkeys(sorted(wwids), unknown)
         # multipathd finds its paths in sysfs, so without sysfs it cannot build a map from real disks.
@@ -138,11 +139,12 @@ async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers)
     message = f"the apply is waiting for {subject}: {', and '.join(facts)}. Applying could send its writes to another disk"
     stale = {device.name for device, result in answers if result in STALE}
     if mpath is None or _working_paths(mpath) - stale or any(result is PathVerdict.THIS_LUN for _, result in answers):
-        hint = await _deletion_hint(host, wwid, answers)
+        hint = Advice.of(await _deletion_hint(host, wwid, answers))
     else:
         retire = shell_command("pathmesh", "lun", "retire", wwid, "--dead")
-        hint = f"Map the LUN again under its old number. If it was removed on purpose, run `{retire}` instead"
-    return Finding(MAP_AT_RISK, message, f"{hint}. The apply continues automatically", ids=(wwid,))
+        offer = Step(f"If it was removed on purpose, run `{retire}` instead", Role.LOSES_DATA, retires=wwid)
+        hint = Advice.of("Map the LUN again under its old number", offer)
+    return Finding(MAP_AT_RISK, message, Advice.of(hint, "The apply continues automatically"), ids=(wwid,))
 
 
 async def _deletion_hint(host: TaskHost, wwid: str, answers: Answers) -> str:

@@ -8,7 +8,6 @@ from collections.abc import Iterable
 
 from store.codes.advice import as_advice
 from store.codes.finding import Finding
-from store.codes.published import advice_from_text
 from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.truth import (
@@ -44,7 +43,7 @@ def _holds(interface: str, condition: object, about: object) -> None:
     assert condition, f"{interface} disagrees with the list about {about}"
 
 
-def _hints(listed: TheList, shown: Json) -> set[str]:
+def _hints(listed: TheList, shown: Json, *, offers: bool = True) -> set[str]:
     """Return the hints that the list has for all LUNs and nodes of a grouped finding, completed with their names."""
     ids, nodes = tuple(shown["ids"]), tuple(shown["nodes"])
     by_entry = {entry: listed.findings.get(entry, []) for entry in entries([shown])}
@@ -52,7 +51,8 @@ def _hints(listed: TheList, shown: Json) -> set[str]:
     first = [item for entry, found in sorted(by_entry.items()) if entry.wwid in (*ids[:1], "") for item in found]
     arguments = tuple(argument for item in first for argument in item.arguments)
     names = {"ids": ids, "nodes": nodes, "arguments": arguments, "alias": listed.aliases.get(ids[0], "") if ids else ""}
-    return {_as_shown(item._replace(**names), listed).instructions() for item in first if item.hint in templates}
+    advised = [_as_shown(item._replace(**names), listed).all_steps() for item in first if item.hint in templates]
+    return {(advice if offers else advice.with_problem_ids(())).text for advice in advised}
 
 
 def _as_shown(item: Finding, listed: TheList) -> Finding:
@@ -72,7 +72,7 @@ def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> Non
             # Nothing can be accepted in maintenance, nor in a problem in which the paths of any LUN have just returned.
             is_passing = listed.has_returned_paths or listed.in_maintenance.intersection(shown["nodes"])
             if is_passing or (shown["code"] == "path-lost" and not listed.can_accept_losses(shown["nodes"])):
-                expected |= {advice_from_text("", text).with_problem_ids(()).text for text in expected}
+                expected |= _hints(listed, shown, offers=False)
             assert hint in expected, f"{interface} disagrees with the list about the hint of {shown['code']}: {hint!r}, not {expected}"
 
 

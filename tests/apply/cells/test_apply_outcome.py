@@ -11,6 +11,7 @@ from apply.cells.apply_outcome import (
     reported_clock,
 )
 from apply.reconcile.backoff import Backoff
+from store.codes.advice import as_advice
 from store.codes.finding import Finding
 from store.health.cells import content_hash
 from store.limits import limit
@@ -102,7 +103,7 @@ def test_a_repeated_error_keeps_its_start_time_and_is_counted() -> None:
     first = merge_error_history([Finding("a", "m"), Finding("a", "m"), Finding("b", "m")], (), 10.0, counted=True)
     assert first == (ApplyError("a", "m", "", 10.0, 1), ApplyError("b", "m", "", 10.0, 1))
     second = merge_error_history([Finding("b", "m", "new hint"), Finding("a", "other")], first, 20.0, counted=True)
-    assert second == (ApplyError("b", "m", "new hint", 10.0, 2), ApplyError("a", "other", "", 20.0, 1))
+    assert second == (ApplyError("b", "m", "", 10.0, 2).advised("new hint"), ApplyError("a", "other", "", 20.0, 1))
     assert merge_error_history([Finding("b", "m")], second, 30.0, counted=False)[0].count == 2
 
 
@@ -130,4 +131,4 @@ def test_a_finding_keeps_its_lun_and_hint_in_the_stored_form() -> None:
     findings = [Finding("a", "m", "h", ids=("361",)), Finding("b", "m")]
     stored = merge_error_history(findings, (), 10.0, counted=True)
     assert [error.wwid for error in stored] == ["361", ""]
-    assert [error.to_finding() for error in stored] == findings
+    assert [error.to_finding() for error in stored] == [item._replace(advice=as_advice(item.advice)) for item in findings]

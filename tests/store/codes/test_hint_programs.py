@@ -1,6 +1,6 @@
 """Every command that Pathmesh prints is classified as harmless or as losing data. The next step of a problem has only harmless ones.
 
-If this test fails for a new command, add it to `HARMLESS` here or to `LOSES_DATA` in `store.codes.published`.
+If this test fails for a new command, add it to `HARMLESS` here or to `LOSES_DATA` in `markers.py`.
 """
 
 import ast
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from store.codes.hints import commands_in
-from store.codes.published import LOSES_DATA, advice_from_text
+from tests.store.codes.markers import LOSES_DATA
 
 ROOT = Path(__file__).parents[3]
 HARMLESS = {
@@ -126,8 +126,3 @@ def test_every_printed_command_has_exactly_one_class():
 @pytest.mark.parametrize("command", ["wipefs -a X", "dmsetup remove --force X", "pathmesh lun retire X --new", "multipath -F"])
 def test_an_unknown_command_has_no_class(command):
     assert classes_of(command) == []
-
-
-@pytest.mark.parametrize("command", ["fuser --kill /dev/x", "virsh destroy a", "pathmesh lun retire a --with-volumes"])
-def test_the_next_step_omits_a_command_that_loses_data(command):
-    assert advice_from_text("", f"Stop the users. Then run `{command}`").first_steps().text == "Stop the users"

@@ -8,22 +8,29 @@ import pytest
 
 from scripts.lint_wording import name_of
 from store.codes.advice import Role
-from store.codes.published import LOSES_DATA, advice_from_text
+from tests.store.codes.markers import ACCEPT, LOSES_DATA
 
 ROOT = Path(__file__).parents[3]
 _TEXT_OF_ADVICE = {"hint", "hint_for", "text_of", "next_step", "instructions"}
 _WORDS = ("hint", "cure", "advice", "next_step", "step.", "first_steps", "instructions", "accept id")
-LISTS_PROBLEMS = ("agent/cluster/", "agent/features/", "agent/reports/own_node/node_findings.py")
+LISTS_PROBLEMS = (
+    "agent/cluster/",
+    "agent/features/",
+    "agent/reports/own_node/node_findings.py",
+    "agent/host/",
+    "apply/cells/",
+    "apply/tasks/",
+)
 MAY_HAVE_MARKERS = {
     "agent/cli/": "it prints its texts itself",
     "apply/tasks/retire/operations.py": "a message names `dmsetup message`",
-    "store/codes/published.py": "it defines the markers",
-    "store/codes/advice.py": "it defines a marker",
 }
 
 
 def _has_text_of_advice(node: ast.AST) -> bool:
-    if name_of(node) == "advice_from_text" or (isinstance(node, ast.BoolOp) and name_of(node.values[-1]) == "advice_from_text"):
+    if name_of(node) == "Step" and ast.unparse(node).endswith("Role.QUOTED)"):
+        return False
+    if isinstance(node, ast.BoolOp) and name_of(node.values[-1]) == "advice":
         return False
     return (not isinstance(node, ast.Name) and name_of(node) in _TEXT_OF_ADVICE) or any(
         map(_has_text_of_advice, ast.iter_child_nodes(node))
@@ -59,7 +66,7 @@ def missing_roles(tree: ast.Module) -> list[int]:
     """Return the lines with a string that loses data or offers an acceptance, but lacks that role."""
     lines = []
     for line, text, role in _texts(tree):
-        needed = {step.role for step in advice_from_text("", text).steps} & {Role.LOSES_DATA, Role.ACCEPT} if "`" in text else set()
+        needed = {Role.LOSES_DATA} if LOSES_DATA.search(text) else {Role.ACCEPT} if ACCEPT in text else set()
         if needed - {role, Role.LOSES_DATA if role is Role.BY_HAND else role}:
             lines.append(line)
     return lines
@@ -96,7 +103,7 @@ def test_every_step_has_its_role_and_keeps_it() -> None:
         name, source = str(file.relative_to(ROOT)), file.read_text()
         tree = _statements_about_hints(source)
         if name.startswith(LISTS_PROBLEMS):
-            faults += [f"{name}:{line}: pass the `Advice`, or use `advice_from_text` for a reported hint" for line in lost_roles(tree)]
+            faults += [f"{name}:{line}: pass the `Advice` instead of its text" for line in lost_roles(tree)]
         if not name.startswith(tuple(MAY_HAVE_MARKERS)):
             faults += [f"{name}:{line}: make this sentence a `Step` with its role" for line in missing_roles(tree)]
     assert not faults, "\n".join(faults)

@@ -3,17 +3,17 @@
 from collections.abc import Collection, Mapping
 
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
+from apply.cells.published_finding import merge_reports
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK
-from store.codes.published import advice_from_text
 from store.codes.table import CODE_TABLE, lookup_condition, needs_action
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
 def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose the apply results of all nodes. Identical problems on several nodes become one finding."""
-    nodes_by_problem: dict[Finding, list[str]] = {}
+    reports: list[tuple[str, Finding]] = []
     for node, cell in sorted(cells.items()):
         if node in excluded or cell.cell is None or cell.state is CellState.UNKNOWN:
             continue
@@ -25,17 +25,13 @@ def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: E
         if APPLY_BEHIND in cell.reasons:
             cause = next(iter((*errors, *notes, *detail.notes)), None)
             errors, notes = [item for item in errors if item is not cause], [item for item in notes if item is not cause]
-            nodes_by_problem.setdefault(_behind_problem(cause), []).append(node)
+            reports.append((node, _behind_problem(cause)))
         for error in errors:
             severity = CODE_TABLE[MAP_AT_RISK].severity if error.code == MAP_AT_RISK else Severity.ERROR  # waiting is not a failure
-            nodes_by_problem.setdefault(_to_finding(error, severity), []).append(node)
+            reports.append((node, error.to_finding()._replace(severity=severity)))
         for note in notes:
-            nodes_by_problem.setdefault(_to_finding(note, CODE_TABLE[Code(note.code)].severity), []).append(node)
-    return RowDiagnosis(cells, tuple(problem._replace(nodes=tuple(nodes)) for problem, nodes in nodes_by_problem.items()))
-
-
-def _to_finding(error: ReportedError, severity: Severity) -> Finding:
-    return Finding(Code(error.code), error.message, advice_from_text(error.code, error.hint), severity)
+            reports.append((node, note.to_finding()._replace(severity=CODE_TABLE[Code(note.code)].severity)))
+    return RowDiagnosis(cells, tuple(merge_reports(reports)))
 
 
 def _behind_problem(cause: ReportedError | None) -> Finding:
@@ -43,4 +39,4 @@ def _behind_problem(cause: ReportedError | None) -> Finding:
     behind = finding(APPLY_BEHIND)
     if cause is None:
         return behind
-    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", advice_from_text(cause.code, cause.hint))
+    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", cause.advice)

@@ -6,13 +6,13 @@ import msgspec
 
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings, unhealthy_cells
 from agent.cluster.diagnosis.rows.node_splits import split_by_node
+from apply.cells.published_finding import merge_reports
 from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from store.codes.advice import Advice
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import IO_HANGS
-from store.codes.published import advice_from_text
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, LVM_BLOCKED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
 from store.codes.table import advice_for, lookup_condition
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
@@ -72,7 +72,7 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
 
 def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:
     """Return findings for failed logins, or for missing sessions if no login failed. Having no session at all is an error."""
-    nodes_by_problem: dict[tuple[Code, Severity | None, str, Advice], list[str]] = {}
+    reports: list[tuple[str, Finding]] = []
     for node, cell in unhealthy_cells(cells, expectation, excluded):
         if SESSION_MISSING not in cell.reasons or cell.cell is None:
             continue
@@ -80,14 +80,16 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
         severity = Severity.ERROR if cell.state is CellState.MISSING else None
         if not detail.errors:
             hint = _controller_advice(name, detail) if detail.is_nvme else advice_for(SESSION_MISSING, ID=name)
-            nodes_by_problem.setdefault((SESSION_MISSING, severity, detail.missing_text, hint), []).append(node)
+            reports.append((node, finding(SESSION_MISSING, detail.missing_text, hint, severity, about=Subject.STORAGE, ids=(name,))))
         for error in detail.errors:
-            code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
-            nodes_by_problem.setdefault((code, severity, error.message, advice_from_text(code, error.hint)), []).append(node)
-    return [
-        finding(code, message, hint, severity, about=Subject.STORAGE, ids=(name,), nodes=nodes)
-        for (code, severity, message, hint), nodes in nodes_by_problem.items()
-    ]
+            reports.append((node, _reported_finding(name, error, severity)))
+    return merge_reports(reports)
+
+
+def _reported_finding(name: str, error: ReportedLoginError, severity: Severity | None = None) -> Finding:
+    code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
+    item = finding(code, error.message, error.advice, severity, about=Subject.STORAGE, ids=(name,))
+    return item._replace(parameters=error.to_finding().parameters)
 
 
 def _controller_advice(name: str, detail: SessionsDetail) -> Advice:
@@ -100,14 +102,12 @@ def _controller_advice(name: str, detail: SessionsDetail) -> Advice:
 
 def _note_findings(name: str, cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> Iterator[Finding]:
     """Yield the problems that the nodes report with existing controllers."""
-    nodes_by_note: dict[ReportedLoginError, list[str]] = {}
+    reports: list[tuple[str, Finding]] = []
     for node, cell in sorted(cells.items()):
         if node in excluded or cell.cell is None or cell.state is CellState.UNKNOWN:
             continue
         detail = cell.cell.read(SessionsDetail)
         for note in detail.notes or ():
             if note not in detail.errors and lookup_condition(note.code):
-                nodes_by_note.setdefault(note, []).append(node)
-    for note, nodes in nodes_by_note.items():
-        code = Code(note.code)
-        yield finding(code, note.message, advice_from_text(code, note.hint), about=Subject.STORAGE, ids=(name,), nodes=nodes)
+                reports.append((node, _reported_finding(name, note)))
+    yield from merge_reports(reports)

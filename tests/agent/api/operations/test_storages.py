@@ -22,6 +22,7 @@ VOLUME_GROUP = {
     "names": ["vm-7"],
 }
 ERROR = {"code": "portal-unreachable", "message": "m", "hint": "h"}
+SHOWN_ERROR = ERROR | {"steps": [{"role": "quoted", "text": "h", "commands": [], "nodes": []}]}
 SESSIONS = {"type": "iscsi", "sessions": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [ERROR]}
 TGT = {"type": "iscsi", "target": "iqn.2001-05.com.example:a", "portals": "10.0.0.1,10.0.1.1"}
 
@@ -94,7 +95,7 @@ def test_the_volume_group_and_sessions_are_reported(node: Any) -> None:
         "name": "vg", "size_bytes": 100, "free_bytes": 50, "active": True, "missing_pvs": 0, "on": [A], "volumes": 7, "active_volumes": 3,
         "active_names": ["vm-7"],
     }  # fmt: skip
-    assert found["tgt"]["status"]["n1"]["sessions"] == {"there": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [ERROR]}
+    assert found["tgt"]["status"]["n1"]["sessions"] == {"there": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [SHOWN_ERROR]}
 
 
 def test_the_nodes_that_need_a_lun_are_inferred_from_its_volume_group(node: Any) -> None:

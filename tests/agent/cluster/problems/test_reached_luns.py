@@ -11,8 +11,7 @@ from apply.cells.multipath_map import no_paths
 from store.codes.finding import Subject, finding
 from store.codes.host import WAITING_IO
 from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, NO_PATHS, PATH_REASSIGNED, PATH_TRANSITIONING, WRONG_DISK
-from store.codes.published import advice_from_text
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 from tests.agent.cluster.problems.site import running_site
@@ -21,7 +20,7 @@ OFFERS = [
     finding(code, about=Subject.LUN, ids=["36b", "36a"], nodes=["n1"])
     for code in (ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, PATH_REASSIGNED, WRONG_DISK)
 ]
-REPORTED = finding(WAITING_IO, hint=advice_from_text(WAITING_IO, hint_for(WAITING_IO, MAP="vm", WWID="36a")), nodes=["n1"])
+REPORTED = finding(WAITING_IO, hint=advice_for(WAITING_IO, MAP="vm", WWID="36a"), nodes=["n1"])
 
 
 def rows(node, state, usable, *reasons):

@@ -1,0 +1,110 @@
+"""The form in which cells and stored records carry a finding: its texts, and beside them its typed steps and its parameters.
+
+The previous release reads only the texts, and searches a hint for the markers that docs/internals/protocol.md lists. To keep a cell small,
+a step has no text of its own, but its length in the hint. The steps of the code table are left out.
+"""
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Annotated, Any, Self
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from store.codes.advice import BY_HAND_MARKER, SEPARATOR, Advice, Hint, Role, Step, as_advice, steps_json
+from store.codes.entry import Code
+from store.codes.finding import Finding, Parameter
+from store.codes.finding_json import MessageJson
+from store.codes.table import advice_for
+from store.errors import PathmeshError
+from store.health.detail import Detail
+
+
+class StepSpan(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+    """A `Step` whose text is the next `length` characters of the hint."""
+
+    role: str
+    length: Annotated[int, msgspec.Meta(ge=0)]
+    retires: str = ""
+    nodes: tuple[str, ...] = ()
+
+
+class NamedValue(msgspec.Struct, frozen=True, array_like=True):
+    """A parameter of a finding."""
+
+    name: str
+    value: Parameter
+
+
+class _TypedParts(Detail, frozen=True, kw_only=True):
+    spans: tuple[StepSpan, ...] | UnsetType = UNSET
+    values: tuple[NamedValue, ...] | UnsetType = UNSET
+
+
+class PublishedFinding(_TypedParts, frozen=True):
+    """A finding without its subject. Set `hint` only through `of` or `advised`, because a hint without its steps is only quoted."""
+
+    code: str = ""
+    message: str = ""
+    hint: str = ""
+
+    @classmethod
+    def of(cls, cause: Finding | PathmeshError, **fields: Any) -> Self:
+        """Return the published form of a finding or an error, with further fields of this class."""
+        parameters = cause.parameters if isinstance(cause, Finding) else ()
+        values = tuple(NamedValue(name, value if isinstance(value, str) else int(value)) for name, value in parameters)
+        return cls(cause.code, cause.message, values=values or UNSET, **fields).advised(cause.advice)
+
+    def advised(self, hint: Hint) -> Self:
+        """Return a copy with this hint."""
+        advice = as_advice(hint)
+        spans = tuple(StepSpan(step.role.value, len(step.text), step.retires, step.nodes) for step in advice.steps)
+        return msgspec.structs.replace(self, hint=advice.text, spans=UNSET if _has_table_hint(self.code, advice.text) else spans)
+
+    @property
+    def advice(self) -> Advice:
+        """The hint with its steps. An empty hint stands for the one in the code table."""
+        return advice_for(self.code) if _has_table_hint(self.code, self.hint) else _read_steps(self.hint, self.spans or ())
+
+    def to_finding(self) -> Finding:
+        """Return the finding, as an error."""
+        parameters = tuple((item.name, item.value) for item in self.values or ())
+        return Finding(Code(self.code), self.message, self.advice, parameters=parameters)
+
+    def json(self) -> MessageJson:
+        """Return the form in which responses carry the finding."""
+        document: MessageJson = {"code": self.code, "message": self.message, "hint": self.hint}
+        document["steps"] = steps_json(self.hint and self.advice)
+        if self.values:
+            document["parameters"] = {item.name: item.value for item in self.values}
+        return document
+
+
+def merge_reports(reports: Iterable[tuple[str, Finding]]) -> list[Finding]:
+    """Return one finding with its nodes for all equal reports. Nodes of the previous release get the typed parts from the others."""
+    merged: dict[object, Finding] = {}
+    for node, item in reports:
+        key = (item.code, item.severity, item.message, item.hint)
+        earlier = merged.get(key, item)
+        is_better = item.parameters or as_advice(earlier.advice).is_quoted
+        merged[key] = (item if is_better else earlier)._replace(nodes=(*earlier.nodes, node))
+    return list(merged.values())
+
+
+def _has_table_hint(code: str, hint: str) -> bool:
+    return hint in ("", advice_for(code).text)
+
+
+@lru_cache(maxsize=256)
+def _read_steps(hint: str, spans: tuple[StepSpan, ...]) -> Advice:
+    """Return the steps of a hint. Unless they are known and cover it exactly, any part may lose data, so the whole hint is quoted."""
+    quoted = Advice.of(Step(hint, Role.QUOTED))
+    steps, start = [], 0
+    for span in spans:
+        if span.role not in tuple(Role):
+            return quoted
+        marker = BY_HAND_MARKER if span.role == Role.BY_HAND else ""
+        steps.append(Step(hint[start + len(marker) : start + span.length], Role(span.role), span.retires, span.nodes))
+        start += span.length + len(SEPARATOR)
+    advice = Advice.of(*steps)
+    return advice if advice.text == hint and start == len(hint) + len(SEPARATOR) else quoted
