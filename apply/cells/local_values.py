@@ -27,4 +27,4 @@ def local_value_findings(values: Iterable[LocalValue]) -> Iterator[Finding]:
     for value in values:
         settings.setdefault(value.file, set()).add(f"{value.keyword} {value.value or '(not shown)'}")
     for file, texts in sorted(settings.items()):
-        yield finding(LOCAL_VALUE, f"in effect from {file}: {abbreviate_list(sorted(texts), _MAX_LISTED)}")
+        yield finding(LOCAL_VALUE, "in effect from {file}: {settings}", file=file, settings=abbreviate_list(sorted(texts), _MAX_LISTED))

@@ -15,7 +15,6 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from apply.cells.node_facts import OMITTED_MAPS_NOTE
 from apply.cells.situations import MAX_TARGET_CHARS, MapCell, Situation, SituationFields, split_cell
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.finding import encode_note
@@ -25,7 +24,7 @@ from store.limits import limit
 
 PAGE_SLOTS = 16
 MAX_SLOTS = limit("luns_per_node")
-UNREADABLE_MAPS_NOTE = encode_note(LEVEL_ABOVE, f"the node uses a format that this agent cannot read, so its{OMITTED_MAPS_NOTE}")
+UNREADABLE_MAPS_NOTE = encode_note(LEVEL_ABOVE, "the node uses a format that this agent cannot read, so its maps are not reported")
 """The note that a reader adds if it cannot read all maps. The previous release always sends it, so a reader hides it otherwise."""
 _MAX_LUN_BYTES = limit("cell_bytes") // PAGE_SLOTS - 64
 _MAX_SITUATION_BYTES = limit("cell_bytes") // 2

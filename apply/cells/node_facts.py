@@ -4,10 +4,8 @@ from collections.abc import Sequence
 
 from msgspec import UNSET, UnsetType
 
+from apply.cells.published_finding import NoteValues
 from store.health.detail import Detail
-
-OMITTED_MAPS_NOTE = " maps are not reported"
-"""The end of the note by which versions without `omitted_maps` report and recognize an incomplete list. It is part of the wire format."""
 
 
 class VisibleLun(Detail, frozen=True):
@@ -87,11 +85,12 @@ class NodeFacts(Detail, frozen=True):
     offline_sessions: Sequence[OfflineSession] | UnsetType = UNSET
     omitted_sessions: int | UnsetType = UNSET
     """The number of further `offline_sessions`, which exceed the limit."""
+    note_values: NoteValues | UnsetType = UNSET
 
     @property
     def omits_maps(self) -> bool:
         """Whether the node has maps that it does not report."""
-        return bool(self.omitted_maps) or any(note.endswith(OMITTED_MAPS_NOTE) for note in self.notes)
+        return bool(self.omitted_maps)
 
     @property
     def monitor_only(self) -> bool:

@@ -4,7 +4,7 @@ The previous release reads only the texts, and searches a hint for the markers t
 a step has no text of its own, but its length in the hint. The steps of the code table are left out.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Annotated, Any, Self
 
@@ -13,7 +13,7 @@ from msgspec import UNSET, UnsetType
 
 from store.codes.advice import BY_HAND_MARKER, SEPARATOR, Advice, Hint, Role, Step, as_advice, steps_json
 from store.codes.entry import Code
-from store.codes.finding import Finding, Parameter
+from store.codes.finding import Finding, Note, Parameter, Parameters, decode_note, encode_note
 from store.codes.finding_json import MessageJson
 from store.codes.table import advice_for
 from store.errors import PathmeshError
@@ -36,6 +36,10 @@ class NamedValue(msgspec.Struct, frozen=True, array_like=True):
     value: Parameter
 
 
+NoteValues = Mapping[str, tuple[NamedValue, ...]]
+"""The parameters of the notes that have any, by their position in the list."""
+
+
 class _TypedParts(Detail, frozen=True, kw_only=True):
     spans: tuple[StepSpan, ...] | UnsetType = UNSET
     values: tuple[NamedValue, ...] | UnsetType = UNSET
@@ -51,8 +55,7 @@ class PublishedFinding(_TypedParts, frozen=True):
     @classmethod
     def of(cls, cause: Finding | PathmeshError, **fields: Any) -> Self:
         """Return the published form of a finding or an error, with further fields of this class."""
-        parameters = cause.parameters if isinstance(cause, Finding) else ()
-        values = tuple(NamedValue(name, value if isinstance(value, str) else int(value)) for name, value in parameters)
+        values = _values(cause.parameters) if isinstance(cause, Finding) else ()
         return cls(cause.code, cause.message, values=values or UNSET, **fields).advised(cause.advice)
 
     def advised(self, hint: Hint) -> Self:
@@ -68,8 +71,7 @@ class PublishedFinding(_TypedParts, frozen=True):
 
     def to_finding(self) -> Finding:
         """Return the finding, as an error."""
-        parameters = tuple((item.name, item.value) for item in self.values or ())
-        return Finding(Code(self.code), self.message, self.advice, parameters=parameters)
+        return Finding(Code(self.code), self.message, self.advice, parameters=_parameters(self.values or ()))
 
     def json(self) -> MessageJson:
         """Return the form in which responses carry the finding."""
@@ -78,6 +80,22 @@ class PublishedFinding(_TypedParts, frozen=True):
         if self.values:
             document["parameters"] = {item.name: item.value for item in self.values}
         return document
+
+
+def publish_notes(notes: Sequence[Note]) -> tuple[list[str], NoteValues | UnsetType]:
+    """Return the texts and the parameters of notes, for a cell."""
+    texts = [note if isinstance(note, str) else encode_note(note.code, note.message) for note in notes]
+    values = {str(index): _values(note.parameters) for index, note in enumerate(notes) if isinstance(note, Finding) and note.parameters}
+    return texts, values or UNSET
+
+
+def read_notes(texts: Sequence[str], values: NoteValues | UnsetType) -> list[Note]:
+    """Return the notes of a cell with their parameters."""
+    notes: list[Note] = []
+    for index, text in enumerate(texts):
+        own = values.get(str(index)) if values else None
+        notes.append(decode_note(text)._replace(parameters=_parameters(own)) if own else text)
+    return notes
 
 
 def merge_reports(reports: Iterable[tuple[str, Finding]]) -> list[Finding]:
@@ -89,6 +107,14 @@ def merge_reports(reports: Iterable[tuple[str, Finding]]) -> list[Finding]:
         is_better = item.parameters or as_advice(earlier.advice).is_quoted
         merged[key] = (item if is_better else earlier)._replace(nodes=(*earlier.nodes, node))
     return list(merged.values())
+
+
+def _values(parameters: Parameters) -> tuple[NamedValue, ...]:
+    return tuple(NamedValue(name, value if isinstance(value, str) else int(value)) for name, value in parameters)  # a bool would not decode
+
+
+def _parameters(values: Iterable[NamedValue]) -> Parameters:
+    return tuple((item.name, item.value) for item in values)
 
 
 def _has_table_hint(code: str, hint: str) -> bool:

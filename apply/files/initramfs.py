@@ -21,7 +21,7 @@ from apply.files.render import MAIN_DROP_IN
 from apply.files.root_device import LAST_BOOT, NEXT_BOOT, refers_to, root_names, root_wwid
 from apply.host.kernel import system
 from store.codes.distributions import dracut_command, with_initramfs_command
-from store.codes.finding import decode_note, encode_note
+from store.codes.finding import Finding, finding
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from store.shell import shell_command
 
@@ -48,11 +48,11 @@ class Initramfs:
         self._root = root
         self._release = release
 
-    def notes(self) -> list[str]:
-        """Return warnings, each prefixed with its code. There are none without the multipath hook or an image. This call blocks."""
+    def notes(self) -> list[Finding]:
+        """Return the warnings. There are none without the multipath hook or an image. This call blocks."""
         return self.inspect() or []
 
-    def inspect(self) -> list[str] | None:
+    def inspect(self) -> list[Finding] | None:
         """Return the same warnings, or None if there is no readable image with the multipath hook. This call blocks."""
         try:
             image = self._find_image()
@@ -84,9 +84,9 @@ class Initramfs:
             return "its initramfs cannot be examined"
         if not notes:
             return ""
-        note = decode_note(notes[0])
+        note = notes[0]
         if note.code == BOOT_NAME:  # a new image alone would not have the alias either
-            return f"{note.message}. {with_initramfs_command(note.hint, f'`{image.command}`')}"
+            return f"{note.message}. {with_initramfs_command(note.advice, image.command).text}"
         return note.message
 
     def _find_image(self) -> _Image | None:
@@ -103,7 +103,7 @@ class Initramfs:
             path = Path(str(max(dracut.image_paths(self._root, running), key=_mtime)).replace(running, self._release))
         return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release))
 
-    def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool, with_main_conf: bool) -> list[str]:
+    def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool, with_main_conf: bool) -> list[Finding]:
         changed = []
         if _mtime(self._paths.wwids) > built and not self._only_unmanaged_lines_changed(built):
             changed.append("allow-list (wwids)")
@@ -117,7 +117,8 @@ class Initramfs:
             changed.append("multipath.conf")
         if not changed:
             return []
-        return [encode_note(INITRAMFS_STALE, f"{image.path} contains an outdated {' and '.join(changed)}. Run `{image.command}`")]
+        template = "{image} contains an outdated {files}. Run `{command}`"
+        return [finding(INITRAMFS_STALE, template, image=str(image.path), files=" and ".join(changed), command=image.command)]
 
     def _only_unmanaged_lines_changed(self, built: int) -> bool:
         """Return whether the host keeps its own `find_multipaths`, and the configured LUNs are the same as when the image was built.
@@ -126,22 +127,21 @@ class Initramfs:
         """
         return _mtime(self._paths.conf_dir / MAIN_DROP_IN) <= built and written_choice(self._paths) is False
 
-    def _missing_name_notes(self, image: _Image, built: int) -> list[str]:
+    def _missing_name_notes(self, image: _Image, built: int) -> list[Finding]:
         """Return a warning for each map name in a `root=` argument that only the omitted drop-ins define."""
         in_image = set(parse_bindings(self._paths.read_bindings()).values())
         if _mtime(self._paths.main_conf) <= built:
             in_image.update(aliases_in(read_or_empty(self._paths.main_conf, "replace")).values())
         texts = [read_or_empty(path, "replace") for path in self._drop_ins()]
         drop_in_only = {name: wwid for text in texts for wwid, name in aliases_in(text).items() if name not in in_image}
+        template = "{file} has root=/dev/mapper/{name}, and {image} does not contain that alias of {wwid}"
         return [
-            encode_note(
-                BOOT_NAME, f"{file} has root=/dev/mapper/{name}, and {image.path} does not contain that alias of {drop_in_only[name]}"
-            )
+            finding(BOOT_NAME, template, file=str(file), name=name, image=str(image.path), wwid=drop_in_only[name])
             for name, file in sorted(root_names(self._root, (*NEXT_BOOT, *LAST_BOOT)).items())
             if name in drop_in_only
         ]
 
-    def _renamed_root_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[str]:
+    def _renamed_root_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[Finding]:
         """Return a warning if the root LUN's name has changed in only one of the image and the boot loader.
 
         The name in the image is known if the host has booted with this image, or if the image is newer than all files that give names.
@@ -161,9 +161,9 @@ class Initramfs:
         wanted = root_names(self._root, NEXT_BOOT)
         if any(refers_to(name, in_image) for name in wanted):
             return []
-        lacks_alias = f"{image.path}, which `{image.command}` builds, does not contain that alias of {wwid}"
+        template = "{file} has root=/dev/mapper/{name}, and {image}, which `{command}` builds, does not contain that alias of {wwid}"
         return [
-            encode_note(BOOT_NAME, f"{file} has root=/dev/mapper/{name}, and {lacks_alias}")
+            finding(BOOT_NAME, template, file=str(file), name=name, image=str(image.path), command=image.command, wwid=wwid)
             for name, file in sorted(wanted.items())
             if refers_to(name, booted | configured)  # any other name may be the root of another system
         ]

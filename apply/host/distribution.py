@@ -3,7 +3,7 @@
 from functools import cache
 from pathlib import Path
 
-from store.codes.distributions import Distribution, adapt_hint, parse_os_release, run_install
+from store.codes.distributions import Distribution, parse_os_release, run_install
 
 
 @cache
@@ -19,4 +19,4 @@ def host_distribution(root: Path = Path("/")) -> Distribution:
 
 def install_hint(package: str) -> str:
     """Return the hint for installing a package on this host, such as "Run `dnf install lvm2`". `package` is Debian's name."""
-    return adapt_hint(run_install(package), host_distribution())
+    return run_install(package, host_distribution())

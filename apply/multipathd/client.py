@@ -70,7 +70,7 @@ class MultipathdError(UnavailableError):
 
     def __init__(self, message: str) -> None:
         super().__init__(message, code=self.default_code)
-        self.hint = adapt_hint(self.hint, host_distribution())
+        self.advice = adapt_hint(self.advice, host_distribution())
 
 
 class NotInstalled(MultipathdError):

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from msgspec import UNSET
 
-from apply.cells.node_facts import OMITTED_MAPS_NOTE, DaemonMeasures, NodeFacts, VisibleLun
+from apply.cells.node_facts import DaemonMeasures, NodeFacts, VisibleLun
 from apply.host.kernel.files import read_or_empty
 from apply.host.kernel.system import lacks_module
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
@@ -96,7 +96,7 @@ def host_notes(root: Path) -> tuple[str, ...]:
 def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[VisibleLun], wall: float, omitted_maps: int = 0) -> Cell:
     """Build the cell with this node's facts. `visible` are the unconfigured LUNs that the daemon sees."""
     if omitted_maps:
-        notes = (*notes, f"{omitted_maps}{OMITTED_MAPS_NOTE}")
+        notes = (*notes, f"{omitted_maps} maps are not reported")
     unresponsive = facts.state not in ("running", "not-installed")
     version = ".".join(map(str, facts.version)) if facts.version else None
     answered = facts.answered if unresponsive and facts.answered else UNSET

@@ -3,7 +3,7 @@
 The text is derived from the steps, and only `Advice.of` joins them. `apply.cells.published_finding` has the form for cells.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
@@ -43,6 +43,8 @@ class Step(NamedTuple):
     """The nodes on which to run the step's commands, if that matters and they are known."""
     has_ids: bool = False
     """Of an offer of an acceptance: whether its command has got the problems' IDs."""
+    variants: tuple[tuple[str, str], ...] = ()
+    """The templates for other distributions than Debian (see `store.codes.distributions`)."""
 
     @property
     def text(self) -> str:
@@ -101,8 +103,12 @@ class Advice(NamedTuple):
 
     def rewritten(self, rewrite: Callable[[str], str]) -> "Advice":
         """Return the advice with a function applied to each template. The roles and the traits stay."""
-        steps = tuple(step._replace(template=rewrite(step.template)) for step in self.steps)
-        return self if steps == self.steps else self._replace(steps=steps, text=Advice.of(*steps).text)
+        return self.with_steps(step._replace(template=rewrite(step.template)) for step in self.steps)
+
+    def with_steps(self, steps: Iterable[Step]) -> "Advice":
+        """Return the advice with changed copies of its steps. The traits stay."""
+        changed = Advice.of(*steps)
+        return self if changed.steps == self.steps else self._replace(steps=changed.steps, text=changed.text)
 
     def only(self, keeps: Callable[[Step], bool]) -> "Advice":
         """Return the advice with some of its steps. Its translation no longer fits, but it stays general if it was."""

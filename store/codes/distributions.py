@@ -1,13 +1,13 @@
 """The families of Linux distributions, and the commands that hints name on each of them. This module does no I/O.
 
-Hints are written for Debian, with Debian's package names. `adapt_hint` rewrites one for the host that it is about. It replaces only the
-phrases that this module defines, so build a hint from them instead of writing such a command into it.
+A step's template is for Debian. One that differs elsewhere is built by `for_each_distribution`, and `adapt_hint` selects its variant.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import StrEnum
 
+from store.codes.advice import Advice, Hint, Step, as_advice
 from store.shell import shell_command
 
 
@@ -48,20 +48,14 @@ _PACKAGES: Mapping[Distribution, Mapping[str, str]] = {
     Distribution.ARCH: {"dmsetup": "device-mapper", "udev": "systemd", "libudev1": "systemd-libs"},
 }
 """The package names that differ from Debian's."""
-_APT_INSTALL = re.compile(r"(Run )?`apt install ([a-z0-9.+-]+)`")
-UPDATE_INITRAMFS = "`update-initramfs -u`"
-RUN_UPDATE_INITRAMFS = f"Run {UPDATE_INITRAMFS}"
-THEN_UPDATE_INITRAMFS = f"then run {UPDATE_INITRAMFS}"
-DRACUT = "`dracut --force`"
-_DRACUT_FINDS_IMAGE = frozenset({Distribution.RED_HAT, Distribution.SUSE})
-"""The families on which dracut's default output file is the image that boots. Arch Linux names its image after the kernel package."""
-_COMMAND_FOR_IMAGE = re.compile(r"`(?:dracut --force ('?)/[\w./+~-]+\1|update-initramfs -u -k) ('?)[\w.+~-]+\2`")
-"""The result of `dracut_command` between backticks, or the command of initramfs-tools for one kernel."""
-START_DAEMON = "Run `systemctl start multipathd`"
-_ENABLE_AND_START_DAEMON = (
-    "If /etc/multipath.conf does not exist, create it with `mpathconf --enable`. Then run `systemctl start multipathd`"
-)
-"""Red Hat's unit does not start without that file."""
+_REBUILD_INITRAMFS = {
+    Distribution.DEBIAN: "run `update-initramfs -u`",
+    **dict.fromkeys((Distribution.RED_HAT, Distribution.SUSE), "run `dracut --force`"),
+}
+"""The families on which a tool's default output file is the image that boots. Arch Linux names its image after the kernel package."""
+_FOR_IMAGE = "image"
+_COMMAND_FOR_IMAGE = re.compile(r"(?:dracut --force ('?)/[\w./+~-]+\1|update-initramfs -u -k) ('?)[\w.+~-]+\2")
+"""The result of `dracut_command`, or the command of initramfs-tools for one kernel."""
 
 
 def parse_os_release(text: str) -> Distribution:
@@ -79,36 +73,54 @@ def reported_distribution(name: str) -> Distribution:
         return Distribution.OTHER
 
 
-def run_install(package: str) -> str:
-    """Return the phrase for a hint that installs a Debian package."""
-    return f"Run `{shell_command('apt', 'install', package)}`"
+def for_each_distribution(template: Callable[[Distribution], str]) -> Advice:
+    """Return one step with a variant for each distribution."""
+    usual = template(Distribution.DEBIAN)
+    variants = tuple((distribution.value, text) for distribution in Distribution if (text := template(distribution)) != usual)
+    return Advice.of(Step(usual, variants=variants))
+
+
+def adapt_hint(hint: Hint, distribution: Distribution) -> Advice:
+    """Return the hint with this distribution's variant of each step."""
+    return _variant(as_advice(hint), distribution)
+
+
+def run_install(package: str, distribution: Distribution) -> str:
+    """Return the sentence that installs a package, given by Debian's name. Without a known package manager, it names only the package."""
+    if distribution not in _INSTALLERS:
+        return f"Install {package} with the host's package manager"
+    return f"Run `{_INSTALLERS[distribution]} {shell_command(_PACKAGES.get(distribution, {}).get(package, package))}`"
+
+
+def start_daemon(distribution: Distribution) -> str:
+    """Return the sentences that start multipathd. Red Hat's unit does not start without its main file."""
+    if distribution is Distribution.RED_HAT:
+        return "If /etc/multipath.conf does not exist, create it with `mpathconf --enable`. Then run `systemctl start multipathd`"
+    return "Run `systemctl start multipathd`"
+
+
+def initramfs_step(sentence: Callable[[str], str]) -> Advice:
+    """Return a step around the clause that rebuilds the initramfs. It has a further variant for `with_initramfs_command`."""
+    [step] = for_each_distribution(lambda host: sentence(_REBUILD_INITRAMFS.get(host, "rebuild the initramfs"))).steps
+    return Advice.of(step._replace(variants=(*step.variants, (_FOR_IMAGE, sentence("run `{command}`")))))
 
 
 def dracut_command(image: str, release: str) -> str:
-    """Return the command that rebuilds an image. Its form is part of the wire format, because peers read it from a node's note."""
+    """Return the command that rebuilds an image. Its form is part of the wire format: the previous release reads it from a note."""
     return shell_command("dracut", "--force", image, release)
 
 
-def adapt_hint(hint: str, distribution: Distribution) -> str:
-    """Return the hint with this distribution's commands. Without a known package manager, it names only the package."""
-    if distribution is Distribution.DEBIAN:
-        return hint
-    if distribution is Distribution.RED_HAT:
-        hint = hint.replace(START_DAEMON, _ENABLE_AND_START_DAEMON)
-
-    def install(match: re.Match[str]) -> str:
-        verb, package = match[1] or "", match[2]
-        if distribution not in _INSTALLERS:
-            return f"Install {package} with the host's package manager" if verb else f"the host's package manager to install {package}"
-        return f"{verb}`{_INSTALLERS[distribution]} {shell_command(_PACKAGES[distribution].get(package, package))}`"
-
-    hint = _APT_INSTALL.sub(install, hint)
-    if distribution in _DRACUT_FINDS_IMAGE:
-        return hint.replace(UPDATE_INITRAMFS, DRACUT)
-    return hint.replace(RUN_UPDATE_INITRAMFS, "Rebuild the initramfs").replace(THEN_UPDATE_INITRAMFS, "then rebuild the initramfs")
+def with_initramfs_command(hint: Hint, command: object) -> Advice:
+    """Return the hint with the command that a node reports for its image, if that is valid. Debian hosts can use dracut too."""
+    advice = as_advice(hint)
+    if not isinstance(command, str) or not _COMMAND_FOR_IMAGE.fullmatch(command):
+        return advice
+    return _variant(advice, _FOR_IMAGE, command=command)
 
 
-def with_initramfs_command(hint: str, message: str) -> str:
-    """Return the hint with the dracut command that a node's message names, if any. Debian hosts can use dracut too."""
-    command = _COMMAND_FOR_IMAGE.search(message)
-    return hint if command is None else hint.replace(UPDATE_INITRAMFS, command[0])
+def _variant(advice: Advice, name: str, **values: str) -> Advice:
+    steps = []
+    for step in advice.steps:
+        template = dict(step.variants).get(name)
+        steps.append(step if template is None else step._replace(template=template.format_map(values), variants=()))
+    return advice.with_steps(steps)

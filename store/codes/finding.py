@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.advice import Advice, Hint, Role, Step, as_advice, steps_json, text_of
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_host, placeholders, runs_on_host
+from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_other_host, placeholders, runs_on_host
 from store.codes.sentence import Sentence
 from store.codes.table import CODE_TABLE, advice_for, lookup_condition
 from store.wording import position_prefix
@@ -259,14 +259,13 @@ def _with_hosts(advice: Advice, nodes: tuple[str, ...], hosts: str) -> Advice:
     """Return the advice with the nodes in its host-specific steps. The first of those names them, unless a step already names a host."""
     steps = list(advice.steps)
     places = [index for index, step in enumerate(steps) if runs_on_host(step.template)]
-    if not places or (names_host(advice.text, hosts) and NODE not in placeholders(advice.text)):
+    if not places or names_other_host(advice.text, hosts):
         return advice
     for index in places:
         steps[index] = steps[index]._replace(nodes=steps[index].nodes or nodes)
-    if not names_host(advice.text, hosts):
-        first = steps[places[0]]
-        steps[places[0]] = first._replace(template=name_host(first.template, hosts))
-    return advice._replace(steps=tuple(steps), text=Advice.of(*steps).text)
+    first = steps[places[0]]
+    steps[places[0]] = first._replace(template=name_host(first.template, hosts, advice.text))
+    return advice.with_steps(steps)
 
 
 def _other_commands(variants: Mapping[_Commands, Sequence[str]]) -> Iterator[Step]:
@@ -313,12 +312,18 @@ def finding_at(code: str, key: str, message: str, option: str = "", hint: Hint =
     return Finding(Code(code), message, hint, severity, key=key, option=option)
 
 
+Note = Finding | str
+"""A note of a node about itself: a finding if it has parameters, or else the result of `encode_note`."""
+
+
 def encode_note(code: Code, message: str) -> str:
     """Return the form in which a node's cell carries a note about that node. A note without details is just its code."""
     return f"{code}: {message}"
 
 
-def decode_note(note: str) -> Finding:
+def decode_note(note: Note) -> Finding:
     """Return a note from a node's cell as a finding, with the defaults from the code table unless the code is from another version."""
+    if isinstance(note, Finding):
+        return note
     code, _, message = note.partition(": ")
     return finding(Code(code), message) if lookup_condition(code) is not None else Finding(Code(code), message)

@@ -21,8 +21,6 @@ _HOST_COMMAND = re.compile(
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
 _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on th(?:is|at) (?:node|host))\b)?")
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
-_HOST_COMMAND_AND_NODE = re.compile(rf"{_HOST_COMMAND.pattern} on (?!th(?:e|is|at) )")
-"""A host command that is meant for particular nodes, which may be only some of those that have the problem."""
 _VAGUE_PLACE = re.compile(r"(?<=` )(?:there|on that node)\b")
 
 
@@ -92,18 +90,18 @@ def fill_alternatives(hint: str, placeholder: str, values: Sequence[str]) -> str
     return _COMMAND_OR_NODE.sub(replace_part, hint)
 
 
-def names_host(hint: str, hosts: str) -> bool:
-    """Return whether a hint says on which host to run its commands."""
-    return re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint) is not None or bool(_HOST_COMMAND_AND_NODE.search(hint))
+def names_other_host(hint: str, hosts: str) -> bool:
+    """Return whether a host command is meant for other nodes than these hosts, or only for some of them."""
+    return re.search(rf"{_HOST_COMMAND.pattern} on (?!th(?:e|is|at) |(?:{NODE}|{re.escape(hosts)})(?![\w-]))", hint) is not None
 
 
 def runs_on_host(hint: str) -> bool:
     """Return whether a hint has a command whose effect or answer depends on the host that runs it."""
-    return _HOST_COMMAND.search(hint) is not None
+    return any(_HOST_COMMAND.match(f"`{command}`") for command in commands_in(hint))
 
 
-def name_host(hint: str, hosts: str) -> str:
-    """Return the hint with the hosts named after its first host-specific command, unless the hint already names a host."""
-    if names_host(hint, hosts):
+def name_host(hint: str, hosts: str, whole: str) -> str:
+    """Return a step's hint with the hosts named after its first host-specific command, unless the `whole` hint already names them."""
+    if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", whole):
         return hint
     return _HOST_COMMAND_AND_PLACE.sub(lambda command: f"{command[1]} (on {hosts})", hint, count=1)

@@ -1,9 +1,15 @@
 """Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
 from store.codes.advice import Advice, Role, Step
-from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
+from store.codes.distributions import (
+    for_each_distribution,
+    initramfs_step,
+    run_install,
+    start_daemon,
+)
 from store.codes.entry import CodeGroup, Effect
 from store.codes.precautions import CHECK_NAMES, RECONFIGURE
+from store.wording import capitalized
 
 DAEMON_CODES = CodeGroup(
     "multipathd and other programs",
@@ -15,12 +21,12 @@ DAEMON_CODES = CodeGroup(
 NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
     "multipath-tools is not installed",
-    f"{run_install('multipath-tools')}. A node without LUNs does not need the package",
+    for_each_distribution(lambda host: f"{run_install('multipath-tools', host)}. A node without LUNs does not need the package"),
 )
 DAEMON_DOWN = DAEMON_CODES.error(
     "daemon-down",
     "multipathd is not running",
-    f"{START_DAEMON}. To find out why it stopped, see `journalctl -u multipathd`",
+    for_each_distribution(lambda host: f"{start_daemon(host)}. To find out why it stopped, see `journalctl -u multipathd`"),
 )
 DAEMON_TIMEOUT = DAEMON_CODES.error(
     "daemon-timeout",
@@ -306,14 +312,18 @@ MODULE_MISSING = NODE_NOTE_CODES.error(
 INITRAMFS_STALE = NODE_NOTE_CODES.warning(
     "initramfs-stale",
     "the multipath files in the initramfs are out of date",
-    f"{RUN_UPDATE_INITRAMFS} before the next reboot. The host uses these files until the root file system is mounted",
+    initramfs_step(
+        lambda rebuild: f"{capitalized(rebuild)} before the next reboot. The host uses these files until the root file system is mounted"
+    ),
     harmless_in_trial=True,
     reboot=Effect.DOUBTS,
 )
 BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
-    f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/audit.md#boot-from-san",
+    initramfs_step(
+        lambda rebuild: f"Define the alias from `root=` in `/etc/multipath.conf`, then {rebuild}. See docs/how-to/audit.md#boot-from-san"
+    ),
     reboot=Effect.REFUTES,
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
@@ -415,7 +425,7 @@ UNIT_NOT_ENABLED = NODE_NOTE_CODES.info(
 NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",
     "kernel events cannot be received, so changes are detected only by polling",
-    f"{run_install('libudev1')}. The agent retries automatically",
+    for_each_distribution(lambda host: f"{run_install('libudev1', host)}. The agent retries automatically"),
 )
 STORAGE_CFG_OLD = NODE_NOTE_CODES.warning(
     "storage-cfg-old",

@@ -1,13 +1,10 @@
-"""The message and the step of `same-initiator`.
+"""The note `same-initiator`, and the step that its parameters select."""
 
-A note has no step of its own, so the step is selected by the names in its message: the shared name, whose syntax shows its kind, and the
-path of the host's file, which is there only if the file lacks that name.
-"""
-
-import re
 from typing import NamedTuple
 
 from store.codes.advice import Advice
+from store.codes.finding import Finding, finding
+from store.codes.host import SAME_INITIATOR
 
 
 class NameKind(NamedTuple):
@@ -33,27 +30,23 @@ _NEW_NVME_NAMES = (
 HOST_NQN = NameKind("NVMe host NQN", "/etc/nvme/hostnqn", _NEW_NVME_NAMES, _NVME_SOURCES)
 HOST_ID = NameKind("NVMe host ID", "/etc/nvme/hostid", _NEW_NVME_NAMES, _NVME_SOURCES)
 
-_SYNTAX = (
-    (ISCSI_NAME, re.compile(r" (?:iqn|eui|naa)\.")),
-    (HOST_NQN, re.compile(r" nqn\.")),
-    (HOST_ID, re.compile(r" [0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b")),
-)
+_KINDS = {kind.file: kind for kind in (ISCSI_NAME, HOST_NQN, HOST_ID)}
 _THEN_REBOOT = "Allow the new name on the array, and reboot the host when it is empty"
 _MEANWHILE = "Until then, the array treats the hosts as one, and a login by one can end the session of the other"
 
 
-def shared_name_message(kind: NameKind, name: str, *, is_in_file: bool) -> str:
-    """Return the message for a name that this host shares with another."""
-    message = f"several hosts have the {kind.noun} {name}"
-    return message if is_in_file else f"{message}, which is not in {kind.file}"
+def shared_name_note(kind: NameKind, name: str, *, is_in_file: bool) -> Finding:
+    """Return the note about a name that this host shares with another."""
+    template = "several hosts have the {kind} {name}" + ("" if is_in_file else ", which is not in {file}")
+    return finding(SAME_INITIATOR, template, kind=kind.noun, name=name, file=kind.file, in_file=int(is_in_file))
 
 
-def shared_name_advice(message: str) -> Advice | None:
-    """Return the step for a message, or None if its name has no standard form."""
-    kind = next((kind for kind, syntax in _SYNTAX if syntax.search(message)), None)
+def shared_name_advice(note: Finding) -> Advice | None:
+    """Return the step for such a note, or None if it lacks the parameters."""
+    kind = _KINDS.get(str(note.parameter("file")))
     if kind is None:
         return None
-    if kind.file not in message:
+    if note.parameter("in_file"):
         return Advice.of(kind.replacement, _THEN_REBOOT, _MEANWHILE)
     find_source = f"Unless you have just edited that file, the name comes from {kind.elsewhere}. Set a unique name there"
     return Advice.of(find_source, _THEN_REBOOT, _MEANWHILE)

@@ -63,7 +63,7 @@ def explain(ctx: click.Context, code: str) -> None:
         "code": name,
         "severity": entry.severity.value,
         "description": entry.description,
-        "hint": adapt_hint(entry.hint, host_distribution()),
+        "hint": adapt_hint(entry.advice, host_distribution()).text,
         "page": troubleshooting_page(name),
         "causes": USUAL_CAUSES.get(name, ""),
     }

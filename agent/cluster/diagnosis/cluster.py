@@ -5,7 +5,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import cached_property
 from itertools import chain
 from typing import Protocol
 
@@ -22,11 +22,10 @@ from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
 from apply.cells.remembered import StrandedDisk
-from store.codes.advice import as_advice
 from store.codes.cluster import CONFLICTS, NODE_BEHIND
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import SEVERITY_RANK, Code, Severity
-from store.codes.finding import Finding, Subject, decode_note, finding
+from store.codes.finding import Finding, Note, Subject, decode_note, finding
 from store.codes.host import APPLY_BEHIND, SAME_INITIATOR
 from store.codes.initiators import shared_name_advice
 from store.codes.maps import PATH_USED_DIRECTLY, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
@@ -68,7 +67,7 @@ class Evidence:
 
     rows: Mapping[str, Mapping[str, Row]]
     reporters: Mapping[str, Freshness]
-    notes: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    notes: Mapping[str, Sequence[Note]] = field(default_factory=dict)
     problems: Sequence[Finding] = ()
     conflicts: Sequence[str] = ()
     own: Sequence[Finding] = ()
@@ -272,7 +271,7 @@ def _note_findings(evidence: Evidence) -> Iterator[Finding]:
     for node, notes in sorted(evidence.notes.items()):
         for note in map(decode_note, notes):
             if lookup_condition(note.code) is not None and needs_action(note.code):
-                advice = as_advice(note.advice).rewritten(partial(with_initramfs_command, message=note.message))
+                advice = with_initramfs_command(note.advice, note.parameter("command"))
                 if note.code == SAME_INITIATOR:
-                    advice = shared_name_advice(note.message) or advice
+                    advice = shared_name_advice(note) or advice
                 yield note._replace(advice=advice, nodes=(node,))

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 
-from store.codes.advice import Advice, Hint, as_advice
+from store.codes.advice import Advice, Hint
 from store.codes.distributions import Distribution, adapt_hint
 from store.codes.finding import Finding
 
@@ -27,4 +27,4 @@ def with_host_commands(findings: Iterable[Finding], distributions: Mapping[str, 
 @lru_cache(maxsize=256)
 def _adapted(hint: Hint, distribution: Distribution) -> Advice:
     """Adapt each step. The cache saves that work for the thousands of rows that share a hint."""
-    return as_advice(hint).rewritten(lambda template: adapt_hint(template, distribution))
+    return adapt_hint(hint, distribution)

@@ -43,6 +43,7 @@ from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
 from apply.cells.activity import Activity
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
+from apply.cells.published_finding import read_notes
 from apply.cells.remembered import StrandedDisk
 from apply.config.checks.shadowed_options import defaults_needing_level, options_ignored_now
 from apply.config.checks.unseen_luns import check_mistyped_wwids
@@ -52,7 +53,7 @@ from store.codes.advice import Hint
 from store.codes.cluster import CLONE, LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.entry import Severity
-from store.codes.finding import Finding, Subject, decode_note, encode_note
+from store.codes.finding import Finding, Note, Subject, decode_note, encode_note
 from store.codes.host import ALERT_FAILED, ALERT_PROGRAM_UNSAFE, DISK_HANGS
 from store.codes.node_lifecycle import DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DISK_FULL, STARTUP_CODES
 from store.codes.table import OUTDATES_VIEW
@@ -351,15 +352,16 @@ def _learning_nodes(view: ClusterView) -> frozenset[str]:
     return frozenset(name for name in view.node_names() if view.node_facts(name).monitor_only)
 
 
-def _notes(view: ClusterView, name: str) -> list[str]:
+def _notes(view: ClusterView, name: str) -> list[Note]:
     """Return the notes that a node reports about itself. If it does not need multipath, only those about its agent are relevant."""
-    notes = view.node_facts(name).notes
+    facts = view.node_facts(name)
+    notes = read_notes(facts.notes, facts.note_values)
     if _needs_no_multipath(view, name):
         return [note for note in notes if decode_note(note).code in _ABOUT_THE_AGENT]
     return [*notes, *_feature_level_notes(view, name)]
 
 
-def _without_explained(alarms: Sequence[Finding], own_notes: Iterable[str]) -> Sequence[Finding]:
+def _without_explained(alarms: Sequence[Finding], own_notes: Iterable[Note]) -> Sequence[Finding]:
     """Leave out the alarm of a failed write while a listed note of this node gives its cause."""
     if any(decode_note(note).code in _PREVENTS_WRITES for note in own_notes):
         return [alarm for alarm in alarms if alarm.code != STORAGE_FAILED]

@@ -21,7 +21,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.change_tracking import RowKey
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.san.outages import build_outages
-from store.codes.finding import Finding
+from store.codes.finding import Finding, Note
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, Freshness
 
@@ -29,7 +29,7 @@ from store.health.matrix import CellState, Freshness
 class LastLeads:
     """The source of `Evidence.last_leads`. `notes_of` returns the notes in a node's last report."""
 
-    def __init__(self, view: ClusterView, notes_of: Callable[[str], Sequence[str]]) -> None:
+    def __init__(self, view: ClusterView, notes_of: Callable[[str], Sequence[Note]]) -> None:
         self._view = view
         self._notes_of = notes_of
         self._inputs: object = None

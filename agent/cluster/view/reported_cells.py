@@ -86,7 +86,9 @@ class ReportedCells(Protocol):
         cell = self.cell(node, NODE_FACTS, "node")
         facts = cell.read(NodeFacts) if cell is not None else NodeFacts()
         notes = [note for note in facts.notes if note != UNREADABLE_MAPS_NOTE]
-        return replace(facts, notes=notes if self.maps(node).complete else [*notes, UNREADABLE_MAPS_NOTE])
+        if self.maps(node).complete:
+            return replace(facts, notes=notes)
+        return replace(facts, notes=[*notes, UNREADABLE_MAPS_NOTE], omitted_maps=facts.omitted_maps or 1)
 
     def activity(self, node: str) -> str:
         """Return the `Activity` that the node's agent last reported."""

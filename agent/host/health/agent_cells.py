@@ -14,6 +14,7 @@ from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from gossip.engine import Engine
 from gossip.runner import boottime_ms
+from store.codes.finding import Note
 from store.health.cells import NODE_FACTS, Cell
 from store.replica import feature_level
 
@@ -29,7 +30,7 @@ class AgentCells:
         probes: DaemonProbes,
         baselines: BaselineExchange,
         uevents: UeventWatcher | None,
-        check_notes: Callable[[], Sequence[str]],
+        check_notes: Callable[[], Sequence[Note]],
         initiators: DuplicateIqnCheck | None,
     ) -> None:
         self._state = state
@@ -80,7 +81,7 @@ class AgentCells:
         now_ms = boottime_ms()
         return sorted(peer.name for peer in self._engine.peers.values() if peer.sessions.runs_twice(now_ms))
 
-    def _notes(self) -> list[str]:
+    def _notes(self) -> list[Note]:
         notes = list(self._check_notes())
         if self._uevents is not None and self._uevents.note:
             notes.append(self._uevents.note)

@@ -8,14 +8,16 @@ from msgspec.structs import replace
 
 from agent import __version__
 from apply.cells.node_facts import NodeFacts
+from apply.cells.published_finding import publish_notes
 from apply.host.distribution import host_distribution
+from store.codes.finding import Note
 from store.health.cells import Cell
 
 
 class AgentFacts(NamedTuple):
     """The facts that the agent adds. `NodeFacts` describes them."""
 
-    notes: Sequence[str]
+    notes: Sequence[Note]
     level: int
     monitor_only: bool
     asks_for_paths: bool
@@ -45,9 +47,11 @@ class FactsCellCache:
 
 
 def _extended(facts: NodeFacts, agent: AgentFacts) -> NodeFacts:
+    notes, note_values = publish_notes([*facts.notes, *agent.notes])
     return replace(
         facts,
-        notes=[*facts.notes, *agent.notes],
+        notes=notes,
+        note_values=note_values,
         level=agent.level,
         version=__version__,
         asks_for_paths=agent.asks_for_paths or UNSET,

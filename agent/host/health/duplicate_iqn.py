@@ -12,9 +12,8 @@ from apply.host.kernel.iscsi import initiator_names
 from apply.host.kernel.nvme_connections import fabric_controllers
 from apply.host.nvme_config import default_host
 from apply.multipathd.topology import sanitize
-from store.codes.finding import encode_note
-from store.codes.host import SAME_INITIATOR
-from store.codes.initiators import HOST_ID, HOST_NQN, ISCSI_NAME, NameKind, shared_name_message
+from store.codes.finding import Finding
+from store.codes.initiators import HOST_ID, HOST_NQN, ISCSI_NAME, NameKind, shared_name_note
 from store.threads import run_in_thread
 
 MAX_NVME_NAMES = 16
@@ -30,7 +29,7 @@ class DuplicateIqnCheck:
         self._view = view
         self._root = root
 
-    async def notes(self) -> Sequence[str]:
+    async def notes(self) -> Sequence[Finding]:
         """Read the local names, and return a note for each that a peer also uses. Clones produce the same text."""
         kinds = await run_in_thread(_names_in_use, self._root)
         self.names = tuple(kinds)
@@ -40,15 +39,14 @@ class DuplicateIqnCheck:
         return await run_in_thread(_notes, self._root, shared) if shared else []
 
 
-def _notes(root: Path, shared: Mapping[str, NameKind]) -> list[str]:
+def _notes(root: Path, shared: Mapping[str, NameKind]) -> list[Finding]:
     """Compare the shared names with the host's files, and return their notes. This call blocks."""
     nvme = default_host(root)
     own = {ISCSI_NAME: configured_initiator_name(root).lower(), HOST_NQN: nvme.nqn, HOST_ID: nvme.id.lower()}
     notes = []
     for name, kind in shared.items():
         is_from_firmware_uuid = kind is not ISCSI_NAME and not own[kind]  # a new file replaces such a name
-        message = shared_name_message(kind, name, is_in_file=name == own[kind] or is_from_firmware_uuid)
-        notes.append(encode_note(SAME_INITIATOR, message))
+        notes.append(shared_name_note(kind, name, is_in_file=name == own[kind] or is_from_firmware_uuid))
     return notes
 
 

@@ -1,6 +1,6 @@
 """Host checks that are too slow, or change too rarely, to be part of each health poll.
 
-Each check produces notes for admins. A note starts with its code.
+Each check produces notes for admins.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -13,6 +13,7 @@ from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.readers.runner import Job
 from apply.files.initramfs import Initramfs
 from apply.files.other_managers import other_manager_notes
+from store.codes.finding import Note
 from store.threads import run_in_thread
 
 HOST_CHECK_SECONDS = 60.0
@@ -20,14 +21,14 @@ NVME_BOOT = "nvme-boot"
 """The check that depends on the configuration. Its notes have commands, so it also runs more often while it has one."""
 RECHECK_SECONDS = 5.0
 
-Check = Callable[[], Awaitable[Sequence[str]]]
+Check = Callable[[], Awaitable[Sequence[Note]]]
 
 
 class PeriodicChecks:
     """The latest notes of the named `checks`, in their order. A check that fails produces no notes."""
 
     def __init__(self, checks: Mapping[str, Check], on_notes_changed: Callable[[], None]) -> None:
-        self._notes: dict[str, tuple[str, ...]] = dict.fromkeys(checks, ())
+        self._notes: dict[str, tuple[Note, ...]] = dict.fromkeys(checks, ())
         self._on_notes_changed = on_notes_changed
         self.jobs = [
             Job(name, partial(self._run, name, check), HOST_CHECK_SECONDS, busy_interval=partial(self._busy_interval, name))
@@ -36,7 +37,7 @@ class PeriodicChecks:
         self.jobs_of_config = [job for job in self.jobs if job.name == NVME_BOOT]
         """The jobs to wake after a change of the configuration."""
 
-    def notes(self) -> list[str]:
+    def notes(self) -> list[Note]:
         """Return the notes of all checks."""
         return [note for notes in self._notes.values() for note in notes]
 
@@ -51,7 +52,7 @@ class PeriodicChecks:
             raise
         self._store(name, notes)
 
-    def _store(self, name: str, notes: tuple[str, ...]) -> None:
+    def _store(self, name: str, notes: tuple[Note, ...]) -> None:
         if notes != self._notes[name]:
             self._notes[name] = notes
             self._on_notes_changed()

@@ -48,6 +48,7 @@ from apply.multipathd.backports import BackportProbe
 from apply.multipathd.client import MultipathdClient
 from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms
+from store.codes.finding import Note
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, Cell, mark_unknown
@@ -76,7 +77,7 @@ class PollLoop:
         storages: Callable[[list[Cell]], list[Cell]],
         usage: UsageSource,
         monitored: Callable[[], Monitored] | None,
-        check_notes: Callable[[], Sequence[str]],
+        check_notes: Callable[[], Sequence[Note]],
         initiators: DuplicateIqnCheck | None,
         has_no_devices: Callable[[], bool],
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,

@@ -2,7 +2,10 @@
 
 from collections.abc import Sequence
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.facts import Facts
+from apply.cells.published_finding import NoteValues
 
 
 class DiskClaimFacts(Facts, frozen=True):
@@ -34,3 +37,4 @@ class InitramfsFacts(Facts, frozen=True):
     notes: Sequence[str] = ()
     """The problems, each prefixed with its code."""
     unknown: str = ""
+    note_values: NoteValues | UnsetType = UNSET

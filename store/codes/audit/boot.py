@@ -1,7 +1,8 @@
 """The codes of the checks that storage returns after a reboot and survives one failure."""
 
-from store.codes.distributions import RUN_UPDATE_INITRAMFS
+from store.codes.distributions import initramfs_step
 from store.codes.entry import CodeGroup
+from store.wording import capitalized
 
 AUDIT_BOOT_CODES = CodeGroup("Audit: storage returns after a reboot and survives one failure")
 
@@ -75,7 +76,7 @@ DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(
 INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
     "initramfs-not-ready",
     "the host boots from a LUN, and its initramfs does not match its multipath files",
-    f"{RUN_UPDATE_INITRAMFS} before the next reboot. See docs/how-to/audit.md#boot-from-san",
+    initramfs_step(lambda rebuild: f"{capitalized(rebuild)} before the next reboot. See docs/how-to/audit.md#boot-from-san"),
 )
 LAYER_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
     "layer-not-persistent",

@@ -118,7 +118,7 @@ def test_the_released_format_is_read() -> None:
         measures = {name: cell.measures[name] for name in ("sysfs", "devs", "priorities") if cell.measures.get(name)}
         assert maps.cells[cell.id].decoded() == replace(cell, measures=measures)
     facts = entries[NODE_FACTS, "node"].cell.read(NodeFacts)
-    assert facts.notes == [UNREADABLE_MAPS_NOTE] and facts.omits_maps and decode_note(facts.notes[0]).severity is Severity.ERROR
+    assert facts.notes == [UNREADABLE_MAPS_NOTE] and decode_note(facts.notes[0]).severity is Severity.ERROR
 
 
 def test_replaced_situations_and_inventories_are_freed() -> None:

@@ -66,7 +66,8 @@ def received(published):
 
 def test_the_steps_survive_the_way_to_a_peer():
     for advice in (*published_advice(), RISKY):
-        assert received(PublishedFinding("of-another-version").advised(advice)).advice.steps == advice.steps
+        sent = tuple(step._replace(variants=()) for step in advice.steps)
+        assert received(PublishedFinding("of-another-version").advised(advice)).advice.steps == sent
 
 
 def test_each_published_command_that_loses_data_has_that_role():

@@ -3,8 +3,11 @@
 import os
 from pathlib import Path
 
+from apply.cells.published_finding import publish_notes, read_notes
 from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
+from store.codes.distributions import with_initramfs_command
+from store.codes.finding import decode_note
 
 HOOK = "cp /etc/multipath.conf $DESTDIR/etc/\ncp /etc/multipath/wwids $DESTDIR/etc/multipath/\n"
 ALIAS = 'multipaths {\n\tmultipath {\n\t\twwid "3600a"\n\t\talias "system"\n\t}\n}\n'
@@ -36,7 +39,12 @@ class InitramfsHost:
             os.utime(path, (self.now, self.now))
 
     def note(self) -> str:
-        return "\n".join(Initramfs(self.paths, self.root, "6.1").notes())
+        return "\n".join(publish_notes(Initramfs(self.paths, self.root, "6.1").notes())[0])
+
+    def hint(self, code: str) -> str:
+        """Return the hint that a peer shows for the note with this code."""
+        notes = map(decode_note, read_notes(*publish_notes(Initramfs(self.paths, self.root, "6.1").notes())))
+        return next(with_initramfs_command(note.advice, note.parameter("command")).text for note in notes if note.code == code)
 
 
 def boot_from_lun(host: InitramfsHost, name: str, uuid: str = "mpath-3600a") -> None:

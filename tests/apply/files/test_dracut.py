@@ -4,8 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from store.codes.distributions import with_initramfs_command
-from store.codes.table import hint_for
 from tests.apply.files.initramfs_host import ALIAS, HOOK, InitramfsHost, boot_from_lun
 
 ADDED = 'add_dracutmodules+=" multipath "\n'
@@ -29,7 +27,7 @@ def stale_host(root: Path, settings: str, image: str = "boot/initramfs-6.1.img")
 def test_the_warning_names_the_command_that_ends_it(tmp_path: Path, name: str) -> None:
     host = stale_host(tmp_path, ADDED, f"boot/{name}")
     assert f"outdated configuration (conf.d). Run `dracut --force /boot/{name} 6.1`" in host.note()
-    assert with_initramfs_command(hint_for("initramfs-stale"), host.note()).startswith(f"Run `dracut --force /boot/{name} 6.1` before")
+    assert host.hint("initramfs-stale").startswith(f"Run `dracut --force /boot/{name} 6.1` before")
     host.write(tmp_path / "boot" / name)
     assert host.note() == ""
 
@@ -95,4 +93,4 @@ def test_a_drop_in_renames_the_root(tmp_path: Path) -> None:
     host.write(host.drop_in, ALIAS.replace("system", "renamed"))
     host.write(host.image)
     assert host.note().startswith("boot-name: ")
-    assert "then run `dracut --force /boot/initrd.img-6.1 6.1`" in with_initramfs_command(hint_for("boot-name"), host.note())
+    assert "then run `dracut --force /boot/initrd.img-6.1 6.1`" in host.hint("boot-name")

@@ -571,5 +571,5 @@ async def test_a_node_reports_that_it_omits_maps(cause: str, monkeypatch: pytest
             node.collector = make_collector(node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan((), 1))
     facts = (await node.poll())["node"].read(NodeFacts)
     assert facts.omitted_maps == 1
-    assert facts.notes[-1] == "1 maps are not reported", "older versions depend on this text"
-    assert NodeFacts(notes=facts.notes).omits_maps
+    assert facts.notes[-1] == "1 maps are not reported"
+    assert facts.omits_maps

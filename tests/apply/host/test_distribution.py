@@ -6,7 +6,7 @@ import pytest
 
 from apply.host.distribution import host_distribution
 from store.codes.distributions import Distribution, adapt_hint, reported_distribution
-from store.codes.table import CODE_TABLE, hint_for
+from store.codes.table import CODE_TABLE, advice_for
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from store.codes.table import CODE_TABLE, hint_for
 def test_the_hint_names_the_package_manager_and_the_package(tmp_path: Path, directory: str, os_release: str, first_sentence: str) -> None:
     (tmp_path / directory).mkdir(parents=True)
     (tmp_path / directory / "os-release").write_text(os_release)
-    hint = adapt_hint(hint_for("not-installed"), host_distribution(tmp_path))
+    hint = adapt_hint(advice_for("not-installed"), host_distribution(tmp_path)).text
     assert hint == f"{first_sentence}. A node without LUNs does not need the package"
 
 
@@ -38,7 +38,7 @@ def test_an_unknown_distribution_gets_neutral_hints(tmp_path: Path) -> None:
 @pytest.mark.parametrize("distribution", Distribution)
 def test_only_debian_gets_debian_commands(distribution: Distribution) -> None:
     for entry in CODE_TABLE.values():
-        hint = adapt_hint(entry.hint, distribution)
+        hint = adapt_hint(entry.advice, distribution).text
         if distribution is Distribution.DEBIAN:
             assert hint == entry.hint
         else:

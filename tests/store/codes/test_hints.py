@@ -9,7 +9,7 @@ import click
 import pytest
 
 from store.codes.finding import finding
-from store.codes.hints import fill_if_unique, fill_placeholders, name_host
+from store.codes.hints import fill_if_unique, fill_placeholders
 from store.codes.host import DAEMON_DOWN
 from store.codes.table import CONDITIONS
 from tests.agent.pasting import parse, step_faults
@@ -58,12 +58,16 @@ def test_only_a_unique_value_is_chosen_for_the_reader(ids, shown):
     assert fill_if_unique("`pathmesh status ID`", "ID", ids) == f"`pathmesh status {shown}`"
 
 
+def name_host(hint, *nodes):
+    return finding(DAEMON_DOWN, hint=hint, nodes=nodes).instructions()
+
+
 def test_a_host_command_names_its_hosts():
     assert finding(DAEMON_DOWN, nodes=["n1", "n2"]).json()["hint"].startswith("Run `systemctl start multipathd` (on n1, n2)")
     assert name_host("see `pathmesh matrix` and `min-paths`", "n1") == "see `pathmesh matrix` and `min-paths`"
     for vague in ("there", "on this node", "on that node", "on this host"):
         assert name_host(f"Run `pathmesh apply` {vague} to check", "n1") == "Run `pathmesh apply` (on n1) to check"
-    assert name_host("Run `nvme connect` on n1", "n1, n2") == "Run `nvme connect` on n1", "the command has the address of n1"
+    assert name_host("Run `nvme connect` on n1", "n1", "n2") == "Run `nvme connect` on n1", "the command has the address of n1"
     assert name_host("on n1: `pathmesh apply`", "n1") == "on n1: `pathmesh apply`"
     assert name_host("on n12 it works: `pathmesh apply`", "n1") == "on n12 it works: `pathmesh apply` (on n1)"
 

@@ -8,6 +8,7 @@ from agent.features.audit.model.check import Check, Examined, NotChecked, Note, 
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.cells.direct_disks import DirectDisk
+from apply.cells.published_finding import read_notes
 from apply.tasks.inspection.boot_files import SYSTEM_MOUNTS
 from store.codes.audit.boot import DISK_CLAIMED_AT_BOOT, INITRAMFS_NOT_READY
 from store.codes.distributions import with_initramfs_command
@@ -95,9 +96,9 @@ def _initramfs(evidence: AuditEvidence) -> Iterator[Result]:
             yield NotChecked(node, facts.unknown, settle=_BUILD_INITRAMFS if facts.boots_from_map else "")
         elif facts.boots_from_map:
             yield Examined(node, 1)
-        for note in map(decode_note, facts.notes):
+        for note in map(decode_note, read_notes(facts.notes, facts.note_values)):
             consequence = "The next boot stops in the initramfs" if note.code == BOOT_NAME else ""
-            cure = with_initramfs_command(note.hint, note.message)
+            cure = with_initramfs_command(note.advice, note.parameter("command")).text
             # For a stale image only the time stamps were compared, and most changes do not affect the boot.
             effect = Effect.DOUBTS if note.code == INITRAMFS_STALE else None
             yield Warn(node, note.message, cure, key=note.code, consequence=consequence, reboot=effect)

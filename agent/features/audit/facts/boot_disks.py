@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
+from apply.cells.published_finding import publish_notes
 from apply.files.allow_list_file import WwidsError
 from apply.files.initramfs import Initramfs
 from apply.files.kernels import chosen_kernel, installed_kernels
@@ -63,10 +64,11 @@ class InitramfsReader:
         notes = Initramfs(self._paths, self._root, running, is_newest=running == newest).inspect()
         if notes is None:
             return InitramfsFacts(True, unknown="the host boots from a LUN, but no initramfs with multipath was found for its kernel")
+        texts, values = publish_notes(notes)
         following = (chosen_kernel(self._root, installed) if len(installed) > 1 else "") or newest
         if following != running and (defect := Initramfs(self._paths, self._root, following, is_newest=following == newest).defect()):
-            return InitramfsFacts(True, notes, f"the next boot may start the kernel {sanitize(following)}, but {defect}")
-        return InitramfsFacts(True, notes)
+            return InitramfsFacts(True, texts, f"the next boot may start the kernel {sanitize(following)}, but {defect}", values)
+        return InitramfsFacts(True, texts, note_values=values)
 
 
 SOURCES: tuple[Source, ...] = (Source(DiskClaimFacts, DiskClaimReader), Source(InitramfsFacts, InitramfsReader))

@@ -17,7 +17,7 @@ from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
 from apply.multipathd.topology import LunPaths
 from store.codes.entry import Effect
-from store.codes.finding import encode_note, finding
+from store.codes.finding import finding
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from tests.agent.features.audit.boot_host import WWID, BootHost
 from tests.agent.features.audit.evidence import evidence_of
@@ -173,7 +173,7 @@ async def test_the_kernel_of_the_next_boot_needs_an_initramfs_too(host, files, s
 
 async def test_a_next_image_without_the_alias_of_the_root_gets_a_step_that_adds_it(host, monkeypatch):
     # Building the image again would not add the alias.
-    monkeypatch.setattr(Initramfs, "inspect", lambda self: [encode_note(BOOT_NAME, "the alias is missing")])
+    monkeypatch.setattr(Initramfs, "inspect", lambda self: [finding(BOOT_NAME, "the alias is missing")])
     host.change({"usr/share/initramfs-tools/hooks/multipath": "", NEWER_IMAGE: "image"})
     defect = Initramfs(HostPaths(host.root / "etc", host.root / "state"), host.root, NEWER, is_newest=False).defect()
     assert "`/etc/multipath.conf`" in defect and f"`update-initramfs -u -k {NEWER}`" in defect

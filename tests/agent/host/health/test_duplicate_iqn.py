@@ -9,6 +9,7 @@ import pytest
 from agent.cluster.diagnosis.cluster import _note_findings
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from apply.cells.node_facts import NodeFacts
+from apply.cells.published_finding import publish_notes, read_notes
 
 pytestmark = pytest.mark.anyio
 
@@ -40,7 +41,7 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     assert (await found.notes(), found.names) == ([], (OWN,))
     sessions(tmp_path, OWN, MASTER.upper())
     write(tmp_path, "etc/iscsi/initiatorname.iscsi", f"InitiatorName={MASTER.upper()}")
-    assert await found.notes() == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]
+    assert publish_notes(await found.notes())[0] == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]
     received.remove("n2")
     assert await found.notes() == []
 
@@ -61,7 +62,7 @@ async def test_only_the_names_of_fabric_controllers_are_compared(tmp_path: Path,
     for name, value in ({"transport": "tcp"} | own).items():
         (controller / name).write_text(f"{value}\n")
     view: Any = SimpleNamespace(node_facts=lambda _: NodeFacts(initiators=["nqn.clone", "1-1", "0-0"]), fresh_nodes=lambda: ["n1", "n2"])
-    notes = await DuplicateIqnCheck("n1", view, tmp_path).notes()
+    notes, _ = publish_notes(await DuplicateIqnCheck("n1", view, tmp_path).notes())
     assert notes == [f"same-initiator: several hosts have the NVMe {name}" for name in expected]
 
 
@@ -83,6 +84,6 @@ async def test_the_step_fits_the_transport_and_the_origin(tmp_path: Path, shared
         write(tmp_path, f"sys/class/nvme-subsystem/nvme-subsys0/nvme0/{name}", value)
     write(tmp_path, file, text)
     view: Any = SimpleNamespace(node_facts=lambda _: NodeFacts(initiators=[shared]), fresh_nodes=lambda: ["n1", "n2"])
-    evidence: Any = SimpleNamespace(notes={"n1": await DuplicateIqnCheck("n1", view, tmp_path).notes()})
+    evidence: Any = SimpleNamespace(notes={"n1": read_notes(*publish_notes(await DuplicateIqnCheck("n1", view, tmp_path).notes()))})
     [problem] = _note_findings(evidence)
     assert {word for word in ("iscsi-iname", "iscsid", "/etc/nvme", "container") if word in problem.hint} == words
