@@ -1,14 +1,16 @@
 """The findings in cells and records. Their steps arrive typed, and the previous release finds the same roles in their text."""
 
 import subprocess
+from pathlib import Path
 from types import ModuleType, SimpleNamespace
 
 import msgspec
 import pytest
 
 from agent.host.tasks.passes import repeat_hint
-from apply.cells.apply_outcome import ApplyError, ReportedError
-from apply.cells.published_finding import PublishedFinding, merge_reports
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ReportedError
+from apply.cells.node_facts import NodeFacts
+from apply.cells.published_finding import PublishedFinding, merge_reports, read_notes
 from apply.cells.storage import ReportedLoginError
 from apply.cells.tasks import TaskProgress
 from apply.reconcile.maps import sizes
@@ -16,7 +18,7 @@ from apply.tasks.retire.refusals import with_dead_hint
 from apply.tasks.task import Operation
 from scripts.revisions import CHECKOUT, PREVIOUS_RELEASE
 from store.codes.advice import Advice, Role, Step, as_advice
-from store.codes.finding import Finding, finding
+from store.codes.finding import Finding, decode_note, finding
 from store.codes.host import WAITING_IO
 from store.codes.retire import RETIRE_HAS_VOLUMES
 from store.codes.table import CONDITIONS, advice_for
@@ -143,3 +145,13 @@ def test_equal_reports_of_both_releases_are_one_finding(nodes):
     new = Finding(WAITING_IO, "m", RISKY)
     reports = {"new": new, "old": PublishedFinding(WAITING_IO, "m", RISKY.text).to_finding()}
     assert merge_reports((node, reports[node]) for node in nodes) == [new._replace(nodes=nodes)]
+
+
+def test_the_stored_sample_has_its_steps_and_parameters():
+    folder = Path(__file__).parents[2] / "data/golden/typed_steps-1"
+    expected = Finding(WAITING_IO, "2 wait", RISKY, parameters=(("count", 2),))
+    [error] = msgspec.msgpack.decode((folder / "outcome.record").read_bytes(), type=ApplyOutcome).errors
+    progress = msgspec.json.decode((folder / "progress.json").read_bytes(), type=TaskProgress)
+    facts = msgspec.json.decode((folder / "facts.json").read_bytes(), type=NodeFacts)
+    assert error.to_finding() == progress.to_finding() == expected and progress.commands_lose_data is True
+    assert [decode_note(note).parameters for note in read_notes(facts.notes, facts.note_values)] == [(), expected.parameters]

@@ -34,3 +34,4 @@ async def test_an_unreadable_page_is_an_error_and_a_gap_in_the_san(memory_cluste
     assert node.status()["cluster_state"] == "healthy"
     node.runner.observe([truncate_cell(cell, Truncation.LISTS) if cell.kind == MULTIPATH_LUNS else cell for cell in cells])
     assert node.status()["cluster_state"] == "degraded" and len(node.view.san().nodes["n1"].gaps) == len(gaps) + 1
+    assert node.view.node_facts("n1").omits_maps
