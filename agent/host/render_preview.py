@@ -3,13 +3,14 @@
 from dataclasses import replace
 
 from agent.responses.host import ApplyEffectsJson, OwnRenderJson
+from apply.cells.published_finding import PublishedFinding
 from apply.files.dropins import DropIns
 from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, Rendered, keeping_overrides, render_diff
 from apply.reconcile.attempt import ApplyPreview
 from store.codes.finding import Finding
 from store.codes.finding_json import MessageJson
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 
 
 def preview_json(rendered: Rendered, preview: ApplyPreview, paths: HostPaths, mode: str) -> OwnRenderJson:
@@ -49,4 +50,4 @@ def _effects_json(preview: ApplyPreview) -> ApplyEffectsJson:
 
 
 def _error_json(error: Finding) -> MessageJson:
-    return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}
+    return PublishedFinding.of(error._replace(advice=error.advice or advice_for(error.code))).json()

@@ -2,6 +2,8 @@
 
 from typing import NotRequired, TypedDict
 
+from store.codes.finding_json import HintJson
+
 
 class SilencedJson(TypedDict):
     """A warning that an acceptance ends for the LUNs or subsystems `ids` on `nodes`.
@@ -21,7 +23,7 @@ class SilencedJson(TypedDict):
     revocable: bool
 
 
-class RemainingJson(TypedDict):
+class RemainingJson(HintJson):
     """A warning that remains after an acceptance, or that it has `uncovered`. `id` is null unless `pathmesh accept` can end it.
 
     `problem` is the ID under which the status and the audit will show a warning that has an `id`. It is null if only the audit will.
@@ -30,7 +32,6 @@ class RemainingJson(TypedDict):
     id: str | None
     problem: NotRequired[str | None]
     message: str
-    hint: str
     uncovered: bool
 
 

@@ -3,6 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from agent.responses.trials import TrialJson
+from store.codes.finding_json import StepJson
 
 
 class OptionChangeJson(TypedDict):
@@ -75,6 +76,7 @@ class NodeRolloutJson(TypedDict):
     reporter: str
     age_seconds: float | None
     hint: NotRequired[str]
+    steps: NotRequired[list[StepJson]]
 
 
 class RolloutJson(TypedDict):

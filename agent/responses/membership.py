@@ -6,7 +6,7 @@ from typing import NotRequired, TypedDict
 from agent.responses.cells import GuestsJson, LivenessJson
 from agent.responses.host import ApplyOutcomeJson
 from agent.responses.writes import RecordedJson
-from store.codes.finding_json import MessageJson, ProblemJson
+from store.codes.finding_json import HintJson, MessageJson, ProblemJson
 
 
 class MaintenanceJson(TypedDict):
@@ -108,14 +108,13 @@ class NodeReachJson(LivenessJson):
     sees: Mapping[str, str]
 
 
-class ConnectionFailureJson(TypedDict):
+class ConnectionFailureJson(HintJson):
     """The last reason why the connection from the answering `node` to `peer` has failed."""
 
     node: str
     peer: str
     reason: str
     message: str
-    hint: str
 
 
 class ReachJson(TypedDict):

@@ -7,6 +7,7 @@ from agent.responses.cells import PathReasonJson
 from agent.responses.membership import MaintenanceJson
 from agent.responses.ok_to_stop import OkToStopJson
 from agent.responses.writes import RecordedJson
+from store.codes.finding_json import HintJson
 
 
 class SanPartJson(TypedDict):
@@ -119,7 +120,7 @@ class AuditAcceptanceJson(TypedDict):
     reason: str
 
 
-class AuditFindingJson(TypedDict):
+class AuditFindingJson(HintJson):
     """A weakness of the SAN."""
 
     id: str
@@ -131,7 +132,6 @@ class AuditFindingJson(TypedDict):
     in_status: bool
     code: str
     without_map: bool
-    hint: str
     accepted: AuditAcceptanceJson | None
 
 

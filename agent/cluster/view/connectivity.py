@@ -14,6 +14,7 @@ from agent.responses.membership import ConnectionFailureJson, ReachJson
 from gossip.engine import Engine
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import FailureReason
+from store.codes.advice import steps_json
 from store.health.cells import GOSSIP_REACH, Cell, CellView
 from store.health.detail import Detail
 
@@ -187,7 +188,9 @@ def with_own_failures(document: ReachJson, own: str, failures: Mapping[str, Expl
                 sees[peer] = _STATE_OF_FAILURE.get(failure.reason, "unreached")
         rows.append(row | {"sees": sees})
     listed = [
-        ConnectionFailureJson(node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.step)
+        ConnectionFailureJson(
+            node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.step, steps=steps_json(failure.step)
+        )
         for peer, failure in failures.items()
     ]
     return {**document, "nodes": rows, "failures": listed}

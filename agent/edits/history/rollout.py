@@ -11,6 +11,7 @@ from agent.edits.history.log import EditHistory
 from agent.responses.history import NodeRolloutJson, RolloutJson
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from gossip.engine import Engine
+from store.codes.advice import steps_json
 from store.codes.cluster import CONFLICTS
 from store.codes.host import MONITOR_MODE, PRUNE_DEFERRED
 from store.document import TRIAL_KEY, in_document
@@ -96,7 +97,7 @@ def _mark_effects(nodes: list[NodeRolloutJson], effects: EditEffects) -> None:
         if kept is not None:
             node["state"] = ROLLOUT_FAILED
         if note := kept or effects.postponed_removal(node["node"]) or effects.local_value(node["node"]):
-            node.update({"code": note.code, "message": note.message, "hint": note.hint})
+            node.update({"code": note.code, "message": note.message, "hint": note.hint, "steps": steps_json(note.advice)})
 
 
 def _mark_lost(nodes: list[NodeRolloutJson], registers: RegisterMap, dot: Dot, lost: Sequence[LostSection]) -> None:

@@ -32,7 +32,7 @@ from agent.features.audit.san.weaknesses import Weakness, audit
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts
-from store.codes.advice import text_of
+from store.codes.advice import Hint, steps_json, text_of
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
 from store.codes.maps import (
@@ -64,11 +64,14 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
             announced[weakness.id] = weakness
     for weakness, problem in _with_problem_ids(announced, targets):
         uncovered = weakness.id in announced and weakness.id not in known
-        remaining.append({"id": weakness.id, "problem": problem, "message": weakness.message, "hint": "", "uncovered": uncovered})
+        remaining.append(
+            {"id": weakness.id, "problem": problem, "message": weakness.message, "hint": "", "steps": [], "uncovered": uncovered}
+        )
     if changes:
         accepted = {name for name, _ in targets.warnings}
         remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in accepted)
-    texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
+    others = [*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)]
+    texts = {(message, text_of(hint)): (message, hint) for message, hint in others}.values()
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
 
 
@@ -82,8 +85,8 @@ def _with_problem_ids(announced: Mapping[str, Weakness], targets: Targets) -> It
     yield from problem_of.items()
 
 
-def _without_id(message: str, hint: str) -> RemainingJson:
-    return {"id": None, "message": message, "hint": hint, "uncovered": False}
+def _without_id(message: str, hint: Hint) -> RemainingJson:
+    return {"id": None, "message": message, "hint": text_of(hint), "steps": steps_json(hint), "uncovered": False}
 
 
 def _san_after(san: San, changes: Sequence[PathChange]) -> San:
@@ -106,7 +109,7 @@ def _shared_links_after(view: ClusterView, evidence: Evidence, changes: Sequence
         places = {(node, lun) for place in item.places for node in place.nodes for lun in place.luns}
         if not places.isdisjoint(changed):
             message = f"{abbreviate_list(sorted({node for node, _ in places}), 6)}: {item.warning.evidence}"
-            yield {"id": name, "problem": None, "message": message, "hint": "", "uncovered": name not in known}
+            yield {"id": name, "problem": None, "message": message, "hint": "", "steps": [], "uncovered": name not in known}
 
 
 def _weaknesses_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange], after: San) -> Iterator[Weakness]:
@@ -166,7 +169,7 @@ def _path_warnings(view: ClusterView, evidence: Evidence, changes: Sequence[Path
     yield from ((f"{abbreviate_list(names, 3)}: {text}", "") for text, names in places.items() if text)
 
 
-def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> Iterator[tuple[str, str]]:
+def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> Iterator[tuple[str, Hint]]:
     """Yield the symptoms that no acceptance ends, and the other problems of the same LUNs and of their nodes' iSCSI sessions."""
     accepted = {problem.id for problem in targets.problems}
     codes = {code for change in changes for code in change.codes}
@@ -175,14 +178,14 @@ def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[Path
     ended = _ENDED_WITH_PATHS.union(codes, (code for code, _ in targets.warnings.values()), (SINGLE_POINT_OF_FAILURE, PATH_USED_DIRECTLY))
     for problem in targets.problems:
         others = [item for item in problem.symptoms if item.code not in ended]
-        yield from ((item.message, item.instructions()) for item in others if item.severity is not Severity.INFO)
+        yield from ((item.message, item.all_steps()) for item in others if item.severity is not Severity.INFO)
     for problem in problem_list(evidence).problems if places else ():
         is_ended = problem.outage is None and problem.code in codes | {SINGLE_FAILURE_DOMAIN}
         if problem.id in accepted or problem.severity is Severity.INFO or is_ended:
             continue
         lacks_session = SESSION_MISSING in problem.codes and not nodes.isdisjoint(problem.nodes)
         if lacks_session or any((node, name) in places for node, names in problem.places.items() for name in names):
-            yield f"problem {problem.id}: {problem.message}", problem.next_step
+            yield f"problem {problem.id}: {problem.message}", problem.advice
     for code, item in targets.warnings.values():
         if code == HOST_PROBLEM:
-            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", text_of(item.warning.cure)
+            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", item.warning.cure

@@ -51,6 +51,8 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
 from apply.volumes.vg_health import single_paths
 from apply.volumes.vg_report import LvmReport
+from store.codes.advice import Advice, Step, steps_json
+from store.codes.entry import Code
 from store.codes.finding_json import NoticeJson
 from store.codes.maps import IO_HANGS, MERGED_LUNS, WRONG_DISK
 from store.codes.storages import (
@@ -64,7 +66,7 @@ from store.codes.storages import (
     STORAGE_TOOLS_OFF,
     STORAGES_NOT_LOOKED_AT,
 )
-from store.codes.table import CODE_TABLE, hint_for
+from store.codes.table import CODE_TABLE, advice_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import MonitorModeError, UnavailableError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
@@ -251,7 +253,7 @@ class StorageActions:
         if lacking := sorted(others.intersection(write.lacking_lvm_entry)):
             warnings.append(_devices_file_warning(group, device, lacking))
         warnings += [
-            {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""}
+            {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": "", "steps": []}
             for text in (*write.warnings, *agentless.unknown)
         ]
         return {
@@ -381,8 +383,8 @@ class StorageActions:
             message = f"the state of LUN {self._lun_name(wwid)} has been unknown since the agent started"
             raise UnavailableError(message, code=MAP_UNKNOWN)
         if WRONG_DISK in codes:
-            hint = hint_for(WRONG_DISK, NODE=self._name, LUN=wwid)
-            raise UnavailableError(f"the map of LUN {self._lun_name(wwid)} leads to another disk", code=WRONG_DISK, hint=hint)
+            advice = advice_for(WRONG_DISK, NODE=self._name, LUN=wwid)
+            raise UnavailableError(f"the map of LUN {self._lun_name(wwid)} leads to another disk", code=WRONG_DISK, hint=advice)
         if MERGED_LUNS in codes:
             message = f"the map of LUN {self._lun_name(wwid)} has paths to different disks"
             hint = "Check the paths with `pathmesh node maps`. Either two LUNs have the same WWID, or a path used to lead to another LUN"
@@ -426,16 +428,19 @@ class StorageActions:
 
 def _autoactivation_warning(group: str) -> NoticeJson:
     """Return the warning for a shared volume group whose autoactivation this LVM version cannot disable."""
-    entry = CODE_TABLE[SHARED_AUTOACTIVATION]
-    hint = hint_for(SHARED_AUTOACTIVATION, VG=group)
-    return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.description}", "hint": hint}
+    message = f"{group}: {CODE_TABLE[SHARED_AUTOACTIVATION].description}"
+    return _notice(SHARED_AUTOACTIVATION, message, advice_for(SHARED_AUTOACTIVATION, VG=group))
 
 
 def _devices_file_warning(group: str, device: str, nodes: Sequence[str]) -> NoticeJson:
     """Return the warning for the other nodes whose devices file lacks the LUN. `vgcreate` changes only that of its own host."""
     message = f"LVM will not find {group} on {abbreviate_list(nodes, _MAX_LISTED)}, because the devices file there does not list the LUN"
     hint = f"On each of these nodes, run `{shell_command('lvmdevices', '--adddev', device)}`"
-    return {"code": LVM_IGNORES_MAP, "severity": CODE_TABLE[LVM_IGNORES_MAP].severity, "message": message, "hint": hint}
+    return _notice(LVM_IGNORES_MAP, message, Advice.of(Step(hint, nodes=tuple(nodes))))
+
+
+def _notice(code: Code, message: str, advice: Advice) -> NoticeJson:
+    return {"code": code, "severity": CODE_TABLE[code].severity, "message": message, "hint": advice.text, "steps": steps_json(advice)}
 
 
 def _vg_name(storage: Storage) -> str:

@@ -30,7 +30,7 @@ from scripts.reference import dump
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from store.series import SERIES
 from tests.agent.api.generated_client import GeneratedClient, generate
-from tests.agent.api.schema_check import SchemaCheck
+from tests.agent.api.schema_check import SchemaCheck, openapi
 from tests.agent.features.incidents.seeding import seed_incident
 from tests.support.nodes import LiveNode, make_settings, plant
 
@@ -240,3 +240,10 @@ def test_the_schema_of_the_dump_keeps_its_published_names() -> None:
     schema = json.loads(dump.reference())
     assert schema["$ref"] == "#/$defs/Dump" and "status" in schema["$defs"]["Dump"]["required"]
     assert schema["$defs"].keys() >= {"Status", "Lun", "Cell", "Node", "Map", "NodeMaps", "Finding", "Fault", "Edit", "Task"}
+
+
+def test_every_response_with_a_hint_has_its_steps() -> None:
+    fields = {name: schema.get("properties", {}) for name, schema in openapi()["components"]["schemas"].items()}
+    with_hint = {name: own.get("steps", {}).get("items") for name, own in fields.items() if "hint" in own}
+    assert len(with_hint) > 15
+    assert [name for name, steps in with_hint.items() if steps != {"$ref": "#/components/schemas/Step"}] == []

@@ -18,6 +18,7 @@ from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
 from agent.responses.san import AuditFindingJson, AuditJson
 from apply.cells.multipath_map import MapDetail
+from store.codes.advice import NO_ADVICE, Advice, Role, Step, steps_json
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Source, finding
 from store.codes.maps import BELOW_EXPECTED, RECOVERING, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
@@ -114,11 +115,13 @@ async def audit_json(view: ClusterView) -> AuditJson:
 
 def _weakness_json(weakness: Weakness, reason: str | None) -> AuditFindingJson:
     warns = weakness.is_warning and reason is None
+    advice = _hint(weakness) if warns else NO_ADVICE
     return {
         "id": weakness.id,
         "severity": (Severity.WARNING if warns else Severity.INFO).value,
         "message": weakness.message,
-        "hint": _hint(weakness) if warns else "",
+        "hint": advice.text,
+        "steps": steps_json(advice),
         "parts": [part.id for part in weakness.parts],
         "nodes": list(weakness.nodes),
         "luns": sorted(weakness.luns),
@@ -129,8 +132,9 @@ def _weakness_json(weakness: Weakness, reason: str | None) -> AuditFindingJson:
     }
 
 
-def _hint(weakness: Weakness) -> str:
+def _hint(weakness: Weakness) -> Advice:
     if weakness.remedy:
-        return weakness.remedy
+        return Advice.of(weakness.remedy)
     repair = f"See `{shell_command('pathmesh', 'explain', weakness.code)}`" if weakness.code else "Add paths that avoid it"
-    return f"{repair}. If this is intended, run `{shell_command('pathmesh', 'accept', weakness.id, '--reason', 'TEXT')}`"
+    accept = shell_command("pathmesh", "accept", weakness.id, "--reason", "TEXT")
+    return Advice.of(repair, Step(f"If this is intended, run `{accept}`", Role.ACCEPT, has_ids=True))
