@@ -17,7 +17,7 @@ from pathlib import Path
 from agent.base.settings.schema import Settings
 from store.codes.finding import Finding, finding_at
 from store.codes.host import ALERT_PROGRAM_UNSAFE
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 
 SETTING = "alerts.program"
 NOT_RUN = "is not run, because other users can replace it"
@@ -44,7 +44,9 @@ def protection_step(program: Path) -> str:
         is_link = stat.S_ISLNK(status.st_mode)
         if not _is_trusted(status.st_uid) and (is_in_open_directory or not is_link):
             if is_directory:  # it may be that user's home
-                return f"Move it out of {path}, which user {status.st_uid} owns. Then set its new path and restart the agent"
+                return (
+                    f"Move it out of {in_sentence(str(path))}, which user {status.st_uid} owns. Then set its new path and restart the agent"
+                )
             commands.append(shell_command("chown", "-h", "root", path))
         is_sticky = is_directory and status.st_mode & stat.S_ISVTX
         if not is_link and not is_sticky and _may_others_write(path, status):

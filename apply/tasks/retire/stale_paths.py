@@ -24,7 +24,7 @@ from store.codes.resize import SCAN_OTHER_DISK, SCSI_FAILED
 from store.codes.storages import STORAGE_TOOLS_OFF
 from store.codes.table import advice_for
 from store.errors import UnavailableError
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 from store.threads import run_in_thread
 
 _QUERY_BATCH = 256
@@ -151,6 +151,6 @@ async def _deletion_hint(host: TaskHost, wwid: str, answers: Answers) -> str:
     """Return how to get rid of the stale devices. Deleting only some of them would activate the others."""
     deletable, kept = await deletable_devices(host, wwid, answers)
     if kept:
-        return f"First stop using the other disk through these devices on {host.node}: {listing(list(kept.values()), '; ')}"
+        return f"First stop using the other disk through these devices on {host.node}: {in_sentence(listing(list(kept.values()), '; '))}"
     command = " && ".join(stale_deletion_commands(deletable))
     return f"Restore the former mapping on the array, or delete the stale devices on {host.node} with `{command}`"

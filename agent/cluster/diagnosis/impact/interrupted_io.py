@@ -12,6 +12,7 @@ from store.codes.advice import Advice
 from store.codes.finding import Finding
 from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
+from store.shell import in_sentence
 
 LONG_WAIT_SECONDS = 30
 """The default timeout of a SCSI disk in Linux. After it, a guest can fail requests that its host still queues."""
@@ -52,7 +53,7 @@ def check_step(luns: Sequence[str], by_node: Mapping[str, GuestsJson]) -> str:
     named, unknown, without_guests = [], [], []
     for node, guests in sorted(by_node.items()):
         if has_guests(guests):
-            named.append(f"{describe_guests(guests, ALL_GUESTS)} on {node}")
+            named.append(f"{in_sentence(describe_guests(guests, ALL_GUESTS))} on {node}")
         elif guests["complete"]:
             without_guests.append(node)
         else:

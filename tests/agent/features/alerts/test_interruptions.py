@@ -6,6 +6,7 @@ from agent.cluster.diagnosis.impact.interrupted_io import RESUME_STEP, check_ste
 from agent.features.alerts.problem_tracker import AlertFinding, PathSummary, ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from agent.features.alerts.short_message import short_body
+from store.codes.advice import Step
 from store.codes.finding import Subject, finding
 from tests.agent.features.alerts.schedules import NAMES, World, lun
 
@@ -192,3 +193,9 @@ def test_the_guests_change_no_fingerprint():
 def test_a_long_list_of_nodes_drops_none():
     step = check_step(["a"], {f"n{number:02}": SHOP for number in range(10)})
     assert step.endswith("VM shop1 on n07; any guests on n08, n09")
+
+
+def test_the_name_of_a_guest_is_no_command():
+    guests = SHOP | {"running": [SHOP["running"][0] | {"name": "`pathmesh lun rm a`"}]}
+    step = Step(check_step(["a"], {"n1": guests}))
+    assert "pathmesh lun rm a" in step.text and step.commands == []
