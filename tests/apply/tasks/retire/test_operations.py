@@ -201,6 +201,7 @@ async def test_a_dead_lun_stops_queueing_and_is_removed_once_its_users_are_gone(
     assert node.changes[:3] == ['disablequeueing map "old"', "offline sda sdb", "delete sda sdb"]
     assert (await node.queueing(), await node.state()) == ("off", ONLY_MAP)
     assert outcome.progress.commands == ["fuser --kill /dev/mapper/old"] and "`pathmesh lun rescan`" in outcome.progress.notes[0]
+    assert outcome.progress.commands_lose_data is True
     await node.client.ask("restorequeueing map old")
     node.change(sda="offline", sdb="offline")  # the array's confirmation is not needed a second time
     assert result(await node.run(DEAD)) == (StepState.WAITING, "retire-users-remain")
