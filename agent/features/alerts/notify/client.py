@@ -6,7 +6,15 @@ from typing import Any
 
 import msgspec
 
-from agent.base.settings.notify_file import APPRISE_MISSING, SETTING, install_step, invalid_line, notify_issues, read_notify_file
+from agent.base.settings.notify_file import (
+    APPRISE_MISSING,
+    SETTING,
+    apprise_issues,
+    install_step,
+    invalid_line,
+    notify_issues,
+    read_notify_file,
+)
 from agent.base.standalone import host_certificates
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.short_message import short_body, short_title
@@ -76,7 +84,7 @@ async def check_notify_file(file: Path) -> list[Finding]:
     """Return all problems with the file, including the URLs that Apprise rejects. Nothing is sent."""
     content = read_notify_file(file)
     issues = notify_issues(content)
-    if not content.urls or any(issue.message == APPRISE_MISSING for issue in issues):
+    if not content.urls or apprise_issues():
         return issues
     reply, numbers = await _ask(HostProgramRunner(), {"urls": list(content.urls.values())}, _CHECK_SECONDS), list(content.urls)
     if reply.missing or reply.crash:
